@@ -32,7 +32,8 @@ Grants = Annotated[
 def worst(
     scenario: options.ScenarioFile,
     goal: Annotated[
-        str, typer.Option("--goal", metavar="GOAL", help="halt, fork, censor, slow or isolate.")
+        str,
+        typer.Option("--goal", metavar="GOAL", help="halt, fork, censor, slow, isolate or deny."),
     ] = "halt",
     stake: Annotated[
         str | None,

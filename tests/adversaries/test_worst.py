@@ -134,12 +134,18 @@ def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -
 def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> None:
     kinds = list(space_for(full_network(sim.load_scenario(TEXTBOOK)), "halt").moves)
     found = search(TEXTBOOK, tmp_path, stake="15 %", trials=len(kinds), seeds=1)
-    first = found.frame("tried")["kinds"].head(len(kinds)).to_list()
+    tried = found.frame("tried")["kinds"].to_list()
+    first = tried[2:][: len(kinds)]
+    assert tried[:2] == ["peer_flood"] * 2
     assert sorted(first) == sorted(kinds) != first
     assert not found.errors
 
 
-def test_the_search_starts_from_the_attack_that_the_scenario_lists(tmp_path: Path) -> None:
+def test_the_search_starts_from_the_attack_that_the_scenario_lists(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The search's own flood would be cheaper still.
+    monkeypatch.setattr("sim.search.worst.strategy.flood_plans", lambda *_: [])
     flood = {"kind": "invalid_signature_flood", "every": "10 ms", "signatures": 4}
     flood |= {"nodes": {"stake": "0.8 %", "identities": 3}, "victims": {"ids": [0, 1]}}
     scenario = {
@@ -352,3 +358,46 @@ def test_the_repaired_design_needs_a_third_of_the_stake(goal: str, tmp_path: Pat
     grant = ("partition", "seats") if goal == "fork" else ()
     found = search("designs/repaired", tmp_path, goal, grant=grant, trials=96, workers=2)
     assert 0.33 < found.stake < 0.37
+
+
+def test_a_flood_is_found_unless_peers_are_served_by_stake(tmp_path: Path) -> None:
+    scenario = {
+        **TINY,
+        "validators": {"count": 8, "workers": {"consensus": 1}, "placement": [WEST]},
+        "signatures": {"kind": "custom", "size": "1 KiB", "sign": "100 us", "verify": "2 ms"},
+        "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
+        "quorum": {"adaptive": False},
+        "ledger": {"min_stake": 5_000},
+        "consensus": {**QUICK, "timer_base": "200 ms"},
+    }
+    found = search(scenario, tmp_path, trials=1, seeds=1, small=4)
+    assert found.best.adversaries[0]["what"] == "forged_votes"
+    assert found.stake <= 0.005
+    assert "floods the coming leaders with forged votes" in " ".join(repr(found).split())
+    assert found.best in found.front()
+    assert found.frame("history")["stake_percent"][0] == 0.374  # 30,000 of 8,030,000
+    scenario["consensus"] |= {"fair_queueing": {}}
+    network = full_network(sim.load_scenario(scenario))
+    attacked = network.under(found.best.adversaries, 1)
+    assert not run_job(
+        Job(scenario=attacked.scenario, goal="halt", blocks=18, epoch_blocks=6)
+    ).reached
+
+
+def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: Path) -> None:
+    load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.3 /s"}}}
+    agents = {"count": 100, "placement": [WEST], "workload": load}
+    scenario = {**TINY, "network": {"bandwidth": "40 Mbit/s"}, "request_deadline": "1 s"}
+    scenario["validators"] = {"count": 4, "placement": [WEST]}
+    agents["gateways"] = {"ids": [0, 1]}
+    found = search({**scenario, "agents": agents}, tmp_path, "deny", seeds=1)
+    assert found.best.price == (0, 0, 1, pytest.approx(10 * 8 * 2**20 / 1e9))
+    assert found.answer().startswith("No stake is needed to deny honest agents their service.")
+    assert shows("deny", found.scenario_file)
+    agents["admission"] = {"per_agent": {}}
+    found = search({**scenario, "agents": agents}, tmp_path, "deny", seeds=1)
+    assert (found.stake, found.exit_code) == (None, 0)
+    assert "with up to 1 spamming agent" in found.answer()
+    assert max(each.mean("damage") for each in found.tried) < 0.05
+    with pytest.raises(ValueError, match="needs a scenario with agents"):
+        search(TINY, tmp_path, "deny")

@@ -21,6 +21,7 @@ from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sybils import evenly, honest_stake, seats_taken
 from sim.search.errors import Unworkable
+from sim.search.worst.floods import flood
 from sim.search.worst.listed import LISTED
 from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, Plan, Space
 from sim.settings.errors import Finding
@@ -93,6 +94,10 @@ class CalmNetwork:
         genesis = stakes(self.calm.validators, Chance(seed, 0))
         if plan == LISTED:
             return self.under(space.listed.with_stake(stake_ppm), seed, genesis.index(max(genesis)))
+        if "flood" in plan:
+            largest = genesis.index(max(genesis))
+            floods = flood(self.calm, plan, stake_ppm, largest)
+            return self.under(floods, seed, largest) if floods else None
         count = self.identities(plan, stake_ppm)
         taken = seats_taken(genesis, count) if plan["size/place"] == "seats" else []
         victim = max((i for i in range(self.count) if i not in taken), key=genesis.__getitem__)

@@ -15,7 +15,7 @@ from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.kinds import Attack
 from sim.scenario.model import Scenario
 from sim.scenario.rules.protocol import ON_WORDS
-from sim.search.worst.listed import LISTED, ListedAttacks
+from sim.search.worst.listed import ListedAttacks
 from sim.search.worst.request import WorstRequest
 from sim.settings.fields import kinds_of, to_plain
 from sim.settings.quantities import DURATION
@@ -113,7 +113,7 @@ class Space:
 
     def neighbours(self, plan: Plan) -> list[dict[str, Any]]:
         """Return the changes of one choice each that keep the kinds of attack of a plan."""
-        if plan == LISTED:
+        if "main" not in plan:
             return []
         roles = [role for role in ("main", "second") if role in plan]
         options: dict[str, Iterable[Any]] = {
@@ -130,7 +130,7 @@ class Space:
         """Return the shipped attacks by validators that are not among the moves."""
         kinds = kinds_of(Attack).items()
         by_validators = [name for name, kind in kinds if issubclass(kind, ValidatorAttack)]
-        tried = [*self.moves, *([self.corruption["kind"]] if self.corruption else [])]
+        tried = [*self.moves, "peer_flood", *([self.corruption["kind"]] if self.corruption else [])]
         return [name for name in by_validators if name not in tried and ":" not in name]
 
 
@@ -142,7 +142,7 @@ def alone(kind: str, variant: int) -> dict[str, Any]:
 
 def simpler(plan: Plan) -> list[dict[str, Any]]:
     """Return changes that would each make a plan easier to understand."""
-    if plan == LISTED:
+    if "main" not in plan:
         return []
     spread = [] if plan["size/place"] in ("spread", "seats") else [{"size/place": "spread"}]
     single: list[dict[str, Any]] = [{"second/by": "nobody"}]

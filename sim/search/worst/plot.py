@@ -25,6 +25,7 @@ class CostAxis(NamedTuple):
 
 BY_STAKE = CostAxis("stake_percent", "attacker's share of all stake (%)", " %", "validators")
 BY_NODES = CostAxis("identities", "attacker's DHT identities", "", "agents")
+BY_SPAMMERS = CostAxis("spammers", "spamming agents", "", "validators")
 _TICKS = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 50, 100, 200, 500, 1_000, 10_000, 100_000)
 
 

@@ -13,6 +13,7 @@ GOALS: Mapping[str, str] = {
     "censor": "censor an operation",
     "slow": "halve the block rate",
     "isolate": "isolate an honest validator",
+    "deny": "deny honest agents their service",
 }
 """Each goal, in words that follow "to"."""
 POWERS: Mapping[str, str] = {

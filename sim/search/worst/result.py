@@ -6,6 +6,7 @@ import shlex
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
+from operator import le
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -52,20 +53,26 @@ class Attempt:
     outcomes: tuple[AttackOutcome, ...]
     agents: int = 0
     """The number of agents, if the attack aims at one. Its identities are then DHT nodes."""
+    spammers: int = 0
+    """The number of agents that send spam."""
+    spam_bits_per_s: int = 0
 
     @classmethod
     def unstaked(cls, found: Unstaked) -> Attempt:
         scenario, attacks = found.attacked.scenario, found.attacked.plain["adversaries"][:1]
-        agents = 0 if scenario.agents is None else scenario.agents.count
-        count = scenario.validators.count
-        return cls(Share(0), found.identities, count, attacks, found.outcomes, agents)
+        agents = 0 if scenario.agents is None or found.spammers else scenario.agents.count
+        count, spam = scenario.validators.count, (found.spammers, found.spam_bits_per_s)
+        return cls(Share(0), found.identities, count, attacks, found.outcomes, agents, *spam)
 
     @classmethod
     def of(cls, tested: TestedAttack, strategy: Strategy) -> Attempt:
         plan, network, stake_ppm = tested.plan, tested.network, tested.stake_ppm
         attacked = network.attacked(strategy.space, plan, stake_ppm, strategy.seeds(network)[0])
         assert attacked is not None
-        identities = sum(group.identities for group in groups_of(attacked.scenario.adversaries))
+        groups = groups_of(attacked.scenario.adversaries)
+        identities = sum(group.identities for group in groups)
+        if "flood" in plan:
+            stake_ppm = sum(group.stake_ppm for group in groups)
         attacks = attacked.plain["adversaries"]
         return cls(Share(stake_ppm / PPM), identities, network.count, attacks, tested.outcomes)
 
@@ -79,7 +86,7 @@ class Attempt:
         """The powers beyond stake that the attack uses."""
         used = {
             "partition": any(each["kind"] == "twins" and each["cut"] for each in self.adversaries),
-            "seats": any(each["nodes"].get("seated") for each in self.adversaries),
+            "seats": any(each.get("nodes", {}).get("seated") for each in self.adversaries),
             "corruption": any(each["kind"] == "adaptive_corruption" for each in self.adversaries),
             "dht": self.agents > 0,
         }
@@ -88,11 +95,19 @@ class Attempt:
     @property
     def moves(self) -> list[dict[str, Any]]:
         """The attacks without the validators or nodes that carry them out."""
-        return [{**each, "nodes": None} for each in self.adversaries]
+        return [{**each, "nodes": None, "agents": None} for each in self.adversaries]
+
+    @property
+    def price(self) -> tuple[float, int, int, float]:
+        """The stake, identities, spamming agents and mean Gbit/s that the attacker uses."""
+        gbit_per_s = (self.spam_bits_per_s + self.mean("bits_per_s")) / 1e9
+        return self.stake, self.identities, self.spammers, gbit_per_s
 
     @property
     def means(self) -> str:
         """What the attacker has, such as "5 % of the stake"."""
+        if self.spammers:
+            return plural(self.spammers, "spamming agent")
         if self.agents:
             return identities_text(self.identities, "DHT ")
         return f"{share_text(self.stake)} of the stake" if self.stake else "no stake"
@@ -117,6 +132,8 @@ class Attempt:
             "agents": self.agents,
             "stake_percent": round(100.0 * self.stake, 4),
             "identities": self.identities,
+            "spammers": self.spammers,
+            "gbit_per_s": self.price[3],
             "weight_percent": 100 * self.mean("weight"),
             "damage_percent": 100 * self.mean("damage"),
             "runs": len(self.outcomes),
@@ -153,6 +170,8 @@ class Worst(Answer):
     refuted: tuple[Attempt, ...]
     """Attempts at full size that failed."""
     tried: tuple[Attempt, ...]
+    history: tuple[Attempt, ...] = ()
+    """In order, each attack that was the best so far, and each staked one that ran at full size."""
     scope: tuple[tuple[str, str], ...]
     """What the search covered and what it did not, as labelled sentences."""
     errors: tuple[str, ...]
@@ -189,6 +208,12 @@ class Worst(Answer):
             return f"Nothing was confirmed at full size. The best on {self.candidate.describe()}."
         if best is None and not self.tried:
             return "There is no answer, because no attack has been tried to its end."
+        if best is None and self.request.goal == "deny":
+            most = max(self.tried, key=lambda each: each.spammers).means
+            return (
+                f"No attack was found to {goal} with up to {most}. "
+                "This does not show that there is none."
+            )
         if best is None:
             stakes = [each.stake for each in self.tried]
             return (
@@ -198,7 +223,7 @@ class Worst(Answer):
             )
         stake, runs = f"{share_text(best.stake)} of the stake", len(best.outcomes)
         if not best.stake:
-            power = best.means if best.agents else "the corruption of one leader at a time"
+            power = best.means if any(best.price[1:3]) else "the corruption of one leader at a time"
             return (
                 f"No stake is needed to {best.aim(self.request.goal)}. With {power}, that "
                 f"succeeded under {runs} of {plural(runs, 'seed')} on {best.network}."
@@ -216,27 +241,42 @@ class Worst(Answer):
         )
 
     def frame(self, what: str | None = "curve") -> pl.DataFrame:
-        """Return the damage over the stake (`curve`), or every attack that was `tried`."""
+        """Return the frame `curve` (damage over stake), `tried`, `front` or `history`."""
         return Answer.frame(self, what)
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return the frames `curve` and `tried`."""
+        """Return the frames `curve`, `tried`, `front` and `history`."""
         attempts = {"curve": self._points(), "tried": self.tried}
+        attempts |= {"front": self.front(), "history": self.history}
         return {name: pl.DataFrame([a.row() for a in each]) for name, each in attempts.items()}
+
+    def front(self) -> list[Attempt]:
+        """Return the successes at full size that no other undercuts in all parts of its price."""
+        if self.best is None:
+            return []
+        found = (*self.history, *self.tried, self.best)
+        won = {a.price: a for a in found if a.reached and a.network == self.best.network}
+        return [won[p] for p in sorted(won) if not any(q != p and all(map(le, q, p)) for q in won)]
 
     def _points(self) -> list[Attempt]:
         best = [self.best] if self.best is not None and self.best not in self.curve else []
-        return [*self.curve, *sorted([*self.refuted, *best], key=lambda each: each.stake)]
+        points = [*self.curve, *sorted([*self.refuted, *best], key=lambda each: each.stake)]
+        return [each for place, each in enumerate(points) if each not in points[:place]]
 
     def plot(self, *, ax: Axes | None = None) -> Figure:
         """Draw the damage over the stake, for the best attack and for all that were tried."""
-        from sim.search.worst.plot import BY_NODES, BY_STAKE, draw
+        from sim.search.worst.plot import BY_NODES, BY_SPAMMERS, BY_STAKE, draw
 
         caption = f"{plural(len(self.tried), 'attack')} tried; search seed {self.request.seed}"
         goal, best = self.request.goal, self.best
         title = f"What it takes to {GOALS[goal] if best is None else best.aim(goal)}"
+        price: float | None = None if best is None else best.spammers
+        if goal == "deny":
+            return draw(
+                self.frame("tried"), self.frame(), title, caption, price, BY_SPAMMERS, ax=ax
+            )
         if best is not None and best.agents:
-            price: float | None = best.identities
+            price = best.identities
             return draw(self.frame("tried"), self.frame(), title, caption, price, BY_NODES, ax=ax)
         price = self.stake and 100 * self.stake
         return draw(self.frame("tried"), self.frame(), title, caption, price, BY_STAKE, ax=ax)
@@ -246,6 +286,8 @@ class Worst(Answer):
         lines, shown = [("answer", self.answer())], self.best or self.candidate
         if shown is not None:
             lines += _attack_lines(shown)
+        if prices := [_price_text(each) for each in self.front()]:
+            lines.append(("price", "\nor ".join(prices)))
         used = () if shown is None else shown.powers
         powers = [
             f"{words}: {'used' if name in used else 'not used'}"
@@ -266,19 +308,30 @@ class Worst(Answer):
         )
 
 
+def _price_text(attempt: Attempt) -> str:
+    stake, identities, spammers, gbit_per_s = attempt.price
+    parts = f"{share_text(stake)} of the stake", identities_text(identities)
+    return f"{', '.join(parts)}, {plural(spammers, 'agent')} and {rounded(gbit_per_s, 3)} Gbit/s"
+
+
 def _table(points: list[Attempt]) -> TextTable:
     """Return the damage over the stake, or over the number of DHT identities."""
-    is_dht = any(each.agents for each in points)
+    is_dht, is_spam = any(each.agents for each in points), any(each.spammers for each in points)
     rows = []
     for each in points:
         cost = [str(each.validators), share_text(each.stake), str(each.identities)]
         cost.append(share_text(each.mean("weight")))
         if is_dht:
             cost = [f"{each.agents:,}", str(each.identities)]
+        if is_spam:
+            cost = [f"{each.spammers:,}"]
         runs = f"{each.row()['reached']} of {len(each.outcomes)}"
         rows.append([*cost, share_text(each.mean("damage")), runs])
     heads = ("validators", "stake", "identities", "weight", "damage")
-    shown = ("agents", "DHT identities", "lookups that failed") if is_dht else heads
+    shown: tuple[str, ...] = (
+        ("agents", "DHT identities", "lookups that failed") if is_dht else heads
+    )
+    shown = ("spamming agents", "honest requests late or lost") if is_spam else shown
     return TextTable((*shown, "runs that reached it"), rows, labels=0)
 
 
@@ -319,7 +372,13 @@ def _unstaked_text(tried: Sequence[Attempt]) -> str:
             f"{kinds} with up to {most}: up to {failed} of the lookups for one agent failed. It "
             f"counts as hidden from {share_text(1 - FOUND_PPM / PPM)} on."
         )
-    if corrupted := [each for each in tried if not each.agents]:
+    if spam := [each for each in tried if each.spammers]:
+        damage = share_text(max(each.mean("damage") for each in spam))
+        parts.append(
+            f"agent_spam with up to {spam[-1].means}: up to {damage} of the honest transactions "
+            "or messages were late or lost."
+        )
+    elif corrupted := [each for each in tried if not each.agents]:
         damage = share_text(corrupted[-1].mean("damage"))
         parts.append(f"Corruption alone did {damage} damage on {corrupted[-1].network}.")
     return " ".join(parts)
@@ -346,6 +405,9 @@ def scope_of(
 ) -> tuple[tuple[str, str], ...]:
     """Return what a search tried and what it left out, as labelled sentences."""
     alone = [("without stake", _unstaked_text(unstaked))] if unstaked else []
+    if strategy.request.goal == "deny":
+        others = "spam at other rates or at chosen gateways; attacks on the registry and the DHT"
+        return (*alone, ("not tried", f"{others}; attacks with stake, such as a halt"))
     if any(each.reached for each in unstaked) and not strategy.tried:
         return (*alone, ("not tried", "attacks with stake"))
     space, small, used = strategy.space, strategy.small, strategy.runs.used
@@ -362,14 +424,19 @@ def scope_of(
         tried += f" The first was the scenario's own, with {stake} of the stake."
     elif space.listed.attacks:
         tried += " The scenario's own attacks were not run as it states them."
+    floods = [
+        each.plan["flood"].replace("_", " ") for each in strategy.tried if "flood" in each.plan
+    ]
+    if floods:
+        tried += f" Of these, floods of {' and of '.join(floods)} ran at full size only."
     if undrawn := [kind for kind in space.moves if not moves[kind]]:
         tried += f" More trials would also try {', '.join(undrawn)}."
     on_agents = "attacks on agents and the DHT"
     if "dht" in strategy.request.powers:
         on_agents = "table_poisoning and attacks on agents' traffic"
     untried = (
-        f"{', '.join(space.not_tried())}; {on_agents}; floods of forged votes against more than "
-        f"one validator; more than two kinds together; more than {IDENTITIES_PER_VALIDATOR} "
+        f"{', '.join(space.not_tried())}; {on_agents}; {'other ' * bool(floods)}floods against "
+        f"several validators; more than two kinds together; more than {IDENTITIES_PER_VALIDATOR} "
         "identities per validator."
     )
     without = [("left out", f"{', '.join(left_out)} of the scenario")] if left_out else []

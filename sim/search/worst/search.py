@@ -65,7 +65,7 @@ def worst(
     Args:
         scenario: A scenario without a sweep. The search starts from its `adversaries`, and tries
             attacks of your own among them beside the shipped ones.
-        goal: "halt", "fork", "censor", "slow" or "isolate".
+        goal: "halt", "fork", "censor", "slow", "isolate" or "deny".
         stake: A share of all stake, such as "10 %". The search then looks for the most damage.
         grant: Powers beyond stake: "partition" to cut the network, "seats" for seats at genesis,
             "corruption" to silence one honest leader at a time, and "dht" for identities in the
@@ -97,6 +97,8 @@ def worst(
     )  # fmt: skip
     has_dht = loaded.agents is not None and loaded.agents.directory.routing.kind != "one_hop"
     problems += request.problems(loaded.protocol.kind, has_dht=has_dht)
+    if goal == "deny" and (loaded.agents is None or stake is not None or grant):
+        problems.append("the goal `deny` needs a scenario with agents, and no stake or powers")
     if loaded.sweep is not None:
         problems.append("the search takes one design at a time: remove `sweep`")
     with Work(workers, progress, budget, problems) as work:
@@ -114,8 +116,11 @@ def worst(
 def _searched(
     loaded: Scenario, request: WorstRequest, networks: tuple[CalmNetwork, CalmNetwork], work: Work
 ) -> Worst:
-    def say(tested: TestedAttack) -> None:
-        work.say(Attempt.of(tested, strategy).describe())
+    history: list[Attempt] = []
+
+    def say(attempt: Attempt) -> None:
+        history.append(attempt)
+        work.say(attempt.describe())
 
     runs = AttackRuns(work, work.path.parent, "worst", loaded)
     if runs.results:
@@ -123,10 +128,12 @@ def _searched(
             f"reusing {plural(len(runs.results), 'run')} of earlier searches, from {runs.file}"
         )
     space = space_of(loaded, request, epochs_followed(networks[1]))
-    strategy = Strategy(request, space, networks, runs, say, work.status)
-    powers = PowerSearch(loaded, strategy, lambda each: work.say(Attempt.unstaked(each).describe()))
+    strategy: Strategy = Strategy(
+        request, space, networks, runs, lambda each: say(Attempt.of(each, strategy)), work.status
+    )
+    powers = PowerSearch(loaded, strategy, lambda each: say(Attempt.unstaked(each)))
     is_complete = _within(work.budget_s, strategy, powers)
-    return _stored(loaded, strategy, powers, work, is_complete=is_complete)
+    return _stored(loaded, strategy, powers, work, history, is_complete=is_complete)
 
 
 def _granted(grants: Sequence[str], problems: list[Problem]) -> dict[str, Any]:
@@ -162,6 +169,7 @@ def _within(budget_s: float, strategy: Strategy, powers: PowerSearch) -> bool:
     steps: list[tuple[Callable[[], None], float]] = [
         (powers.search, 1.0),
         (strategy.start, 1.0),
+        (strategy.flood, 0.7),
         (partial(screen, strategy), 0.35),
         (strategy.refine, 0.5),
         # An early answer at full size is worth more than further trials.
@@ -175,13 +183,19 @@ def _within(budget_s: float, strategy: Strategy, powers: PowerSearch) -> bool:
         with suppress(OutOfTime):
             step()
             ended += 1
-        if powers.confirmed is not None:
+        if powers.confirmed is not None or strategy.request.goal == "deny":
             return ended == 1
     return ended == len(steps)
 
 
 def _stored(
-    scenario: Scenario, strategy: Strategy, powers: PowerSearch, work: Work, *, is_complete: bool
+    scenario: Scenario,
+    strategy: Strategy,
+    powers: PowerSearch,
+    work: Work,
+    history: list[Attempt],
+    *,
+    is_complete: bool,
 ) -> Worst:
     """Return the answer of a search, and write its files."""
 
@@ -195,7 +209,7 @@ def _stored(
     if powers.confirmed is not None:
         answer = Attempt.unstaked(powers.confirmed)
         alike = (each for each in unstaked if each.moves == answer.moves)
-        curve = tuple(sorted(alike, key=lambda each: (each.agents, each.identities)))
+        curve = tuple(sorted(alike, key=lambda each: (each.agents, each.identities, each.spammers)))
         write_text(file, _repeating(answer, powers.confirmed.attacked, strategy, folder))
     elif best is not None and answer is not None and best.reached:
         seed = strategy.seeds(best.network)[0]
@@ -211,6 +225,7 @@ def _stored(
         curve=curve,
         refuted=attempts([t for t in strategy.refuted if best is None or t.plan == best.plan]),
         tried=(*unstaked, *attempts(strategy.tried)),
+        history=tuple(history),
         scope=scope_of(strategy, unstaked, left_out(scenario)),
         errors=tuple(f"some runs failed: {text}" for text in errors)[:_MOST_ERRORS],
         is_complete=is_complete,

@@ -1,7 +1,7 @@
 """Choose the attacks to try, and find the least stake with which each reaches the goal.
 
-The search begins with the scenario's own attacks, and the plans of `sim.search.worst.screening`.
-Then Optuna's TPE sampler proposes plans, and every other plan is the best so far with one part
+The search begins with the scenario's own attacks, floods, and the plans of `screening`. Then
+Optuna's TPE sampler proposes plans, and every other plan is the best so far with one part
 drawn anew. Each is run on the small network with a little less stake than the best needs. One that
 succeeds under all seeds is bisected down to its own price. After either step, the best plan is
 refined one choice at a time, and the cheapest plans are confirmed at full size. The price there is
@@ -18,6 +18,7 @@ from typing import Any
 
 from sim.extras import missing_library
 from sim.protocol.units import PPM
+from sim.search.worst.floods import flood_plans, flood_stake_ppm
 from sim.search.worst.listed import LISTED
 from sim.search.worst.networks import Attacked, CalmNetwork
 from sim.search.worst.plans import Plan, Space, simpler
@@ -187,6 +188,21 @@ class Strategy:
             tested = self.test(self.full, LISTED, stake_ppm)
             self._keep(tested)
             self._note(tested)
+
+    def flood(self) -> None:
+        """Try floods from a few identities at full size, until one reaches the goal."""
+        stake_ppm = self.request.stake_ppm or flood_stake_ppm(self.full.calm)
+        if stake_ppm > max(STAKES_PPM[_TOP], self.request.stake_ppm or 0):
+            return
+        for plan in flood_plans(self.full.calm, self.request.goal):
+            self.status(f"trying a flood on {self.full.count} validators")
+            tested = self.test(self.full, plan, stake_ppm)
+            self._keep(tested)
+            self._note(tested)
+            if self.small is self.full:
+                self._score(tested, stake_ppm)
+            if tested.reached:
+                return
 
     def explore(self) -> None:
         """Try as many different plans as the request asks for, or all that there are."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time
 from bisect import bisect_right
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, cast
 
@@ -18,13 +18,13 @@ from sim.engine.build import Replicate
 from sim.engine.halts import standing
 from sim.engine.probe import Probe
 from sim.engine.validators.node import Chained
-from sim.protocol.units import PPM
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import OperationSettings
 from sim.search.errors import OutOfTime
-from sim.settings.quantities import DURATION, SHARE
+from sim.settings.quantities import DURATION, SHARE, AtLeast
 
 PATIENCE = 20
 """A wait of this many times `consensus.timer_max` counts as lasting for good."""
@@ -36,6 +36,9 @@ PUNISHED = ("victims_jailed", "victim_stake_slashed")
 """The metrics that show a victim to be punished. Not every ledger has a jail."""
 FOUND_PPM = 250_000
 """An agent is hidden if at most this share of the lookups for it succeed."""
+SERVED_PPM = 500_000
+"""Service is denied if at most this share of one kind of honest request is served in time."""
+_SERVICES = ("transactions", "messages")
 _NEARLY = 0.95
 """The most damage that an attack can do without reaching its goal, unless that is `slow`."""
 
@@ -69,6 +72,8 @@ class AttackOutcome:
     burned: float = 0.0
     """The share of their own stake that the attackers had lost when the run ended."""
     jailed: int = 0
+    bits_per_s: int = 0
+    """What the attacking validators sent, as a mean over the run."""
     proof: dict[str, Any] | None = None
     """The keys with which a scenario repeats the run and checks that the goal was reached."""
     error: str = ""
@@ -255,6 +260,7 @@ class _Run:
             lost = burned(world.ledger, self._chain.tip, attackers) / staked
             jailed_until = world.ledger.state(self._chain.tip).books.stake.jailed_until
             jailed = sum(jailed_until[who] > 0 for who in attackers)
+        sent_bytes = sum(world.nodes[who].uplink.sent_bytes for who in attackers)
         duration = DURATION.format(max(world.now_ns, 10**8))
         return AttackOutcome(
             reached=expect is not None,
@@ -265,6 +271,7 @@ class _Run:
             level=epochs[-1].level,
             burned=lost,
             jailed=jailed,
+            bits_per_s=8 * sent_bytes * SECOND_NS // max(1, world.now_ns),
             proof=expect and {"duration": duration, **more, "expect": expect},
         )
 
@@ -273,20 +280,46 @@ def run_job(job: Job) -> AttackOutcome | None:
     """Run a job, and return its outcome; None if its deadline passed first."""
     began_s = time.process_time()
     try:
-        outcome = _hidden(job) if job.goal == "hide" else _outcome(job)
+        outcome = {"hide": _hidden, "deny": _denied}.get(job.goal, _outcome)(job)
     except OutOfTime:
         return None
     return replace(outcome, cpu_s=time.process_time() - began_s)
 
 
-def _hidden(job: Job) -> AttackOutcome:
-    """Run lookups for one agent to their end. The damage is the share of them that fail."""
+def _metrics(job: Job) -> Mapping[str, int | None]:
+    """Run a job to its end, and return its metrics. Raises OutOfTime."""
 
     def check_time(_: Replicate) -> None:
         if time.time() > job.deadline_s:
             raise OutOfTime
 
-    found_ppm = Probe(job.scenario).run(check_time).metrics["lookup_success_ppm"]
+    return Probe(job.scenario).run(check_time).metrics
+
+
+def _most(share_ppm: int) -> int:
+    """Return a share of requests, counting those as served that may yet be in time."""
+    return getattr(share_ppm, "most", PPM) if isinstance(share_ppm, AtLeast) else share_ppm
+
+
+def _denied(job: Job) -> AttackOutcome:
+    """The damage is the share of honest requests that is late or lost, of the kind worst hit."""
+    metrics, names = _metrics(job), [f"{kind}_served_in_time" for kind in _SERVICES]
+    shares = [(_most(ppm), name) for name in names if (ppm := metrics[f"{name}_ppm"]) is not None]
+    if not shares:
+        return AttackOutcome(error="the agents sent too few transactions or messages to judge")
+    served_ppm, name = min(shares)
+    expect = [{"metric": name, "at_most": SHARE.format(SERVED_PPM)}]
+    return AttackOutcome(
+        reached=served_ppm <= SERVED_PPM,
+        damage=1 - served_ppm / PPM,
+        ended_ns=job.scenario.duration_ns,
+        proof={"expect": expect} if served_ppm <= SERVED_PPM else None,
+    )
+
+
+def _hidden(job: Job) -> AttackOutcome:
+    """Run lookups for one agent to their end. The damage is the share of them that fail."""
+    found_ppm = _metrics(job)["lookup_success_ppm"]
     outcome = AttackOutcome(ended_ns=job.scenario.duration_ns)
     if found_ppm is None:
         return replace(outcome, error="no lookup reached the directory")

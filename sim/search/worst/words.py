@@ -23,6 +23,8 @@ _DEEDS = {
     "evidence_suppression": "passes on no evidence of offences",
     "invalid_signature_flood": "sends {signatures} forged votes per identity every {every}",
     "flood_blocks": "proposes {blocks} different blocks whenever it leads",
+    "peer_flood": "floods {whom} with {what} every {every}",
+    "agent_spam": "makes each send {what} of {size} at a rate of {rate}",
     "forge_certificate": "sends certificates that no quorum has signed",
     "invented_history": "answers requests for blocks with a chain that only it has certified",
     "false_snapshot": "sends false {lie} to validators that fetch a snapshot",
@@ -46,6 +48,9 @@ def identities_text(count: int, kind: str = "") -> str:
 
 def how_it_works(adversaries: Sequence[Mapping[str, Any]], validators: int) -> str:
     """Return how an attacker gets its seats among some validators, and what it does with them."""
+    if adversaries[0]["kind"] == "agent_spam":
+        spam = adversaries[0]
+        return f"The attacker has {spam['agents']['random']:,} of the agents, and {_deed(spam)}."
     own = [each["nodes"] for each in adversaries if "identities" in each["nodes"]]
     groups = {repr(nodes): nodes["identities"] for nodes in own}
     count, first = sum(groups.values()), adversaries[0]["nodes"]
@@ -70,7 +75,10 @@ def _deed(attack: Mapping[str, Any]) -> str:
     # An attack that states its start is the scenario's own, and may have any settings.
     if attack["kind"] not in _DEEDS or "start" in attack:
         return f"carries out `{attack['kind']}`"
-    deed = _DEEDS[attack["kind"]].format(**{**attack, "what": " and ".join(attack.get("what", ()))})
+    what = attack.get("what", ())
+    what = what.replace("_", " ") if isinstance(what, str) else " and ".join(what)
+    whom = "a validator" if "victims" in attack else "the coming leaders"
+    deed = _DEEDS[attack["kind"]].format(**{**attack, "what": what, "whom": whom})
     if "victims" in attack:
         who = "agent" if attack["kind"] == "eclipse" else "validator"
         deed += f" (only {who} {attack['victims']['ids'][0]} is the victim)"

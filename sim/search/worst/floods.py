@@ -1,0 +1,52 @@
+"""The plans in which a few identities with the minimum stake flood validators.
+
+A flood gains from the signatures of a large network, so it is tried at full size only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from sim.protocol.units import PPM
+from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import genesis_stakes
+from sim.settings.quantities import DURATION, SHARE
+from sim.world.crypto import schemes
+from sim.world.crypto.costs import load_costs
+
+FLOODERS = 6
+"""The most identities. Each may take half of a victim's CPU time, so six ask for three times it."""
+_FASTEST_NS = 5 * 10**6
+"""Volleys are at least this far apart, because every message has to be simulated."""
+_REQUESTS_NS = 20 * 10**6
+
+
+def flood_plans(calm: Scenario, goal: str) -> list[dict[str, Any]]:
+    """Return the floods that may reach a goal: of votes for the CPU, of requests for the uplink."""
+    if calm.protocol.kind != "creto" or goal not in ("halt", "slow", "isolate"):
+        return []
+    votes = "forged_votes" if calm.consensus.shut_out_ns is None else "valid_votes"
+    return [{"flood": what, "aimed": goal == "isolate"} for what in (votes, "requests")]
+
+
+def flood_stake_ppm(calm: Scenario, identities: int = FLOODERS) -> int:
+    """Return the share of all stake that some new identities need, rounded up to 0.001 %."""
+    own = identities * calm.ledger.min_stake
+    return -(-own * PPM // (10 * (own + sum(genesis_stakes(calm.validators))))) * 10
+
+
+def flood(calm: Scenario, plan: Mapping[str, Any], stake_ppm: int, victim: int) -> list[Any]:
+    """Return the attack by as many identities as a stake pays for, or none if it pays for none."""
+    count = sum(flood_stake_ppm(calm, k + 1) <= stake_ppm for k in range(FLOODERS))
+    costs = schemes.applied(calm.signatures, load_costs(calm.crypto.costs, calm.crypto.suite))[1]
+    work_ns = calm.validators.count * costs.verify_ns // calm.validators.workers.consensus
+    every_ns = _REQUESTS_NS if plan["flood"] == "requests" else max(_FASTEST_NS, 2 * work_ns)
+    attack = {
+        "kind": "peer_flood",
+        "nodes": {"stake": SHARE.format(flood_stake_ppm(calm, count)), "identities": count},
+        "what": plan["flood"],
+        "every": DURATION.format(every_ns // 10**6 * 10**6),
+        **({"victims": {"ids": [victim]}} if plan["aimed"] else {}),
+    }
+    return [attack] if count else []

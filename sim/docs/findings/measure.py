@@ -83,7 +83,9 @@ class FindingsGrid:
     @classmethod
     def shipped(cls) -> FindingsGrid:
         coded, repaired = load_scenario("designs/as_coded"), load_scenario("designs/repaired")
-        return cls(load_scenario("million_agents"), coded, repaired)
+        # The page measures the defences against floods separately.
+        defences = ("consensus.fair_queueing", "consensus.shut_out", "agents.admission.per_agent")
+        return cls(load_scenario("million_agents"), coded, repaired.set(dict.fromkeys(defences)))
 
     def designs(self) -> dict[str, Scenario]:
         remedied = {name: self.main.set(REMEDIES[name]) for name in self.remedies}

@@ -231,6 +231,7 @@ def with_options() -> list[dict[str, Any]]:
     return [
         {
             "duration": "1 s",
+            "consensus": {"fair_queueing": {}, "shut_out": "1 s"},
             "quorum": {"stability": {}},
             "ledger": {"reputation": {"penalties": {}}},
         },

@@ -500,8 +500,9 @@ def test_every_field_of_a_scenario_is_read(tmp_path: Path) -> None:
     # A standby reads most of its settings only once a region is lost, and back.
     recovered = sections(standby="backup", state="10 MB", fail_back=fixed("1 s"))
     worlds.append({**recovered, "duration": "30 s", "faults": [lost(at="2 s", until="16 s")]})
-    # These attacks read their settings only when a member leads with something in its block.
-    leading = CASES["equivocate"], CASES["stake_grinding"]
+    # These attacks read their settings only when a member leads with something in its block,
+    # or is asked for a snapshot.
+    leading = CASES["equivocate"], CASES["stake_grinding"], CASES["false_snapshot"]
     worlds += [case.sections(case.attacks) for case in leading]
     unread = unread_fields(tmp_path, kinds, scenario_field_counts, worlds)
     ignored = names(field for field in unread if not excused(*field))

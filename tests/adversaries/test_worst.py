@@ -13,8 +13,10 @@ import sim
 from sim.cli.main import app
 from sim.engine.probe import Probe
 from sim.scenario.notes.exposure import genesis_stakes
+from sim.search.worst.listed import ListedAttacks
 from sim.search.worst.networks import CalmNetwork, full_network, small_network
 from sim.search.worst.plans import EVERYBODY, VICTIM, Space, alone, space_of
+from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.request import WorstRequest
 from sim.search.worst.trial import Job, run_job
 from sim.search.worst.words import how_it_works
@@ -132,9 +134,68 @@ def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -
 def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> None:
     kinds = list(space_for(full_network(sim.load_scenario(TEXTBOOK)), "halt").moves)
     found = search(TEXTBOOK, tmp_path, stake="15 %", trials=len(kinds), seeds=1)
-    first = found.frame("tried")["kinds"].head(len(kinds)).to_list()
+    tried = found.frame("tried")["kinds"].to_list()
+    first = tried[2:][: len(kinds)]
+    assert tried[:2] == ["peer_flood"] * 2
     assert sorted(first) == sorted(kinds) != first
     assert not found.errors
+
+
+def test_the_search_starts_from_the_attack_that_the_scenario_lists(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The search's own flood would be cheaper still.
+    monkeypatch.setattr("sim.search.worst.strategy.flood_plans", lambda *_: [])
+    flood = {"kind": "invalid_signature_flood", "every": "10 ms", "signatures": 4}
+    flood |= {"nodes": {"stake": "0.8 %", "identities": 3}, "victims": {"ids": [0, 1]}}
+    scenario = {
+        **TEXTBOOK,
+        "validators": {"count": 4, "placement": [WEST], "workers": {"consensus": 1}},
+        "signatures": {"kind": "custom", "size": "1 KiB", "sign": "100 us", "verify": "10 ms"},
+        "ledger": {"min_stake": 10_700},
+        "adversaries": [{**flood, "start": "1 min"}],
+        "duration": "2 min",
+    }
+    found = search(scenario, tmp_path, "slow", trials=1, seeds=1)
+    # The price is the last step at which each of the three identities has the minimum stake.
+    assert (found.stake, found.best.identities) == (0.00797, 3)
+    assert (
+        "The first was the scenario's own, with 0.8 % of the stake." in dict(found.scope)["tried"]
+    )
+    assert shows("slow", found.scenario_file)
+
+
+def test_listed_attacks_keep_their_stake_but_use_only_the_granted_powers() -> None:
+    twins = {"kind": "twins", "nodes": {"ids": [1, 2]}, "start": "2 s", "end": "3 s"}
+    scenario = sim.load_scenario({**TEXTBOOK, "adversaries": [twins]})
+    for powers in ((), ("partition", "seats")):
+        listed = ListedAttacks.of(scenario, powers)
+        (attack,) = listed.attacks
+        assert (listed.stake_ppm, attack.nodes.identities) == (333_333, 2)
+        assert (attack.start_ns, attack.end_ns) == (0, 10**9)
+        assert attack.cut == bool(attack.nodes.seated) == bool(powers)
+    assert listed.with_stake(100_000)[0]["nodes"]["stake"] == "10 %"
+
+
+def test_the_weight_cap_lowers_the_price_of_a_fork_and_is_named(tmp_path: Path) -> None:
+    amounts = [100_000 * each for each in (90, 70, 50, 6, 5, 4, 4, 3, 3, 2, 2, 1)]
+    stake = {"kind": "listed", "amounts": amounts}
+    twins = {"kind": "twins", "nodes": {"stake": "18 %", "identities": 4}, "balanced": True}
+    scenario = {
+        **TEXTBOOK,
+        "validators": {"count": 12, "placement": [WEST], "stake": stake},
+        "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
+        "ledger": {},
+    }
+    # Three validators keep 45 %. The attacker needs 34 of the other 55 %, against a stake of 3 M.
+    needed = 3 * 34 / 21
+    price = Market(sim.load_scenario(scenario)).price(0.34)
+    assert price == pytest.approx(needed / (24 + needed), rel=1e-4)
+    attacked = {**scenario, "adversaries": [twins], "duration": "3 s"}
+    assert shows("fork", attacked)
+    found = search(scenario, tmp_path, "fork", budget="0 s")
+    cause = dict(found.scope)["weight cap"]
+    assert "3 validators with 87.5 % of the stake only 45 % of the weight" in cause
 
 
 def test_corruption_needs_no_stake_unless_it_is_slow(tmp_path: Path) -> None:
@@ -250,6 +311,7 @@ def test_the_command_says_what_was_tried_and_never_that_a_design_is_safe(tmp_pat
     assert result.exit_code == 0, said
     most = sim.open(next(tmp_path.glob("*/worst-*/"))).frame("tried")["stake_percent"].max()
     assert f"No attack was found to fork the chain with up to {most:.3g} % of the stake" in said
+    assert "of them with that much" in said
     assert "cutting the network in two: not granted" in said
     assert "attacks on 6 validators" in said
     assert "safe" not in said.replace(str(tmp_path), "")
@@ -296,3 +358,46 @@ def test_the_repaired_design_needs_a_third_of_the_stake(goal: str, tmp_path: Pat
     grant = ("partition", "seats") if goal == "fork" else ()
     found = search("designs/repaired", tmp_path, goal, grant=grant, trials=96, workers=2)
     assert 0.33 < found.stake < 0.37
+
+
+def test_a_flood_is_found_unless_peers_are_served_by_stake(tmp_path: Path) -> None:
+    scenario = {
+        **TINY,
+        "validators": {"count": 8, "workers": {"consensus": 1}, "placement": [WEST]},
+        "signatures": {"kind": "custom", "size": "1 KiB", "sign": "100 us", "verify": "2 ms"},
+        "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
+        "quorum": {"adaptive": False},
+        "ledger": {"min_stake": 5_000},
+        "consensus": {**QUICK, "timer_base": "200 ms"},
+    }
+    found = search(scenario, tmp_path, trials=1, seeds=1, small=4)
+    assert found.best.adversaries[0]["what"] == "forged_votes"
+    assert found.stake <= 0.005
+    assert "floods the coming leaders with forged votes" in " ".join(repr(found).split())
+    assert found.best in found.front()
+    assert found.frame("history")["stake_percent"][0] == 0.374  # 30,000 of 8,030,000
+    scenario["consensus"] |= {"fair_queueing": {}}
+    network = full_network(sim.load_scenario(scenario))
+    attacked = network.under(found.best.adversaries, 1)
+    assert not run_job(
+        Job(scenario=attacked.scenario, goal="halt", blocks=18, epoch_blocks=6)
+    ).reached
+
+
+def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: Path) -> None:
+    load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.3 /s"}}}
+    agents = {"count": 100, "placement": [WEST], "workload": load}
+    scenario = {**TINY, "network": {"bandwidth": "40 Mbit/s"}, "request_deadline": "1 s"}
+    scenario["validators"] = {"count": 4, "placement": [WEST]}
+    agents["gateways"] = {"ids": [0, 1]}
+    found = search({**scenario, "agents": agents}, tmp_path, "deny", seeds=1)
+    assert found.best.price == (0, 0, 1, pytest.approx(10 * 8 * 2**20 / 1e9))
+    assert found.answer().startswith("No stake is needed to deny honest agents their service.")
+    assert shows("deny", found.scenario_file)
+    agents["admission"] = {"per_agent": {}}
+    found = search({**scenario, "agents": agents}, tmp_path, "deny", seeds=1)
+    assert (found.stake, found.exit_code) == (None, 0)
+    assert "with up to 1 spamming agent" in found.answer()
+    assert max(each.mean("damage") for each in found.tried) < 0.05
+    with pytest.raises(ValueError, match="needs a scenario with agents"):
+        search(TINY, tmp_path, "deny")

@@ -39,6 +39,9 @@ ROLES = {
 }
 _MEASURES = r"metric|metricname|le|quantile|stat|statistic|measurement|field"
 """The headers of columns whose values are different quantities, not parts of one."""
+_OUTCOMES = "committed|completed|processed|responses|errors?|failed|failures|dropped|rejected"
+_STAGES = ("offered|submitted", "requests?", "sent", "received", _OUTCOMES, "confirmed|finali.ed")
+"""Words for the stages of a request. Series of one stage may be parts of a load, but not of two."""
 _NUMBERED = (
     r"(?:node|shard|pod|instance|host|server|worker|replica|port|status|code)(?:id|code)?|id"
 )
@@ -117,6 +120,8 @@ def leave_out_aggregates(table: CellTable, times: list[str | None]) -> None:
     One total for each time is preferred, since the parts may be incomplete.
     """
     _check_one_measure(table)
+    if "series" in (*map(folded, table.headers), *(table.source.columns or ())):
+        _check_one_stage(table)
     totals, means = set[int](), set[int]()
     for cells in map(table.texts, label_columns(table) if table.source.totals != "keep" else ()):
         named = {cell for cell in set(cells) if cell and _TOTAL.fullmatch(cell)}
@@ -148,6 +153,20 @@ def _check_one_measure(table: CellTable) -> None:
                     "list those to add up, as in "
                     f"`where: {{{flow_text(column)}: {flow_text(usual[0]) if usual else 'VALUE'}}}`"
                 )
+
+
+def _check_one_stage(table: CellTable) -> None:
+    """Refuse series such as `sent` and `received`, unless `where` lists them."""
+    for column in (each for each in label_columns(table) if each not in table.filtered):
+        stages: dict[str, int] = {}
+        for name in dict.fromkeys(filter(None, table.texts(column))):
+            words = " ".join(notation(name.replace("/", " "), is_header=True).nouns)
+            if found := [at for at, it in enumerate(_STAGES) if re.search(rf"\b({it})\b", words)]:
+                stages[name] = found[-1]
+        if len(set(stages.values())) > 1:
+            first = (flow_text(name) for name, at in stages.items() if at == min(stages.values()))
+            advice = f"list those to add up: `where: {{{flow_text(column)}: [{', '.join(first)}]}}`"
+            table.fail(f"{some(list(stages))} may count the same requests; {advice}")
 
 
 def load_values(table: CellTable, source: LoadFile) -> tuple[NDArray[np.float64], str | None]:

@@ -57,6 +57,8 @@ _REMEMBERED = 8
 _EXACT = Context(prec=100)
 _UNIT_COLUMNS = r"units?|uom|unitofmeasure|currency|currencycode|denom|denomination"
 _PERIOD_COLUMNS = r"per|period|billing|billingperiod|billingcycle"
+_CODE = r"(?:\bin |\(|^(?=... per ))(?!AWS|GCP|OVH|IBM|OCI|USA|[CG]PU|AMD|ARM|VAT)([A-Z]{3})\b"
+"""Three capitals in a title, where a currency would stand."""
 _MARKDOWN = r"^(?:\*{1,3}([^*]+)\*{1,3}|__(.+)__|_([^_]+)_|`([^`]+)`|\[(.+)\]\(\S*\))$"
 
 
@@ -322,6 +324,8 @@ class CellTable:
         header, words = self.heading(column, meanings), self._meanings(meanings)
         said = {text: notation(text or "", words).under(header) for text in units.unique()}
         above = title_notation(self._captions, words)
+        codes = (each for each in re.findall(_CODE, self._captions) if each.lower() in above.nouns)
+        above = replace(above, currency=above.currency or ("" if fits else next(codes, "")))
         if not self.stated_unit(column) and any(_adds(above, it, not fits) for it in said.values()):
             self.complain_of_file(
                 f"a title or note may give the unit of `{column}`; if so, add `units: "

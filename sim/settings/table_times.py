@@ -96,6 +96,7 @@ class TimeReader:
         self.zone_column = ""
         self.is_local = False
         """Whether some time was taken for UTC only because nothing names its zone."""
+        self._has_zones = False
         self._later_ns: dict[str, dict[int, int]] = {column: {} for column in columns}
         self._is_day_first = source.dates and source.dates == "day_first"
         texts = (text for each in self._texts.values() for text in each if text)
@@ -134,6 +135,8 @@ class TimeReader:
             found.append(each_ns[0] if each_ns else None)
             if len(each_ns) > 1:
                 self._later_ns[column][row] = each_ns[1]
+        if self.is_local and self._has_zones:
+            self._table.complain_of_file(f"some times lack a zone, unlike others; {_ZONE_ADVICE}")
         return self._described(column, found)
 
     def ends_ns(
@@ -309,6 +312,7 @@ class TimeReader:
                     f"the time zone `{zone:.40}` is unclear at `{text:.60}`; "
                     + ("write the times with offsets" if self._stated else _ZONE_ADVICE)
                 )
+        self._has_zones |= bool(found)
         self.is_local |= not (found or self._stated)
         if not (found := found or passes(moment, self._zone)):
             raise ValueError(f"the clocks of {self._zone} skip `{text:.60}`; check `time_zone`")

@@ -20,6 +20,7 @@ from sim.settings.table_rows import TOTAL_WORDS, is_summary
 _TOTAL = re.compile(rf"(?i)(?<![^\W_])(?:{TOTAL_WORDS})(?![^\W_])|^\W*all\b|^[Σ∑]")
 _GROUP = re.compile(r"(?i)\b(?:set|network|chain|combined|every\w+|whole|entire|validators|top)\b")
 _REST = re.compile(r"(?i)\W*(?:(?:all |the )?(?:others?|rest|remaining)\b.*|\d+ (?:others|more))")
+_COUNT = re.compile(r"(?i)\W*(?:(?:row |validator )?count|number of \w+|anzahl)\W*")
 _TELLING = 10**4
 """A sum of this many steps of the amounts is no coincidence."""
 _UNLIKELY = 10
@@ -42,8 +43,8 @@ def total_rows(
     totals, doubts = sums.of_named(named if len(named) < len(table) else [])
     doubts |= dict.fromkeys(sums.of_unnamed(totals | doubts.keys()), "is the sum of other rows")
     doubts |= dict.fromkeys(sums.statistics(totals | doubts.keys()), "is a statistic of other rows")
-    rest = (at for at, label in enumerate(labels) if _REST.fullmatch(label))
-    doubts |= dict.fromkeys(rest, "seems to stand for several that are not listed")
+    rest = (at for at, it in enumerate(labels) if _REST.fullmatch(it) or _COUNT.fullmatch(it))
+    doubts |= dict.fromkeys(rest, "seems to stand for several rows")
     if table.source.totals is not None:
         return totals | doubts.keys() if table.source.totals == "drop" else totals
     for at, why in doubts.items():

@@ -72,7 +72,9 @@ _REWRITTEN = (
 _TOKEN = re.compile(r"[pP][0-9][0-9.]*|[0-9]+(?:[.,][0-9]+)*(?:e-?[0-9]{1,2})?|[^\W\d]+|[^\w\s]")
 _CAMEL = re.compile(r"(?<=[a-z]{2})(?=[A-Z])|(?<=[A-Z]{3})(?=[A-Z][a-z]\b)")
 _RESCALED = re.compile(
-    r"\b[x\u00d7] ?100?\b|\blog(?:2|10)\b|(?<![0-9])/ ?(?:1[0,.]+|1e[0-9]|60)[)\]]?$"
+    r"(?<!\w)(?<![0-9] )[x\u00d7*] ?(?!86|64)[0-9]{1,3}\b(?![,.' ]000)"
+    r"|\b(?!1000)(?<!1[,. ])[0-9]{1,3} ?[x\u00d7*](?![0-9a-z]| [0-9])|[a-z] ?[\u00d7*] ?[0-9]\b"
+    r"|\blog(?:2|10)\b|(?<![0-9])/ ?(?:1[0,.]+|1e[0-9]|60)[)\]]?$"
 )
 """`rtt x10` and `tps / 1000` do not say whether the numbers were scaled or must be."""
 _DATA = re.compile(r"(?i)(?:([kmgt])(i)?|(kilo|mega|giga|tera))?(b|bits?|bytes?)")

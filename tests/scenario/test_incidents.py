@@ -66,6 +66,23 @@ def test_where_leaves_out_the_times_in_which_a_node_was_up() -> None:
     assert faults(scenario(table, where={"state": "not Up"})) == [("crash", (0,), 0, 1)]
 
 
+def test_times_without_an_offset_beside_others_need_their_zone() -> None:
+    table = "from,until,node\n2024-11-21 09:00+01:00,2024-11-21 10:00,ann"
+    with pytest.raises(sim.ScenarioErrors, match="time_zone: Europe/Berlin"):
+        scenario(table)
+    assert faults(scenario(table, time_zone="Europe/Berlin")) == [("crash", (0,), 0, 1)]
+
+
+@pytest.mark.parametrize(("header", "unit"), [("duration", " min"), ("duration (min)", "")])
+def test_a_duration_must_agree_with_the_times(header: str, unit: str) -> None:
+    table = f"from,until,node,{header}\n{HOUR},ann,"
+    assert faults(scenario(f"{table}59{unit}")) == [("crash", (0,), 0, 1)]
+    with pytest.raises(sim.ScenarioErrors, match="contradicts"):
+        scenario(f"{table}120{unit}")
+    for role, end in (("duration", 1), ("until", 2)):
+        assert faults(scenario(f"{table}120{unit}", columns={role: "none"}))[0][3] == end
+
+
 def test_the_run_is_a_window_of_the_calendar() -> None:
     table = """validator,start,end,cause
 ann,2024-11-21 07:00,2024-11-21 08:00,before
@@ -74,7 +91,7 @@ cat,2024-11-21T12:00+01:00,ongoing,open
 eve,2024-11-21 10:00,,unknown
 dan,2024-11-21 13:00,,after
 """
-    loaded = scenario(table, start="2024-11-21 09:00", unmatched="skip")
+    loaded = scenario(table, start="2024-11-21 09:00", unmatched="skip", time_zone="UTC")
     assert faults(loaded) == [("crash", (1,), 0, 0.5), ("crash", (2,), 2, None)]
     assert data_notes(loaded)[-1] == (
         "incidents: incidents.csv from 2024-11-21 09:00:00: 2 in the run, on 2 validators; left "

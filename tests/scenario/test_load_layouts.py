@@ -182,6 +182,26 @@ SPARSE = "t (s),count|0,8|1,4|2,8|6,4"
         ("start (s),end (s),rps|0,2,1|1,3,2", {}, "repeated: sum", [1, 3, 2]),
         (console("Sum"), {}, "unit: count", [1, 2, 0, 1]),
         ("t (s),series,rps|0,avg,2|0,max,5|1,avg,3|1,max,9", {}, "where: {series: avg}", [2, 3]),
+        ("time,rps|@08:00+01:00,1|@08:01,2", {}, "time_zone: UTC+1", [1, 2]),
+        *(
+            (
+                f"t (s),series,rps|0,{b},1|0,{a},2|1,{b},2|1,{a},5",
+                {},
+                f"where: {{series: [{a}]}}",
+                [2, 5],
+            )
+            for a, b in (
+                ("offered", "committed"),
+                ("tx_sent", "tx_received"),
+                ("requests", "errors"),
+            )
+        ),
+        (
+            prometheus("12", "35", way=["received", "sent"]),
+            {"unit": "/s"},
+            "where: {way: [sent]}",
+            [3, 5],
+        ),
         (SPARSE, {}, "gaps: zero", [8, 4, 8, 0, 4]),
         (SPARSE, {}, "gaps: hold", [8, 4, 8, 4]),
         (SPARSE, {}, "gaps: spread", [8, 4, 2, 4]),

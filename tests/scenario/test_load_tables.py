@@ -63,7 +63,8 @@ def per_second(run: sim.Result, outcome: str) -> list[int]:
 )
 def test_every_form_of_time_is_the_same_time(times: tuple[str, str]) -> None:
     table = "Time,count\n{},120\n{},30\n".format(*times)
-    assert steps(table, start=datetime(2024, 1, 13, 13, 0, 30)) == ([0, 30, 90], [2, 0.5])
+    start = datetime(2024, 1, 13, 13, 0, 30)
+    assert steps(table, start=start, time_zone="UTC") == ([0, 30, 90], [2, 0.5])
 
 
 def test_a_time_zone_applies_to_times_that_name_none() -> None:

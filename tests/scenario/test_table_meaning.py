@@ -138,6 +138,12 @@ def test_quantities_are_read_as_typed(header: str, cell: str, dimension: Any, ri
         (stakes, '{"result": {"current": [{"stake": 5}], "delinquent": [{"stake": 7}]}}', [5, 7]),
         (hourly, "type,price,period\nown,17520,year\nother,1,hourly\n", 2),
         (hourly, "Instance Type,Unit,PricePerUnit,Currency\nown,100 Hours,200,USD\n", 2),
+        (stakes, "name,stake\na,5\n# b,6\nc,7\n", [5, 7]),
+        (stakes, "rank,name,stake\n#1,a,7\n#2,b,5\n,Total,12\n", [7, 5]),
+        (stakes, '[{"name": "# a", "stake": 5}, {"name": "b", "stake": 7}]', [5, 7]),
+        (stakes, "name,stake (x1000)\na,5\nb,7\n", [5_000, 7_000]),
+        (rtt_ms, "RTT in ms of 2 x 2 x86 hosts\n,a,b\na,0,20\nb,20,0\n", 20),
+        (hourly, "AWS prices (CPU) in 2025\ntype,price\nown,2\n", 2),
         (cores, "name,vCPUs\nown,8 vCPUs\n", 4),
         (cores, "name,cores\nown,8 vCPUs\n", 4),
         (cores, "name,Socket(s),Core(s) per socket\nown,2,8\n", 16),
@@ -160,6 +166,10 @@ def test_what_is_clear_is_read(read: Callable[..., Any], text: str, right: Any) 
         (stakes, "Top 2 of 150 validators\nname,stake\na,5\nb,7\n", [5, 7]),
         (hourly, "type,price\nown,1460\nAll prices are per month,\n", 2),
         (hourly, "type,price,note\nown,1460,per month\nother,3,\n", 2),
+        (stakes, NAMED + "Inactive,\nFir,4\n", STAKES),
+        (stakes, NAMED + "Count,4\n", STAKES),
+        (stakes, NAMED + "#Fir,4\n", STAKES),
+        (stakes, NAMED + "Fir (jailed),4\nGum [Inactive],3\n", STAKES),
         (stakes, NAMED + "Maximum,45\n", STAKES),
         (stakes, "name,stake\nAlder,12\nBirch,23\nCedar,31\nRazem,67\n", [12, 23, 31]),
         (stakes, "name,stake\nAsh,11\nBox,25\nEuropa,36\nElm,7\nFir,50\n", [11, 25, 7, 50]),
@@ -206,6 +216,45 @@ def test_the_advice_leads_to_the_value(read: Callable[..., Any], text: str, righ
         read(text)
     advice = re.findall(r"`((?:where|units|columns|totals|partial): [^`]+)`", str(raised.value))
     assert read(text, **yaml.safe_load(advice[0])) == right
+
+
+def test_a_mark_that_is_no_status_can_be_kept() -> None:
+    text = "name,stake,forum\n#a,5,busy\nb,7,inactive\n"
+    with pytest.raises(TableErrors, match="status: none"):
+        stakes(text)
+    assert stakes(text, columns={"status": "none"}, totals="keep") == [5, 7]
+    text = "stake,Zustand\n5,bonded\n7,unbonded\n"
+    assert stakes(text, columns={"status": "Zustand"}) == [5]
+
+
+@pytest.mark.parametrize(
+    ("column", "usual", "marked"),
+    [
+        ("slashed", "false", "true"),
+        ("jailed_until", "1970-01-01T00:00:00Z", "2024-05-01T00:00:00Z"),
+        ("validator.exit_epoch", 2**64 - 1, 184467),
+    ],
+)
+def test_the_account_names_rows_with_a_penalty(column: str, usual: Any, marked: Any) -> None:
+    roster = read_roster(source(TableFile, f"stake,{column}\n5,{usual}\n7,{marked}\n", {}))
+    assert len(roster.entries) == 2
+    assert f"`{column}` marks line 3, kept" in roster.account[1]
+
+
+@pytest.mark.parametrize("header", ["2x one way (ms)", "rtt (ms) x2", "rtt (ms) \u00d7 2"])
+def test_a_factor_in_a_header_needs_its_meaning(header: str) -> None:
+    text, keys = f"from,to,{header}\na,b,20\n", {"columns": {"delay": header}}
+    with pytest.raises(TableErrors, match="FACTOR ms"):
+        rtt_ms(text, **keys)
+    assert rtt_ms(text, units={header: "0.5 ms"}, **keys) == (20 if "way" in header else 10)
+
+
+@pytest.mark.parametrize("title", ["Prices in ARS", "Price list (ARS)", "ARS per hour"])
+def test_any_currency_in_a_title_needs_its_rate(title: str) -> None:
+    text = f"{title}\ntype,price\nown,2000\n"
+    with pytest.raises(TableErrors, match="price: ARS"):
+        hourly(text)
+    assert hourly(text, units={"price": "ARS", "ARS": "0.001 USD"}) == 2
 
 
 def test_sums_by_chance_do_not_refuse_a_long_list() -> None:

@@ -7,23 +7,28 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from decimal import Decimal
 
-from sim.settings.table_files import CellTable, folded
+from sim.settings.table_files import CellTable, folded, some
 from sim.settings.table_rows import flow_text
+from sim.settings.table_units import BRACKETS
 
 _YES, _NO = ("true", "yes", "y", "t", "1", "x", "✓"), ("false", "no", "n", "f", "0", "✗")
 _OUT = "jailed|tombstoned|inactive|unbond(?:ed|ing)|exited|retired|removed|disabled|deactivated"
 _IN = "active|bonded|elected|activeset|validating|enabled"
 _ABSENT = "offline|down|delinquent"
 """A validator that does not answer still has its seat, and its stake counts for the quorum."""
+_STATUS = "(?:validator|bond|bonding|staking)?(?:status|state)"
 _STATUS_OUT = re.compile(
     rf".*(?:{_OUT}).*|not(?:{_IN})|(?:pending|withdraw|candidate|waiting|standby).*"
     r"|bondstatusunspecified"
 )
 _STATUS_IN = re.compile(rf"(?:bondstatus|validatorstatus)?(?:{_IN}|current|online).*|{_ABSENT}")
 _MARKED = "(?:bondstatus)?(?:jailed|tombstoned|inactive|unbond(?:ed|ing))"
+_PENALTIES = "(?:slashed|jaileduntil|exitepoch)$"
+_NO_PENALTY = rf"(?i)1970-.*|0001-.*|1\.?84467.{{5,}}|never|none|null|n/a|-|{'|'.join(_NO)}"
+"""Cosmos writes its first date, and Ethereum 2^64 - 1, for a validator that nothing happened to."""
 _SNAPSHOT = (
     r"(?:snapshot|asof|block)?(?:epoch|era|height|date|day|month|time|timestamp)?|chain(?:id)?"
 )
@@ -31,7 +36,8 @@ _SNAPSHOT = (
 
 def inactive_rows(table: CellTable, free: Sequence[str]) -> set[int]:
     """Return the rows that a flag or a status in one of the columns `free` puts outside the set."""
-    found, marked = set[int](), list[tuple[int, str, str]]()
+    found, others = set[int](), list(filter(None, [table.find("name")]))
+    status, is_stated = table.find("status"), "status" in (table.source.columns or ())
     for column in (each for each in free if each not in table.filtered):
         name, cells = folded(column.rpartition(".")[2]), table.texts(column)
         kinds = Counter(filter(None, cells))
@@ -46,7 +52,7 @@ def inactive_rows(table: CellTable, free: Sequence[str]) -> set[int]:
                     f"it is not clear which rows `{column}` marks as active; choose them, as in "
                     f"`where: {{{flow_text(column)}: {usual}}}`"
                 )
-        elif re.fullmatch("(?:validator|bond|bonding|staking)?(?:status|state)", name):
+        elif column == status or (not is_stated and re.fullmatch(_STATUS, name)):
             out = {cell for cell in kinds if _STATUS_OUT.fullmatch(folded(cell))}
             active = [
                 cell for cell in kinds if cell not in out and _STATUS_IN.fullmatch(folded(cell))
@@ -59,16 +65,49 @@ def inactive_rows(table: CellTable, free: Sequence[str]) -> set[int]:
                     f"active; list those, as in `where: {{{flow_text(column)}: [{usual}]}}`"
                 )
         else:
-            marks = {cell for cell in kinds if re.fullmatch(_MARKED, folded(cell))}
-            marked += [(row, column, it) for row, it in enumerate(cells) if it and it in marks]
+            others.append(column)
             continue
         found.update(row for row, cell in enumerate(cells) if cell in out)
-    for _, column, cell in (each for each in marked if each[0] not in found):
-        table.complain_of_file(
-            f"`{column}` marks rows as `{cell}`; leave them out with `where: "
-            f"{{{flow_text(column)}: not {cell}}}`, or list all its values there"
-        )
+    for column in (each for each in others if not is_stated and each not in table.filtered):
+        _check_unmarked(table, column, found)
     return found
+
+
+def _check_unmarked(table: CellTable, column: str, inactive: set[int]) -> None:
+    """Note an error if an active row has a cell such as `jailed` or `Alder (jailed)`."""
+    cells = (cell for row, cell in enumerate(table.texts(column)) if cell and row not in inactive)
+    # A name that is only such a word is a heading, which `check_no_heading` deals with.
+    is_name = column == table.find("name")
+    parts = {cell: BRACKETS.findall(cell) + [cell] * (not is_name) for cell in cells}
+    if marks := [c for c in parts if any(re.fullmatch(_MARKED, folded(it)) for it in parts[c])]:
+        values = ", ".join(flow_text(f"not {cell}") for cell in marks)
+        table.complain_of_file(
+            f"`{column}` marks rows as `{marks[0]}`; leave them out with `where: "
+            f"{{{flow_text(column)}: [{values}]}}`, or keep them with `columns: {{status: none}}`"
+        )
+
+
+def commented_rows(table: CellTable, amounts: Sequence[Decimal]) -> list[int]:
+    """Return the lines that begin with `#`, unless all do. `#alder` may also be a name."""
+    first, totals = table.headers[0], table.source.totals
+    marked = {row: it for row, it in enumerate(table.texts(first)) if it and it[0] == "#"}
+    has_others = any(amount for row, amount in enumerate(amounts) if row not in marked)
+    if not has_others or not table.line(0).startswith("line"):
+        return []
+    unclear = [row for row, cell in marked.items() if amounts[row] and cell[1:2].strip()]
+    for row in unclear if totals is None else ():
+        advice = "add `totals: drop` to leave such rows out, or `totals: keep` to use them"
+        table.complain(row, first, f"`{marked[row]:.60}` may be commented out; {advice}")
+    return [row for row in marked if totals == "drop" or row not in unclear]
+
+
+def penalty_remarks(table: CellTable, free: Sequence[str]) -> Iterator[str]:
+    """Name the kept rows with a penalty or an exit, which may be over or still to come."""
+    for column in (each for each in free if re.search(_PENALTIES, folded(each))):
+        cells = enumerate(table.texts(column))
+        lines = [table.line(row) for row, it in cells if it and not re.fullmatch(_NO_PENALTY, it)]
+        if lines and column not in table.filtered:
+            yield f"`{column}` marks {some(lines)}, kept unless `where` leaves them out"
 
 
 def check_no_heading(table: CellTable, amounts: Sequence[Decimal]) -> None:

@@ -27,6 +27,7 @@ from sim.settings.selection import Ids, IdsEnd
 from sim.settings.table_files import CellTable, choose, folded, read_table, remembered
 from sim.settings.table_rows import flow_text
 from sim.settings.table_times import TimeReader, lengths_ns, time_column
+from sim.settings.table_units import compound_ns, header_unit
 from sim.world.network.regions import provider_of, spread_over_zones
 
 ROLES = {
@@ -183,6 +184,10 @@ def _ends_ns(
     if not until and lengths is None:
         return []
     clock.settle(begin, begins_ns)
+    column = table.find("duration") if until else None
+    for row, text in enumerate(table.texts(column) if column else ()):
+        if column and text and (at := begins_ns[row]) is not None and (end := ends_ns[row]):
+            _check_length(table, column, row, text, end - at)
     for row, begin_ns in enumerate(begins_ns):
         length_ns = lengths[row] if lengths and not (until and cells[row]) else None
         if begin_ns is not None and length_ns is not None:
@@ -192,6 +197,15 @@ def _ends_ns(
             problem = f"the incident does not end after it begins; {advice}"
             table.complain(row, until or begin, problem)
     return ends_ns
+
+
+def _check_length(table: CellTable, column: str, row: int, text: str, span_ns: int) -> None:
+    """Note an error if a duration differs from the time between start and end beyond rounding."""
+    unit = header_unit(table.stated_unit(column) or column, DURATION) or ""
+    length_ns = compound_ns(text) or compound_ns(text + unit) or span_ns
+    if abs(span_ns - length_ns) > max(10**9 if span_ns % (60 * 10**9) else 60e9, length_ns / 20):
+        advice = "add `columns: {duration: none}` or `columns: {until: none}`"
+        table.complain(row, column, f"`{text:.60}` contradicts the start and end; {advice}")
 
 
 def _down_times(

@@ -12,7 +12,9 @@ from decimal import Context, Decimal
 from sim.scenario.files.active_set import (
     check_listed_once,
     check_no_heading,
+    commented_rows,
     inactive_rows,
+    penalty_remarks,
     unseated_rows,
 )
 from sim.scenario.files.roster import Roster, RosterEntry
@@ -43,6 +45,7 @@ ROLES = {
     "cores": ("cores", "cpu_cores", "physical_cores", "cpus"),
     "vcpus": ("vcpus", "vcpu", "virtual_cpus"),
     "machine": ("machine", "machine_type", "instance_type"),
+    "status": (),
 }
 """The usual names of the column of each role, best first."""
 _ALSO_LABELS = ("name", "region", "city", "machine")
@@ -65,7 +68,7 @@ _SLOWEST, _FASTEST = BANDWIDTH.parse("1 Mbit/s"), BANDWIDTH.parse("1 Tbit/s")
 def read_roster(source: TableFile) -> Roster:
     """Return the active validators of a file that have stake. Raises TableErrors."""
     table = read_table(source, ROLES, within=("validators",), with_totals=True)
-    found = {role: table.find(role) for role in ROLES if role != "vcpus"}
+    found = {role: table.find(role) for role in ROLES if role not in ("vcpus", "status")}
     free = table.others()
     amounts, unknown = _active_stakes(table, found["stake"], found["name"], free)
     stakes, exponent = whole_units(amounts)
@@ -106,7 +109,7 @@ def read_roster(source: TableFile) -> Roster:
         stake_column=found["stake"],
         stake_exponent=exponent,
         unknown_stake=unknown,
-        account=table.account(*_delinquent(table, free)),
+        account=table.account(*_delinquent(table, free), *penalty_remarks(table, free)),
     )
 
 
@@ -126,6 +129,7 @@ def _active_stakes(
         table.leave_out_summaries()
     else:
         table.leave_out(total_rows(table, column, amounts, name), "of totals")
+    table.leave_out(commented_rows(table, left()), "commented out")
     whole, count = sum(left()), len(table)
     table.leave_out(inactive_rows(table, free), "outside the active set")
     if column and len(table) < count:

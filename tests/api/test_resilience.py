@@ -113,11 +113,11 @@ def test_distant_cities_of_one_name_are_two_areas(network):
 
 def test_the_answer_names_groups_and_lines_of_the_file(network):
     rows = "".join(f"{100 - n},h{n // 2},{n > 0}\n" for n in range(48))
-    found = shares_of(f"stake,hoster,active\n0.001,tiny,true\n{rows}")
+    found = shares_of(f"stake,hoster,audited\n0.001,tiny,true\n{rows}")
     text = " ".join(repr(found).split())
     assert "7 of 25, with 35.6 %: h0; h1; h2; h3; h4; h5; and 1 more" in text
     assert "1 (line 3) goes on" in text
-    assert "active" not in text
+    assert "audited" not in text
     every = sim.resilience("v.yaml", by="hoster", largest=25, simulate=False)
     assert "tiny goes on 1 < 0.1 %" in " ".join(repr(every).split())
 

@@ -61,7 +61,8 @@ class Script:
         (folder / "importers").touch()
 
     def start(self, **settings: str) -> subprocess.Popen[str]:
-        settings |= {"NUMBA_CACHE_DIR": str(self.cache), "PYTHONPATH": os.pathsep.join(sys.path)}
+        paths = os.pathsep.join([str(self.folder), *sys.path])
+        settings |= {"NUMBA_CACHE_DIR": str(self.cache), "PYTHONPATH": paths}
         return subprocess.Popen(
             [sys.executable, self.folder / "script.py"],
             env=os.environ | settings,

@@ -78,24 +78,23 @@ def plan(
         KeyboardInterrupt: The plan was stopped. The finished runs are kept.
     """
     loaded = scenario_of(scenario)
-    asked: dict[str, Any] = {
-        "headroom": headroom.text if isinstance(headroom, Share) else headroom,
-        "survive": survive,
-        "keep_validators": keep_validators,
-        "min_validators": min_validators,
-        "min_per_region": min_per_region,
-        "keep_government": keep_government,
-        "ranges": ranges,
-        "replicates": replicates,
-    }
+    asked: dict[str, Any] = {"headroom": headroom.text if isinstance(headroom, Share) else headroom}
+    asked |= {"survive": survive, "keep_validators": keep_validators}
+    asked |= {"min_validators": min_validators, "min_per_region": min_per_region}
+    asked |= {"keep_government": keep_government, "ranges": ranges, "replicates": replicates}
     request = request_of(loaded, {"low": low, "expected": agents, "high": high}, **asked)
     with Work(workers, progress, budget) as work, suppress(OutOfTime):
         table = price_table(prices)
         check_plannable(loaded, request, table, work)
         folder = folder_for(out, loaded, "plan", source_digest(), request, table.tables[:-1])
-        file = Path(prices) if isinstance(prices, str | os.PathLike) else prices
-        if isinstance(file, dict) and isinstance(file["file"], str):
-            file = file | {"file": Path(file["file"])}
+        file = _with_path(prices)
         work.begin("plan", folder, loaded, agents=agents, low=low, high=high, prices=file, **asked)
         return make_plan(loaded, request, table, work)
     return work.unanswered(f"Deployment plan: {title_of(loaded)}")
+
+
+def _with_path(prices: PriceSource) -> PriceSource:
+    """Return a table of prices whose file, if it has one, is given as a `Path`."""
+    if isinstance(prices, dict) and isinstance(prices["file"], str):
+        return prices | {"file": Path(prices["file"])}
+    return Path(prices) if isinstance(prices, str | os.PathLike) else prices

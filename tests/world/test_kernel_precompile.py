@@ -39,9 +39,11 @@ def thrice(x):
     return x * 3
 """
 SCRIPT = """
+import signal
 from two_kernels import thrice, twice
 from sim.world.kernels import precompile
 
+signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits "ignore".
 precompile.cores = lambda: 2
 precompile.precompile([(twice, 0), (thrice, 0)])
 answers = twice(4), thrice(4)

@@ -48,7 +48,7 @@ def compile_(
         ),
     ] = None,
 ) -> int:
-    """Compile the validators to machine code, which makes them three to four times as fast.
+    """Compile the validators to machine code, which makes them several times as fast.
 
     Results stay the same. Compiling takes about two minutes, and needs a C compiler, mypy and
     setuptools. After a source file changes, the validators are interpreted until you compile them

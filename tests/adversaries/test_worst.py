@@ -136,7 +136,7 @@ def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> 
     found = search(TEXTBOOK, tmp_path, stake="15 %", trials=len(kinds), seeds=1)
     tried = found.frame("tried")["kinds"].to_list()
     first = tried[2:][: len(kinds)]
-    assert tried[:2] == ["peer_flood"] * 2
+    assert tried[0] == "peer_flood"
     assert sorted(first) == sorted(kinds) != first
     assert not found.errors
 

@@ -19,15 +19,17 @@ FLOODERS = 6
 """The most identities. Each may take half of a victim's CPU time, so six ask for three times it."""
 _FASTEST_NS = 5 * 10**6
 """Volleys are at least this far apart, because every message has to be simulated."""
-_REQUESTS_NS = 20 * 10**6
 
 
 def flood_plans(calm: Scenario, goal: str) -> list[dict[str, Any]]:
-    """Return the floods that may reach a goal: of votes for the CPU, of requests for the uplink."""
+    """Return the floods of votes that may reach a goal.
+
+    A flood of requests is left out, because its replies take minutes to simulate.
+    """
     if calm.protocol.kind != "creto" or goal not in ("halt", "slow", "isolate"):
         return []
     votes = "forged_votes" if calm.consensus.shut_out_ns is None else "valid_votes"
-    return [{"flood": what, "aimed": goal == "isolate"} for what in (votes, "requests")]
+    return [{"flood": votes, "aimed": goal == "isolate"}]
 
 
 def flood_stake_ppm(calm: Scenario, identities: int = FLOODERS) -> int:
@@ -41,7 +43,7 @@ def flood(calm: Scenario, plan: Mapping[str, Any], stake_ppm: int, victim: int) 
     count = sum(flood_stake_ppm(calm, k + 1) <= stake_ppm for k in range(FLOODERS))
     costs = schemes.applied(calm.signatures, load_costs(calm.crypto.costs, calm.crypto.suite))[1]
     work_ns = calm.validators.count * costs.verify_ns // calm.validators.workers.consensus
-    every_ns = _REQUESTS_NS if plan["flood"] == "requests" else max(_FASTEST_NS, 2 * work_ns)
+    every_ns = max(_FASTEST_NS, 2 * work_ns)
     attack = {
         "kind": "peer_flood",
         "nodes": {"stake": SHARE.format(flood_stake_ppm(calm, count)), "identities": count},

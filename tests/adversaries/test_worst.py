@@ -135,7 +135,7 @@ def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> 
     kinds = list(space_for(full_network(sim.load_scenario(TEXTBOOK)), "halt").moves)
     found = search(TEXTBOOK, tmp_path, stake="15 %", trials=len(kinds), seeds=1)
     tried = found.frame("tried")["kinds"].to_list()
-    first = tried[2:][: len(kinds)]
+    first = tried[1:][: len(kinds)]
     assert tried[0] == "peer_flood"
     assert sorted(first) == sorted(kinds) != first
     assert not found.errors

@@ -56,6 +56,8 @@ ELSEWHERE = {
     "compliance/audit_store_full": ("privileged_act_failed",),
 }
 """By scenario: rules that no drill makes fire."""
+DEFENCES = {"peer_shut_out", "peer_flooding", "operations_evicted"}
+"""Rules that fire in `test_defences.py` and `test_operations_pool.py` of `tests/adversaries`."""
 NEVER = {"messages_unaccounted"}
 """It tells that the simulator has lost a message: no scenario can ask for that."""
 
@@ -79,7 +81,7 @@ def test_others_are_told_elsewhere(name: str) -> None:
 
 def test_every_rule_that_ships_fires_somewhere() -> None:
     fired = {rule for rules in (FIRES | DRILLS | ELSEWHERE).values() for rule in rules}
-    assert fired == set(shipped_rules()) - NEVER
+    assert fired | DEFENCES == set(shipped_rules()) - NEVER
 
 
 @pytest.mark.slow

@@ -183,6 +183,17 @@ def test_a_share_that_chooses_nobody_is_refused(net: Scenario, key: str) -> None
         net.with_attack("silent", nodes={key: "4 %"})
 
 
+def test_selections_by_weight_leave_out_validators_that_are_no_members() -> None:
+    stake = {"kind": "listed", "amounts": [10**6] * 4 + [10**3]}
+    net = load_scenario({"validators": {"count": 5, "stake": stake}, "duration": "2 s"})
+    # Each of the four members has a quarter of the weight.
+    with pytest.raises(ScenarioErrors, match="chooses nobody"):
+        net.with_attack("silent", nodes={"lightest": "24 %"})
+    attacked = net.with_attack("silent", nodes={"lightest": "25 %"})
+    with pytest.raises(ScenarioErrors, match="validator 0 is under conflicting attacks"):
+        attacked.with_attack("silent", nodes={"ids": [0]})
+
+
 def test_a_fault_and_an_attack_are_told_apart():
     network = load_scenario({"validators": {"count": 4}})
     with pytest.raises(ScenarioErrors, match="`crash` is a fault: use with_fault"):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import exp
 from statistics import NormalDist
-from typing import Any
+from typing import Any, NamedTuple
 
 from sim.attacks.base import ValidatorAttack
 from sim.attacks.patience import LevelThenSilence
@@ -57,6 +57,24 @@ GONE = (Crash, FailingDisk, FullDisk, KmsOutage)
 """Faults whose validators do not vote while they last."""
 
 
+class Weighing(NamedTuple):
+    """The rules that turn stakes into voting weights. Without a ledger, everybody is a member."""
+
+    weights: Weights
+    ledger: LedgerSettings | None
+
+    @classmethod
+    def of(cls, protocol: Any, weights: Weights, ledger: LedgerSettings | None) -> Weighing:
+        """Return the rules of a protocol. All but the main one count stake alone."""
+        if protocol is None or protocol.kind == "creto":
+            return cls(weights, ledger)
+        return cls(Weights(stake_ppm=_WHOLE, reputation_ppm=0, uptime_ppm=0, cap_ppm=_WHOLE), None)
+
+    def at_genesis(self, validators: Validators) -> tuple[int, ...]:
+        """Return the weights that belong to `genesis_stakes`."""
+        return genesis_weights(validators, self.weights, ledger=self.ledger).weights
+
+
 def safety_limit_ppm(level: int) -> int:
     """Return 2q - 1 of a level: safety holds while Byzantine weight is below it."""
     numerator, denominator = LEVELS[level]
@@ -86,7 +104,7 @@ def byzantine_ppm(
     bad = [item.nodes for item in attacks if item.signs_twice and not _by_version(item)]
     for item in attacks:
         if isinstance(item, LevelThenSilence):
-            members = named(item.nodes, validators, weights)
+            members = named(item.nodes, validators, Weighing(weights, ledger))
             if members is not None:
                 bad.append(Ids(ids=tuple(members[: item.provokers])))
     bad += [item.nodes for item in faults if isinstance(item, AmnesiaCrash)]
@@ -180,7 +198,7 @@ def genesis_weights(
     )
 
 
-def named(selection: Any, validators: Validators, weights: Weights) -> list[int] | None:
+def named(selection: Any, validators: Validators, weighing: Weighing) -> list[int] | None:
     """Return the validators that a selection chooses, or None if a draw or a rollout decides."""
     if isinstance(selection, RunningVersion | Sybils):
         return None
@@ -188,8 +206,8 @@ def named(selection: Any, validators: Validators, weights: Weights) -> list[int]
         return _fixed(selection, validators)
     if isinstance(validators.stake, DEALT_STAKES):
         return None
-    table = genesis_weights(validators, weights)
-    return _named(selection, validators, genesis_stakes(validators), table.weights)
+    weights = weighing.at_genesis(validators)
+    return _named(selection, validators, genesis_stakes(validators), weights)
 
 
 def _least_share(

@@ -15,7 +15,7 @@ from sim.faults.kinds import ClockSkew, Crash, OnLinks, Outage, Partition
 from sim.protocol.rules import FaultModel
 from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import named
+from sim.scenario.notes.exposure import Weighing, named
 from sim.scenario.sections.protocols import OwnProtocol, rules_of
 from sim.settings.quantities import DURATION
 
@@ -73,10 +73,11 @@ def _start_ns(instant: Any) -> int:
 
 def _byzantine(scenario: Scenario) -> Iterator[tuple[str, list[int], int]]:
     """Yield the key, the validators (where they are known) and the start of each attack."""
+    weighing = Weighing.of(scenario.protocol, scenario.weights, scenario.ledger)
     for index, attack in enumerate(scenario.adversaries):
         # A validator that falls silent does what a crashed one does.
         if isinstance(attack, ValidatorAttack) and attack.kind != "silent":
-            nodes = named(attack.nodes, scenario.validators, scenario.weights) or []
+            nodes = named(attack.nodes, scenario.validators, weighing) or []
             yield f"adversaries.{index} ({attack.kind})", nodes, _start_ns(attack.start_ns)
     if (lockstep := scenario.lockstep) is not None:
         if lockstep.byzantine:

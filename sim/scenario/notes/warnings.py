@@ -9,7 +9,12 @@ import unicodedata
 from sim.protocol.weighted_voting import WeightParameters, effective_cap_ppm
 from sim.scenario.model import Scenario
 from sim.scenario.notes.data_notes import latency_warnings
-from sim.scenario.notes.exposure import genesis_stakes, liveness_limit_ppm, unavailable_ppm
+from sim.scenario.notes.exposure import (
+    Weighing,
+    genesis_stakes,
+    liveness_limit_ppm,
+    unavailable_ppm,
+)
 from sim.scenario.notes.fault_model import fault_model_warnings
 from sim.scenario.notes.offered import offered
 from sim.scenario.notes.stake_notes import stake_warnings
@@ -76,12 +81,9 @@ def _effective_cap(scenario: Scenario) -> list[str]:
 def _liveness(scenario: Scenario) -> list[str]:
     if not any(isinstance(check, LivenessCheck) for check in scenario.expect):
         return []
+    weights, ledger = Weighing.of(scenario.protocol, scenario.weights, scenario.ledger)
     away = unavailable_ppm(
-        scenario.validators,
-        scenario.weights,
-        scenario.adversaries,
-        scenario.faults,
-        scenario.ledger,
+        scenario.validators, weights, scenario.adversaries, scenario.faults, ledger
     )
     limit = liveness_limit_ppm(scenario.quorum.initial_level)
     if away <= limit:

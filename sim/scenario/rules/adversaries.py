@@ -17,10 +17,10 @@ from sim.attacks.patience import LevelThenSilence, Sleeper
 from sim.attacks.sybils import Sybils
 from sim.attacks.triggers import ByLevel, Range, exclude_each_other
 from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLoss
-from sim.scenario.notes.exposure import genesis_stakes, genesis_weights, named
+from sim.scenario.notes.exposure import Weighing, genesis_stakes, named
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
-from sim.scenario.sections.chain import Consensus, LedgerSettings, Validators, Weights
+from sim.scenario.sections.chain import Consensus, LedgerSettings, Validators
 from sim.scenario.sybils import groups_of, stakes_of
 from sim.settings import selection
 from sim.settings.errors import Path
@@ -39,9 +39,9 @@ _WHOLE = 1_000_000
 # -- attacks that contradict each other -----------------------------------------------------------
 
 
-@needs("adversaries", "validators", "weights", "consensus")
+@needs("adversaries", "validators", "weighing", "consensus")
 def _attacks_agree(
-    adversaries: Any, validators: Validators, weights: Weights, consensus: Consensus
+    adversaries: Any, validators: Validators, weighing: Weighing, consensus: Consensus
 ) -> Iterator[Finding]:
     """Refuse two attacks that control the same behaviour of one validator at the same time."""
     amounts = validators.placement.amounts
@@ -50,7 +50,7 @@ def _attacks_agree(
 
     def contradiction(first: Any, second: Any) -> tuple[str, str, str] | None:
         shared = _shared_aspect(first.decides, second.decides)
-        whom = None if shared is None else _both(first.nodes, second.nodes, validators, weights)
+        whom = None if shared is None else _both(first.nodes, second.nodes, validators, weighing)
         if whom is None:
             return None
         return whom, f" both control {shared}; give them other validators or other times", "nodes"
@@ -111,21 +111,21 @@ def _shared_aspect(first: tuple[str, ...], second: tuple[str, ...]) -> str | Non
     return next((f"its {aspect}" for aspect in first if aspect in second), None)
 
 
-def _members(nodes: Any, validators: Validators, weights: Weights) -> list[int] | None:
+def _members(nodes: Any, validators: Validators, weighing: Weighing) -> list[int] | None:
     """Return the validators of an attack, candidates included, or None if chance decides."""
     if isinstance(nodes, selection.Ids):
         return list(nodes.ids)
-    return named(nodes, validators, weights)
+    return named(nodes, validators, weighing)
 
 
-def _both(one: Any, other: Any, validators: Validators, weights: Weights) -> str | None:
+def _both(one: Any, other: Any, validators: Validators, weighing: Weighing) -> str | None:
     """Return the subject of a message about a validator in two selections, or None."""
     groups = [nodes for nodes in (one, other) if isinstance(nodes, Sybils)]
     if len(groups) == 2:
         return "the attacker's identities are" if one == other else None
     if groups and not groups[0].seated:
         return None
-    first, second = (_members(nodes, validators, weights) for nodes in (one, other))
+    first, second = (_members(nodes, validators, weighing) for nodes in (one, other))
     if first is None or second is None:
         # A random draw may overlap the other attack, and some replicates would then fail.
         return "a validator may be"
@@ -145,16 +145,16 @@ def _disjoint(first: Any, second: Any) -> bool:
 # -- attacks by validators ------------------------------------------------------------------------
 
 
-@needs("validators", "weights", maybe=("agents", "faults", "adversaries"))
+@needs("validators", "weighing", maybe=("agents", "faults", "adversaries"))
 def _selections_choose_somebody(
-    validators: Validators, weights: Weights, agents: Any, faults: Any, adversaries: Any
+    validators: Validators, weighing: Weighing, agents: Any, faults: Any, adversaries: Any
 ) -> Iterator[Finding]:
     sections = {"agents": agents, "faults": faults, "adversaries": adversaries}
     for path, nodes in (found for key, part in sections.items() for found in inside((key,), part)):
         if not isinstance(nodes, selection.Heaviest | selection.Lightest | selection.DrawnShare):
             continue
         ((key, share),) = to_plain(nodes).items()
-        amounts: Sequence[int] = genesis_weights(validators, weights).weights
+        amounts: Sequence[int] = weighing.at_genesis(validators)
         if isinstance(nodes, selection.DrawnShare):
             amounts, _ = selection.measured_by(nodes, genesis_stakes(validators), amounts)
         if not selection.up_to_share(amounts, SHARE.parse(share), heaviest=key == "heaviest"):
@@ -181,9 +181,9 @@ def _triggers_can_fire(adversaries: Any) -> Iterator[Finding]:
                 yield place, "`to` is before `from`: the attack would never act"
 
 
-@needs("adversaries", "validators", "weights", "ledger")
+@needs("adversaries", "validators", "weighing", "ledger")
 def _attacks_can_be(
-    adversaries: Any, validators: Validators, weights: Weights, ledger: LedgerSettings
+    adversaries: Any, validators: Validators, weighing: Weighing, ledger: LedgerSettings
 ) -> Iterator[Finding]:
     for path, attack in each("adversaries", adversaries, ValidatorAttack):
         for within, message in attack.findings():
@@ -197,7 +197,7 @@ def _attacks_can_be(
                     f"{SHARE.format(ceiling_ppm)}: the sleeper would never wake",
                 )
         elif isinstance(attack, LevelThenSilence):
-            count = len(_members(attack.nodes, validators, weights) or ())
+            count = len(_members(attack.nodes, validators, weighing) or ())
             count = attack.nodes.identities if isinstance(attack.nodes, Sybils) else count
             if 0 < count <= attack.provokers:
                 yield (

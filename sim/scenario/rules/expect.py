@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from sim.faults.rollout import Rollout
-from sim.scenario.notes.exposure import byzantine_ppm, safety_limit_ppm
+from sim.scenario.notes.exposure import Weighing, byzantine_ppm, safety_limit_ppm
 from sim.scenario.rules.rulebook import Finding, each, expecting, hint, needs
 from sim.scenario.rules.validators import unknown_labels
-from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.checks import (
     AGENT_METRICS,
     HONEST,
@@ -174,9 +173,7 @@ def _safety_can_hold(
     misplaced = amounts is not None and sum(amounts) != validators.count
     if misplaced or all(check.safety != "held" for _, check in stated):
         return
-    if protocol.kind != "creto":
-        weights = Weights(stake_ppm=10**6, reputation_ppm=0, uptime_ppm=0, cap_ppm=10**6)
-        ledger = None
+    weights, ledger = Weighing.of(protocol, weights, ledger)
     share = byzantine_ppm(validators, weights, adversaries, faults, ledger)
     limit = safety_limit_ppm(quorum.initial_level)
     if share >= limit and not is_own(protocol.kind):

@@ -14,10 +14,10 @@ from sim.faults.base import TimedFault
 from sim.faults.kinds import AmnesiaCrash, Crash, LinkFault, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
-from sim.scenario.notes.exposure import named
+from sim.scenario.notes.exposure import Weighing, named
 from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections.alerts import rules_in_force, shipped_rules
-from sim.scenario.sections.chain import Validators, Weights
+from sim.scenario.sections.chain import Validators
 from sim.settings.alerting import METRIC
 from sim.settings.distributions import Known, figures
 from sim.settings.errors import Path
@@ -125,9 +125,9 @@ def _faults_end(faults: Any, duration: int) -> Iterator[Finding]:
                 )
 
 
-@needs("faults", "duration", "validators", "weights")
+@needs("faults", "duration", "validators", "weighing")
 def _rates_are_bounded(
-    faults: Any, duration: int, validators: Validators, weights: Weights
+    faults: Any, duration: int, validators: Validators, weighing: Weighing
 ) -> Iterator[Finding]:
     for path, fault in each("faults", faults, TimedFault):
         wrong = [
@@ -139,7 +139,8 @@ def _rates_are_bounded(
             continue
         end_ns = duration if fault.until_ns is None else min(duration, fault.until_ns)
         cycle_ns = fault.every.mean_ns + fault.lasting.mean_ns
-        times = _times_over(fault, validators, weights) * (end_ns - fault.at_ns) // max(1, cycle_ns)
+        processes = _times_over(fault, validators, weighing)
+        times = processes * (end_ns - fault.at_ns) // max(1, cycle_ns)
         if times > MOST_OCCURRENCES:
             yield (
                 (*path, "every"),
@@ -154,18 +155,18 @@ def unknown_figure(path: Path, drawn: Any) -> Iterator[Finding]:
         yield (*path, "figure"), f"`{drawn.figure}` is not known; {hint(drawn.figure, figures())}"
 
 
-def _times_over(fault: Any, validators: Validators, weights: Weights) -> int:
+def _times_over(fault: Any, validators: Validators, weighing: Weighing) -> int:
     """Return the number of independent random processes that a fault has."""
     if getattr(fault, "strikes", "all") != "each":
         return 1
     if isinstance(fault, Outage):
         return len(places_of(fault))
-    return _how_many(fault.nodes, validators, weights)
+    return _how_many(fault.nodes, validators, weighing)
 
 
-def _how_many(selection: Any, validators: Validators, weights: Weights) -> int:
+def _how_many(selection: Any, validators: Validators, weighing: Weighing) -> int:
     """Return how many validators a selection chooses, or an upper bound if a draw decides."""
-    chosen = named(selection, validators, weights)
+    chosen = named(selection, validators, weighing)
     if chosen is not None:
         return len(chosen)
     return next((n for n in to_plain(selection).values() if isinstance(n, int)), validators.count)
@@ -183,9 +184,9 @@ def _names_differ(faults: Any) -> Iterator[Finding]:
             )
 
 
-@needs("faults", "validators", "weights", "duration")
+@needs("faults", "validators", "weighing", "duration")
 def _crashes_do_not_overlap(
-    faults: Any, validators: Validators, weights: Weights, duration: int
+    faults: Any, validators: Validators, weighing: Weighing, duration: int
 ) -> Iterator[Finding]:
     """Refuse a crash of a validator that is certain to be down already.
 
@@ -193,7 +194,7 @@ def _crashes_do_not_overlap(
     the disk was wiped in the meantime.
     """
     crashes = [
-        (path, fault, named(fault.nodes, validators, weights) or [])
+        (path, fault, named(fault.nodes, validators, weighing) or [])
         for path, fault in each("faults", faults, Crash | AmnesiaCrash)
         if fault.every is None and fault.lasting is None
     ]
@@ -233,12 +234,12 @@ def which_links(path: Path, rule: Any) -> Iterator[Finding]:
 # -- rollouts: plans that fit, what can call one off, and who has a bad version -------------------
 
 
-@needs("faults", "duration", "validators", "weights")
+@needs("faults", "duration", "validators", "weighing")
 def _rollouts_can_be(
-    faults: Any, duration: int, validators: Validators, weights: Weights
+    faults: Any, duration: int, validators: Validators, weighing: Weighing
 ) -> Iterator[Finding]:
     for path, fault in each("faults", faults, Rollout):
-        nodes = _how_many(fault.nodes, validators, weights)
+        nodes = _how_many(fault.nodes, validators, weighing)
         waves = fault.waves(range(nodes))
         ends_ns = waves[-1].up_ns if waves else fault.at_ns + fault.downtime_ns
         noticed = fault.bad_version is not None and fault.bad_version.noticed_after_ns is not None

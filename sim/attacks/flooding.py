@@ -99,6 +99,9 @@ class PeerFlood(ValidatorAttack):
     victims: End | None = None
     """The validators that are flooded. Default: the leaders of this view and the next two."""
 
+    def prepare(self) -> None:
+        self._votes: dict[int, LateVotes] = {}
+
     def begin(self, me: int, now_ns: int) -> list[Edited]:
         return [Alarm(_MESSAGE, self.every_ns)]
 
@@ -116,11 +119,13 @@ class PeerFlood(ValidatorAttack):
             if self.what == "requests":
                 return request
             return answer(core.chain, request, core.parameters.sync_blocks)
-        vote = Vote(0, 0, digest("flood"), me, FORGED)
-        if self.what == "valid_votes":
-            signed = self.coalition.sign(me, VoteMessage(vote._replace(signature=b"")))
-            vote = cast("VoteMessage", signed).vote
-        return LateVotes((vote,) * self.coalition.identities)
+        if me not in self._votes:
+            vote = Vote(0, 0, digest("flood"), me, FORGED)
+            if self.what == "valid_votes":
+                signed = self.coalition.sign(me, VoteMessage(vote._replace(signature=b"")))
+                vote = cast("VoteMessage", signed).vote
+            self._votes[me] = LateVotes((vote,) * self.coalition.identities)
+        return self._votes[me]
 
 
 @dataclass(kw_only=True)

@@ -276,6 +276,8 @@ class Driver(MessageReceiver):
             return
         size = self._sizes.get(type(message))
         if size is None or not is_statement(message):
+            if self.transport.repeat(node, to, message):
+                return
             size = self._size(message)
             self._proposed(node, message, size)
         self.transport.send(node, to, message, size, ready)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from operator import is_
 from typing import Any
 
 from sim.engine.validators.traffic import Flow
 from sim.engine.validators.verification_cost import Load
-from sim.protocol.messages import Message
+from sim.protocol.messages import BlocksResponse, LateVotes, Message
 
 
 class Subject:
@@ -97,6 +98,15 @@ class Transmission:
         """What the message votes on, if receivers may count it in bulk."""
         self.form = 0
         """The bit of its form among those of its subject."""
+
+    def carries(self, message: Message) -> bool:
+        """Return whether `message` holds the very same late votes or blocks."""
+        own = self.message
+        if type(own) is BlocksResponse and type(message) is BlocksResponse:
+            ends = own.proof is message.proof and own.certificate is message.certificate
+            is_as_long = len(own.blocks) == len(message.blocks)
+            return ends and is_as_long and all(map(is_, own.blocks, message.blocks))
+        return own is message and type(own) is LateVotes
 
     def corrupted(self) -> Transmission:
         """Return the transmission as it arrives after corruption, with invalid signatures."""

@@ -342,6 +342,8 @@ class Transport:
         """Counts a node's messages to itself. These counts are never recorded."""
         self._statements: dict[type, tuple[int, Flow, int]] = {}
         """The cost, flow and loss threshold of each kind of message with one signature."""
+        self._latest: list[Transmission | None] = [None] * len(nodes)
+        """The last message of each validator to one peer, other than a statement."""
         self._receiver = receiver
         self._order_key = chance.key("validators/broadcast-order")
         self._regions = np.array([node.region for node in nodes], dtype=np.int64)
@@ -414,18 +416,37 @@ class Transport:
         Peers can ask for anything larger than a vote, so that counts towards their share of the
         uplink. An attacker does not limit itself while it attacks.
         """
-        attacked = source.attacked
-        if is_statement(message) or (attacked and attacked.is_attacking(self.queue.now_ns)):
+        if is_statement(message):
             self._send_copy(
                 source, to, self._transmission(source.id, message, size_bytes), ready_ns
             )
             return
-        if isinstance(message, Again) and size_bytes > self._limits.of(Again):
+        may_shorten = not self._attacks(source)
+        if may_shorten and isinstance(message, Again) and size_bytes > self._limits.of(Again):
             message = self._limits.shortened(message)
             size_bytes = wire_size_bytes(message, self._limits.sizes)
-        sent = self._transmission(source.id, message, size_bytes)
+        sent = self._latest[source.id] = self._transmission(source.id, message, size_bytes)
+        self._send_large(source, to, sent, ready_ns)
+
+    def repeat(self, source: Node, to: int, message: Message) -> bool:
+        """Send a message like `send` if it repeats the sender's last one, or else return False.
+
+        A flood and the replies to it repeat themselves, and so are measured and verified once.
+        """
+        sent = self._latest[source.id]
+        if sent is None or not sent.carries(message):
+            return False
+        self._send_large(source, to, sent, self.queue.now_ns)
+        return True
+
+    def _attacks(self, node: Node) -> bool:
+        return node.attacked is not None and node.attacked.is_attacking(self.queue.now_ns)
+
+    def _send_large(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
         reply = (source, source.life, to, sent, ready_ns)
-        if self._replies.ready_ns(source.id, to) <= self.queue.now_ns:
+        if self._attacks(source):
+            self._send_copy(source, to, sent, ready_ns)
+        elif self._replies.ready_ns(source.id, to) <= self.queue.now_ns:
             self._resume_reply(reply)
         elif not self._replies.hold(source.id, to, sent.size_bytes, reply):
             self.withhold(source, to, sent, OVER_SHARE)

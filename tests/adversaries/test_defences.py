@@ -7,9 +7,11 @@ from typing import Any
 
 import pytest
 
+from sim.engine.validators.transmission import Transmission
 from sim.protocol.peer_defences import LONGEST_SHUT_OUT_NS, ShutOuts, StakeShares
 from sim.settings.errors import ScenarioErrors
-from tests.engine.worlds import MS, SECOND, WEST, Ran, ran, scenario, world
+from tests.adversaries.shut_outs import campaign
+from tests.engine.worlds import AGENTS, MS, SECOND, WEST, Ran, ran, scenario, world
 
 FAIR: dict[str, Any] = {"fair_queueing": {}}
 BOTH: dict[str, Any] = {**FAIR, "shut_out": "300 ms"}
@@ -51,6 +53,47 @@ def test_fair_queueing_keeps_the_block_rate(what: str, calm: Ran, tmp_path: Path
     assert defended.metric("blocks_committed") > 0.8 * blocks
     assert defended.verdict == "met"
     assert set(named(defended, "peer_flooding")) <= set(ATTACKERS)
+
+
+@pytest.mark.parametrize("what", ["valid_votes", "requests", "blocks"])
+def test_a_repeated_message_costs_what_a_new_one_does(
+    what: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    attack = {"kind": "peer_flood", "nodes": {"ids": [3]}, "what": what, "every": "10 ms"}
+    short: dict[str, Any] = {"duration": "700 ms", "adversaries": [attack]}
+    traffic = ran(tmp_path, **short).rows("traffic")
+    monkeypatch.setattr(Transmission, "carries", lambda *_: False)
+    assert ran(tmp_path, **short).rows("traffic") == traffic
+
+
+def test_a_flooded_validator_keeps_up_and_is_not_punished(tmp_path: Path) -> None:
+    attack = {"kind": "invalid_signature_flood", "nodes": {"ids": ATTACKERS}, "every": "10 ms"}
+    attack |= {"signatures": 44, "victims": {"ids": [6]}}
+    framed = {**NETWORK, "ledger": {"min_signed": "50 %"}, "adversaries": [attack]}
+    drawn = {"leader": None, "timer_base": "200 ms"}
+    assert ran(tmp_path, **framed, consensus=drawn).metric("victim_blocks_behind") >= 5
+    defended = ran(tmp_path, **framed, consensus=drawn | BOTH)
+    assert defended.metric("victim_blocks_behind") <= 2
+    assert (defended.metric("victims_jailed"), defended.metric("victim_stake_slashed")) == (0, 0)
+
+
+def test_spam_above_the_quota_is_named_and_refused_unread(tmp_path: Path) -> None:
+    spam = {"kind": "agent_spam", "agents": {"ids": [7, 41]}, "what": "transactions"}
+    spam |= {"rate": "100 /s", "size": "1 MiB"}
+    load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.2 /s"}}}
+    agents = {**AGENTS, "workload": load, "admission": {"per_agent": {}}}
+    served = [{"metric": "transactions_committed", "at_least": 10}]
+    run = ran(tmp_path, duration="2 s", agents=agents, adversaries=[spam], expect=served)
+    assert named(run, "agent_over_quota") == [7, 41]
+    # Read whole, the spam would take 1.7 Gbit/s before its retries, and overload the gateways.
+    assert run.verdict == "met"
+    read_bytes = sum(row["from_users_bytes"] for row in run.rows("machines"))
+    assert 400 * 2**16 < read_bytes < 4 * 400 * 2**16
+
+
+def test_random_schedules_shut_out_no_honest_peer() -> None:
+    found = campaign(range(20))
+    assert set(found) == {"schedules", "blocks", "attackers"}
 
 
 def test_forgers_are_shut_out_for_a_growing_time_and_named(tmp_path: Path) -> None:

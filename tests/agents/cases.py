@@ -436,7 +436,11 @@ def fixed_cases() -> list[Case]:
     planes = (basic(), slow, busy, narrow, *directories(busy), lent, *attacked, relayed())
     quota = s.AgentQuota(rate_nhz=2 * 10**9, burst=4, token_size_bytes=2_048, transaction_factor=2)
     limited = replace(busy.admission, per_agent=replace(quota, spare=2))
-    planes += (replace(busy, admission=limited), replace(attacked[0], admission=limited))
+    large = (replace(busy.traffic[0], size_spread_bytes=80_000), *busy.traffic[1:])
+    planes += (
+        replace(busy, admission=limited, traffic=large),
+        replace(attacked[0], admission=limited),
+    )
     for seed, parameters in enumerate(planes):
         asks = [(t, t // 130 % 5) for t in range(90, 1_900, 130)]
         away = [(1_300, changes.NodeDown(0)), (1_610, changes.NodeUp(0))]

@@ -56,7 +56,7 @@ ELSEWHERE = {
     "compliance/audit_store_full": ("privileged_act_failed",),
 }
 """By scenario: rules that no drill makes fire."""
-DEFENCES = {"peer_shut_out", "peer_flooding", "operations_evicted"}
+DEFENCES = {"peer_shut_out", "peer_flooding", "operations_evicted", "agent_over_quota"}
 """Rules that fire in `test_defences.py` and `test_operations_pool.py` of `tests/adversaries`."""
 NEVER = {"messages_unaccounted"}
 """It tells that the simulator has lost a message: no scenario can ask for that."""

@@ -405,6 +405,8 @@ class Reference:
                 self.full_ns[node, bucket] = self.env.now + owed_ns
                 return True
         self.ledgers.note("over_quota")
+        unread = max(0, m.size - kinds.WINDOW_BYTES)
+        self.ledgers.machine(self.env.now, node, tables.FROM_USERS_BYTES, -unread)
         return False
 
     # -- resolve ------------------------------------------------------------------------------

@@ -423,6 +423,14 @@
   reason: a planned load stays within the rate limits
   runbook: find the agents that send so much
 
+- name: agent_over_quota
+  metric: agent_over_quota
+  over: increase
+  window: 5 s
+  threshold: 10
+  reason: one refused request and its retries stay below this
+  runbook: revoke the registration of the agent that the alert names, or raise the quota
+
 - name: agent_retries_high
   metric: agent_retries
   per: agent_messages

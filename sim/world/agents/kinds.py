@@ -4,6 +4,9 @@ from __future__ import annotations
 
 GRID_NS = 100_000_000
 """The length of a time step. Every feedback in the agent model takes at least this long."""
+WINDOW_BYTES = 65_535
+"""What an agent can send of a request before its gateway asks for more. It is the first window of a
+stream in HTTP/2."""
 NEVER = 1 << 62
 """A time later than any in a run."""
 UNDER_WAY = NEVER - 1

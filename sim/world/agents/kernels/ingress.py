@@ -267,7 +267,10 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
 
 @noinline
 def pay(plane: Any, node: int, message: Any, t: int) -> bool:
-    """Take a request's tokens from its sender's bucket or the spare; False if both lack them."""
+    """Take a request's tokens from its sender's bucket or the spare; False if both lack them.
+
+    The gateway then refuses the request by its header, so no more than one window of it is sent.
+    """
     constants, full_ns = plane.constants[0], plane.quota_ns[node]
     tokens = (np.int64(message.size_bytes) + constants.token_bytes - 1) // constants.token_bytes
     cost_ns = max(1, tokens) * constants.token_ns
@@ -279,6 +282,9 @@ def pay(plane: Any, node: int, message: Any, t: int) -> bool:
     if until_ns - t > constants.quota_burst_ns:
         bucket, until_ns = spare, max(full_ns[spare], t) + cost_ns // constants.quota_spare
     if until_ns - t > constants.quota_burst_ns:
+        plane.over_quota[message.source] += 1
+        unread = max(0, np.int64(message.size_bytes) - kinds.WINDOW_BYTES)
+        plane.counts.machines[node, FROM_USERS_BYTES] -= unread
         return False
     full_ns[bucket] = until_ns
     return True

@@ -13,11 +13,13 @@ import sim
 from sim.cli.main import app
 from sim.engine.probe import Probe
 from sim.scenario.notes.exposure import genesis_stakes
+from sim.search.worst.denial import denials
 from sim.search.worst.listed import ListedAttacks
 from sim.search.worst.networks import CalmNetwork, full_network, small_network
 from sim.search.worst.plans import EVERYBODY, VICTIM, Space, alone, space_of
 from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.request import WorstRequest
+from sim.search.worst.strategy import epochs_followed
 from sim.search.worst.trial import Job, run_job
 from sim.search.worst.words import how_it_works
 
@@ -135,8 +137,8 @@ def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> 
     kinds = list(space_for(full_network(sim.load_scenario(TEXTBOOK)), "halt").moves)
     found = search(TEXTBOOK, tmp_path, stake="15 %", trials=len(kinds), seeds=1)
     tried = found.frame("tried")["kinds"].to_list()
-    first = tried[1:][: len(kinds)]
-    assert tried[0] == "peer_flood"
+    first = tried[2:][: len(kinds)]
+    assert tried[:2] == ["peer_flood"] * 2
     assert sorted(first) == sorted(kinds) != first
     assert not found.errors
 
@@ -338,7 +340,7 @@ def test_a_missing_extra_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("goal", "most"), [("halt", 0.05), ("fork", 0.10)])
+@pytest.mark.parametrize(("goal", "most"), [("halt", 0.005), ("fork", 0.10)])
 def test_the_specified_design_breaks_cheaply_under_four_of_five_seeds(
     goal: str, most: float, tmp_path: Path
 ) -> None:
@@ -375,7 +377,7 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(tmp_path: Path) -> No
     assert found.stake <= 0.005
     assert "floods the coming leaders with forged votes" in " ".join(repr(found).split())
     assert found.best in found.front()
-    assert found.frame("history")["stake_percent"][0] == 0.374  # 30,000 of 8,030,000
+    assert found.frame("history")["stake_percent"][0] == 0.188  # 15,000 of 8,015,000
     scenario["consensus"] |= {"fair_queueing": {}}
     network = full_network(sim.load_scenario(scenario))
     attacked = network.under(found.best.adversaries, 1)
@@ -397,7 +399,51 @@ def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: P
     agents["admission"] = {"per_agent": {}}
     found = search({**scenario, "agents": agents}, tmp_path, "deny", seeds=1)
     assert (found.stake, found.exit_code) == (None, 0)
-    assert "with up to 1 spamming agent" in found.answer()
-    assert max(each.mean("damage") for each in found.tried) < 0.05
+    assert "with up to 4 spamming agents." in found.answer()
+    assert max(each.mean("damage") for each in found.tried if each.spammers == 1) < 0.05
     with pytest.raises(ValueError, match="needs a scenario with agents"):
         search(TINY, tmp_path, "deny")
+
+
+def served_by(gateways: list[int], **more: Any) -> dict[str, Any]:
+    """Return a network in which validator 0 has a tenth of the stake."""
+    load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.3 /s"}}}
+    agents = {"count": 24, "placement": [WEST], "workload": load, "gateways": {"ids": gateways}}
+    stake = {"kind": "listed", "amounts": [10**6] + [2_250_000] * 4}
+    return {
+        **TINY,
+        "validators": {"count": 5, "placement": [WEST], "stake": stake},
+        "request_deadline": "1 s",
+        "agents": {**agents, "admission": {"per_agent": {}}, **more},
+    }
+
+
+def test_the_only_gateway_denies_service_by_passing_nothing_on(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sim.search.worst.denial._SPAM", [("transactions", 1 << 20)])
+    found = search(served_by([0]), tmp_path, "deny", seeds=1)
+    assert found.best.price == (0.1, 1, 0, 0)
+    assert "validators (1) pass no traffic on" in dict(found.card().lines)["how"]
+    assert shows("deny", found.scenario_file)
+    assert found.plot()
+
+
+def test_deny_tries_the_parts_that_a_scenario_has() -> None:
+    def kinds(**more: Any) -> set[str]:
+        scenario, found = served_by([0, 1], **more), set()
+        for each in denials(sim.load_scenario(scenario), 1):
+            parts = {"adversaries": list(each.adversaries), "faults": list(each.faults)}
+            attacked = sim.load_scenario(scenario | parts)
+            found |= {part.kind for part in (*attacked.adversaries, *attacked.faults)}
+        return found - {"agent_spam", "registration_flood", "link_loss", "link_delay"}
+
+    assert kinds(failover={}, transaction_fanout=2) == {"lying_host", "crash", "withhold_batches"}
+    dht = {"routing": {"kind": "kademlia", "nodes": {"kind": "agents"}, "k": 2}}
+    assert kinds(directory=dht) == {"lookup_drop", "table_poisoning"}
+
+
+def test_a_window_stated_as_a_time_lengthens_the_runs() -> None:
+    timed = {**TINY, "ledger": {"block_time": "1 s"}, "quorum": {"window": "30 s"}}
+    # Five epochs of six blocks fill the window.
+    assert epochs_followed(full_network(sim.load_scenario(timed))) == 4 + 5

@@ -15,24 +15,24 @@ from sim.settings.quantities import DURATION, SHARE
 from sim.world.crypto import schemes
 from sim.world.crypto.costs import load_costs
 
-FLOODERS = 6
-"""The most identities. Each may take half of a victim's CPU time, so six ask for three times it."""
+FLOODERS = (3, 6)
+"""The numbers of identities that are tried. Each may take half of a victim's CPU time or uplink, so
+three are the fewest that ask for more than there is."""
+_REQUEST_NS = 20 * 10**6
+"""The time between requests. The 14 blocks of 150 validators take 13 ms of a 6 Gbit/s uplink."""
 _FASTEST_NS = 5 * 10**6
 """Volleys are at least this far apart, because every message has to be simulated."""
 
 
 def flood_plans(calm: Scenario, goal: str) -> list[dict[str, Any]]:
-    """Return the floods of votes that may reach a goal.
-
-    A flood of requests is left out, because its replies take minutes to simulate.
-    """
+    """Return the floods that may reach a goal: against the CPU, and against the uplink."""
     if calm.protocol.kind != "creto" or goal not in ("halt", "slow", "isolate"):
         return []
     votes = "forged_votes" if calm.consensus.shut_out_ns is None else "valid_votes"
-    return [{"flood": votes, "aimed": goal == "isolate"}]
+    return [{"flood": what, "aimed": goal == "isolate"} for what in (votes, "requests")]
 
 
-def flood_stake_ppm(calm: Scenario, identities: int = FLOODERS) -> int:
+def flood_stake_ppm(calm: Scenario, identities: int) -> int:
     """Return the share of all stake that some new identities need, rounded up to 0.001 %."""
     own = identities * calm.ledger.min_stake
     return -(-own * PPM // (10 * (own + sum(genesis_stakes(calm.validators))))) * 10
@@ -40,10 +40,10 @@ def flood_stake_ppm(calm: Scenario, identities: int = FLOODERS) -> int:
 
 def flood(calm: Scenario, plan: Mapping[str, Any], stake_ppm: int, victim: int) -> list[Any]:
     """Return the attack by as many identities as a stake pays for, or none if it pays for none."""
-    count = sum(flood_stake_ppm(calm, k + 1) <= stake_ppm for k in range(FLOODERS))
+    count = sum(flood_stake_ppm(calm, k + 1) <= stake_ppm for k in range(FLOODERS[-1]))
     costs = schemes.applied(calm.signatures, load_costs(calm.crypto.costs, calm.crypto.suite))[1]
     work_ns = calm.validators.count * costs.verify_ns // calm.validators.workers.consensus
-    every_ns = max(_FASTEST_NS, 2 * work_ns)
+    every_ns = _REQUEST_NS if plan["flood"] == "requests" else max(_FASTEST_NS, 2 * work_ns)
     attack = {
         "kind": "peer_flood",
         "nodes": {"stake": SHARE.format(flood_stake_ppm(calm, count)), "identities": count},

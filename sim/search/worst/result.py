@@ -49,20 +49,26 @@ class Attempt:
     validators: int
     """The number of genesis validators of the network."""
     adversaries: list[dict[str, Any]]
-    """The attacks, as a scenario states them."""
+    """The attacks, and any faults that the attacker causes, as a scenario states them."""
     outcomes: tuple[AttackOutcome, ...]
     agents: int = 0
     """The number of agents, if the attack aims at one. Its identities are then DHT nodes."""
     spammers: int = 0
-    """The number of agents that send spam."""
+    """The number of agents that attack the others' service, mostly with spam."""
     spam_bits_per_s: int = 0
+    deed: str = ""
+    """What an attack on the agents' service does, unless that is spam."""
 
     @classmethod
     def unstaked(cls, found: Unstaked) -> Attempt:
         scenario, attacks = found.attacked.scenario, found.attacked.plain["adversaries"][:1]
-        agents = 0 if scenario.agents is None or found.spammers else scenario.agents.count
-        count, spam = scenario.validators.count, (found.spammers, found.spam_bits_per_s)
-        return cls(Share(0), found.identities, count, attacks, found.outcomes, agents, *spam)
+        count, denial = scenario.validators.count, found.denial
+        if denial is not None:
+            stake, attacks = Share(denial.stake_ppm / PPM), [*denial.faults, *denial.adversaries]
+            service = denial.agents, denial.bits_per_s, denial.deed
+            return cls(stake, denial.validators, count, attacks, found.outcomes, 0, *service)
+        agents = 0 if scenario.agents is None else scenario.agents.count
+        return cls(Share(0), found.identities, count, attacks, found.outcomes, agents)
 
     @classmethod
     def of(cls, tested: TestedAttack, strategy: Strategy) -> Attempt:
@@ -106,8 +112,8 @@ class Attempt:
     @property
     def means(self) -> str:
         """What the attacker has, such as "5 % of the stake"."""
-        if self.spammers:
-            return plural(self.spammers, "spamming agent")
+        if self.spammers and not self.stake:
+            return plural(self.spammers, "agent" if self.deed else "spamming agent")
         if self.agents:
             return identities_text(self.identities, "DHT ")
         return f"{share_text(self.stake)} of the stake" if self.stake else "no stake"
@@ -210,6 +216,8 @@ class Worst(Answer):
             return "There is no answer, because no attack has been tried to its end."
         if best is None and self.request.goal == "deny":
             most = max(self.tried, key=lambda each: each.spammers).means
+            if (staked := max(self.tried, key=lambda each: each.stake)).stake:
+                most += f", or {staked.means}"
             return (
                 f"No attack was found to {goal} with up to {most}. "
                 "This does not show that there is none."
@@ -316,7 +324,8 @@ def _price_text(attempt: Attempt) -> str:
 
 def _table(points: list[Attempt]) -> TextTable:
     """Return the damage over the stake, or over the number of DHT identities."""
-    is_dht, is_spam = any(each.agents for each in points), any(each.spammers for each in points)
+    is_dht = any(each.agents for each in points)
+    is_spam = any(each.spammers or each.deed for each in points)
     rows = []
     for each in points:
         cost = [str(each.validators), share_text(each.stake), str(each.identities)]
@@ -324,24 +333,33 @@ def _table(points: list[Attempt]) -> TextTable:
         if is_dht:
             cost = [f"{each.agents:,}", str(each.identities)]
         if is_spam:
-            cost = [f"{each.spammers:,}"]
+            cost = [each.means]
         runs = f"{each.row()['reached']} of {len(each.outcomes)}"
         rows.append([*cost, share_text(each.mean("damage")), runs])
     heads = ("validators", "stake", "identities", "weight", "damage")
     shown: tuple[str, ...] = (
         ("agents", "DHT identities", "lookups that failed") if is_dht else heads
     )
-    shown = ("spamming agents", "honest requests late or lost") if is_spam else shown
+    shown = ("attacker", "honest requests late or lost") if is_spam else shown
     return TextTable((*shown, "runs that reached it"), rows, labels=0)
 
 
+def _doers(attempt: Attempt) -> str:
+    """Return who carries out an attack on the agents' service."""
+    who = "validators" if attempt.stake else "agents"
+    return f"The attacker's {who} ({attempt.identities or attempt.spammers:,})"
+
+
 def _attack_lines(attempt: Attempt) -> list[tuple[str, str]]:
+    how = attempt.deed and f"{_doers(attempt)} {attempt.deed}."
     told = [
-        ("how", how_it_works(attempt.adversaries, attempt.validators)),
+        ("how", how or how_it_works(attempt.adversaries, attempt.validators)),
         ("attack", "\n".join(map(flow, attempt.adversaries))),
     ]
     if not attempt.stake:
         return [*told, ("loss", "The attacker has no stake to lose.")]
+    if attempt.deed:
+        return told
     burned, jailed = attempt.mean("burned"), max(each.jailed for each in attempt.outcomes)
     loss = "No stake was burned, and no identity jailed, by the end of the runs."
     if burned or jailed:
@@ -362,7 +380,7 @@ def _attack_lines(attempt: Attempt) -> list[tuple[str, str]]:
 
 
 def _unstaked_text(tried: Sequence[Attempt]) -> str:
-    """Return what was tried without stake, and the most damage that it did."""
+    """Return what was tried without stake or against the agents' service, and its damage."""
     parts = []
     if on_dht := [each for each in tried if each.agents]:
         kinds = ", ".join(dict.fromkeys(each["kind"] for each in DHT_MOVES))
@@ -372,12 +390,14 @@ def _unstaked_text(tried: Sequence[Attempt]) -> str:
             f"{kinds} with up to {most}: up to {failed} of the lookups for one agent failed. It "
             f"counts as hidden from {share_text(1 - FOUND_PPM / PPM)} on."
         )
-    if spam := [each for each in tried if each.spammers]:
+    if spam := [each for each in tried if each.spammers and not each.deed]:
         damage = share_text(max(each.mean("damage") for each in spam))
         parts.append(
             f"agent_spam with up to {spam[-1].means}: up to {damage} of the honest transactions "
             "or messages were late or lost."
         )
+        others = ((each, share_text(each.mean("damage"))) for each in tried if each.deed)
+        parts += [f"{_doers(each)} {each.deed}: {damage}." for each, damage in others]
     elif corrupted := [each for each in tried if not each.agents]:
         damage = share_text(corrupted[-1].mean("damage"))
         parts.append(f"Corruption alone did {damage} damage on {corrupted[-1].network}.")
@@ -406,16 +426,20 @@ def scope_of(
     """Return what a search tried and what it left out, as labelled sentences."""
     alone = [("without stake", _unstaked_text(unstaked))] if unstaked else []
     if strategy.request.goal == "deny":
-        others = "spam at other rates or at chosen gateways; attacks on the registry and the DHT"
-        return (*alone, ("not tried", f"{others}; attacks with stake, such as a halt"))
+        untried = (
+            "whatever is not named above, such as spam at other rates or at chosen gateways, "
+            "gateways that drop traffic but keep voting, and a halt"
+        )
+        return (*(("tried", text) for _, text in alone), ("not tried", untried))
     if any(each.reached for each in unstaked) and not strategy.tried:
         return (*alone, ("not tried", "attacks with stake"))
     space, small, used = strategy.space, strategy.small, strategy.runs.used
     moves = Counter(t.plan[role] for t in strategy.tried for role in {"main", "second"} & {*t.plan})
     kinds = ", ".join(f"{kind} ({moves[kind]})" for kind in space.moves if moves[kind])
     blocks = epochs_followed(small) * small.epoch_blocks
+    count = (strategy.full if strategy.is_below_small and not moves else small).count
     tried = (
-        f"{plural(len(strategy.tried), 'attack')} on {small.count} validators, each for up to "
+        f"{plural(len(strategy.tried), 'attack')} on {count} validators, each for up to "
         f"{blocks} blocks; {plural(len(used), 'run')} and {clock(sum(o.cpu_s for o in used))} of "
         f"CPU time in all. Kinds: {kinds or 'none'}."
     )
@@ -429,15 +453,20 @@ def scope_of(
     ]
     if floods:
         tried += f" Of these, floods of {' and of '.join(floods)} ran at full size only."
-    if undrawn := [kind for kind in space.moves if not moves[kind]]:
+    if strategy.is_below_small:
+        tried += (
+            " The search ended there, because one identity of its small network costs more. "
+            "`sim.price_attacks` prices the known attacks by votes."
+        )
+    elif undrawn := [kind for kind in space.moves if not moves[kind]]:
         tried += f" More trials would also try {', '.join(undrawn)}."
-    on_agents = "attacks on agents and the DHT"
+    on_agents = "attacks on agents, gateways, relays, failover and the DHT (see the goal `deny`)"
     if "dht" in strategy.request.powers:
         on_agents = "table_poisoning and attacks on agents' traffic"
     untried = (
-        f"{', '.join(space.not_tried())}; {on_agents}; {'other ' * bool(floods)}floods against "
-        f"several validators; more than two kinds together; more than {IDENTITIES_PER_VALIDATOR} "
-        "identities per validator."
+        f"{', '.join(space.not_tried())}; {on_agents}; attacks on a validator that is catching up "
+        f"by state sync; {'other ' * bool(floods)}floods against several validators; more than "
+        f"two kinds together; more than {IDENTITIES_PER_VALIDATOR} identities per validator."
     )
     without = [("left out", f"{', '.join(left_out)} of the scenario")] if left_out else []
     calm = strategy.full.calm

@@ -76,4 +76,4 @@ def _without_attack(job: Job) -> Job:
     """Return the control of a job. Only attacks name victims, so for `isolate` they stay idle."""
     attacks, end_ns = job.scenario.adversaries, job.scenario.duration_ns
     idle = (replace(each, start_ns=end_ns) for each in attacks if job.goal == "isolate")
-    return replace(job, scenario=replace(job.scenario, adversaries=tuple(idle)))
+    return replace(job, scenario=replace(job.scenario, adversaries=tuple(idle), faults=()))

@@ -14,11 +14,13 @@ import random
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from itertools import product
 from typing import Any
 
+from sim.engine.validators.protocol_parameters import quorum_parameters
 from sim.extras import missing_library
 from sim.protocol.units import PPM
-from sim.search.worst.floods import flood_plans, flood_stake_ppm
+from sim.search.worst.floods import FLOODERS, flood_plans, flood_stake_ppm
 from sim.search.worst.listed import LISTED
 from sim.search.worst.networks import Attacked, CalmNetwork
 from sim.search.worst.plans import Plan, Space, simpler
@@ -72,7 +74,7 @@ def epochs_followed(network: CalmNetwork) -> int:
         return 3
     epochs = 3 if calm.weights.stake_ppm == PPM else 4
     if calm.quorum.adaptive is not False:
-        epochs = 4 + calm.quorum.window_epochs
+        epochs = 4 + quorum_parameters(calm).window_epochs
     return epochs + network.epochs_to_join
 
 
@@ -191,10 +193,10 @@ class Strategy:
 
     def flood(self) -> None:
         """Try floods from a few identities at full size, until one reaches the goal."""
-        stake_ppm = self.request.stake_ppm or flood_stake_ppm(self.full.calm)
-        if stake_ppm > max(STAKES_PPM[_TOP], self.request.stake_ppm or 0):
-            return
-        for plan in flood_plans(self.full.calm, self.request.goal):
+        calm, given = self.full.calm, self.request.stake_ppm
+        stakes_ppm = [flood_stake_ppm(calm, count) for count in FLOODERS]
+        stakes_ppm = [given] if given else [ppm for ppm in stakes_ppm if ppm <= STAKES_PPM[_TOP]]
+        for plan, stake_ppm in product(flood_plans(calm, self.request.goal), stakes_ppm):
             self.status(f"trying a flood on {self.full.count} validators")
             tested = self.test(self.full, plan, stake_ppm)
             self._keep(tested)
@@ -203,6 +205,13 @@ class Strategy:
                 self._score(tested, stake_ppm)
             if tested.reached:
                 return
+
+    @property
+    def is_below_small(self) -> bool:
+        """Whether the confirmed attack costs less than a single identity of the small network."""
+        if self.confirmed is None or self.request.stake_ppm or not self.small.is_main:
+            return False
+        return self.confirmed.stake_ppm < flood_stake_ppm(self.small.calm, 1)
 
     def explore(self) -> None:
         """Try as many different plans as the request asks for, or all that there are."""

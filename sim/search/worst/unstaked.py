@@ -3,7 +3,7 @@
 If one of them succeeds at full size, no attack can be cheaper, and the search ends. DHT identities
 aim at an agent. Their price is the least number of them that makes its lookups fail.
 
-The goal `deny` is searched here too, since spam costs agents and no stake.
+The goal `deny` is searched here too, since its attacks need no small network.
 """
 
 from __future__ import annotations
@@ -14,10 +14,11 @@ from typing import Any
 
 from sim.scenario.model import Scenario, validate
 from sim.search.errors import Unworkable
+from sim.search.worst.denial import Denial, denials
 from sim.search.worst.networks import Attacked, CalmNetwork, findings_text, stated
 from sim.search.worst.strategy import Strategy
 from sim.search.worst.trial import AttackOutcome, Job
-from sim.settings.quantities import DURATION, SIZE
+from sim.settings.quantities import DURATION
 
 SMALL_AGENTS = 2_000
 """The number of agents on which attacks on the DHT are compared."""
@@ -28,11 +29,6 @@ DHT_MOVES: tuple[dict[str, Any], ...] = (
     {"kind": "lookup_misroute"},
     {"kind": "lookup_drop"},
 )
-SPAM_PER_S = 10
-SPAM_MOVES = (("transactions", 1 << 20), ("transactions", 5 << 10), ("messages", 1 << 20))
-"""What spamming agents send, and its size in bytes."""
-_SPAMMERS = (6_400, 1_600, 400, 100)
-"""One in so many agents sends spam."""
 _LOOKUPS = 200
 """So many lookups for the victim are sent in the first second of a run."""
 _NO_LOAD = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.000001 /s"}}}
@@ -49,8 +45,7 @@ class Unstaked:
     identities: int
     """The number of DHT identities, or 0 for corruption."""
     outcomes: tuple[AttackOutcome, ...]
-    spammers: int = 0
-    spam_bits_per_s: int = 0
+    denial: Denial | None = None
 
     @property
     def reached(self) -> bool:
@@ -70,7 +65,7 @@ class PowerSearch:
     def search(self) -> None:
         """Try each granted power alone, until one reaches the goal at full size."""
         if self._strategy.request.goal == "deny":
-            self._search_spam()
+            self._search_denial()
         if "dht" in self._strategy.request.powers:
             self._search_dht()
         if self.confirmed is None and self._strategy.space.corruption is not None:
@@ -79,13 +74,15 @@ class PowerSearch:
             if self._corrupted(small).reached and (found := self._corrupted(full)).reached:
                 self.confirmed = found
 
-    def _run(self, runs: list[tuple[Attacked, Job]], identities: int, **spam: int) -> Unstaked:
+    def _run(
+        self, runs: list[tuple[Attacked, Job]], identities: int, denial: Denial | None = None
+    ) -> Unstaked:
         """Run an attack under its first seed, and under the others if it succeeds there."""
         jobs = [job for _, job in runs]
         outcomes = self._strategy.runs.outcomes(jobs[:1])
         if outcomes[0].reached:
             outcomes += self._strategy.runs.outcomes(jobs[1:])
-        found = Unstaked(runs[0][0], identities, tuple(outcomes), **spam)
+        found = Unstaked(runs[0][0], identities, tuple(outcomes), denial)
         if found not in self.tried:
             self.tried.append(found)
             if found.reached:
@@ -100,35 +97,29 @@ class PowerSearch:
             runs.append((attacked, strategy.job(network, attacked)))
         return self._run(runs, 0)
 
-    def _search_spam(self) -> None:
-        """Quadruple the spamming agents until honest ones are denied their service."""
-        assert self._scenario.agents is not None
-        for count in sorted({max(1, self._scenario.agents.count // each) for each in _SPAMMERS}):
-            self._strategy.status(f"trying spam from {count:,} agents")
-            for what, size_bytes in SPAM_MOVES:
-                attack: dict[str, Any] = {"kind": "agent_spam", "agents": {"random": count}}
-                attack["what"] = what
-                attack |= {"rate": f"{SPAM_PER_S} /s", "size": SIZE.format(size_bytes)}
-                bits = 8 * count * SPAM_PER_S * size_bytes
-                found = self._run(self._spam([attack]), 0, spammers=count, spam_bits_per_s=bits)
-                if found.reached:
-                    self.confirmed = found
-                    return
+    def _search_denial(self) -> None:
+        """Try the attacks on the agents' service, until one denies it to the honest ones."""
+        seeds = self._strategy.seeds(self._strategy.full)
+        # An attack by validators is left out if some seed deals nobody a stake that is so small.
+        for by_seed in zip(*(denials(self._scenario, seed) for seed in seeds), strict=False):
+            self._strategy.status(f"tried {len(self.tried)} attacks on the agents' service")
+            found = self._run(list(map(self._denied, by_seed, seeds)), 0, by_seed[0])
+            if found.reached:
+                self.confirmed = found
+                return
 
-    def _spam(self, attacks: list[dict[str, Any]]) -> list[tuple[Attacked, Job]]:
-        """Return the runs of the scenario's validators and agents under some attacks."""
-        duration = DURATION.format(3 * self._scenario.deadline_ns)
-        given, runs = stated(self._scenario), []
+    def _denied(self, denial: Denial, seed: int) -> tuple[Attacked, Job]:
+        """Return the run of the scenario's validators and agents under an attack."""
+        given = stated(self._scenario)
         kept = {key: given[key] for key in ("agents", "request_deadline") if key in given}
-        for seed in self._strategy.seeds(self._strategy.full):
-            plain = self._strategy.full.plain | kept
-            plain |= {"duration": duration, "seed": seed, "adversaries": attacks}
-            scenario, findings = validate(plain)
-            if scenario is None:
-                raise Unworkable(f"the agents cannot run alone: {findings_text(findings)}")
-            job = Job(scenario=scenario, goal="deny", blocks=0, epoch_blocks=0)
-            runs.append((Attacked(plain, scenario, 0), job))
-        return runs
+        plain = self._strategy.full.plain | kept
+        plain |= {"duration": DURATION.format(3 * self._scenario.deadline_ns), "seed": seed}
+        plain |= {"adversaries": list(denial.adversaries), "faults": list(denial.faults)}
+        scenario, findings = validate(plain)
+        if scenario is None:
+            raise Unworkable(f"the agents cannot run alone: {findings_text(findings)}")
+        job = Job(scenario=scenario, goal="deny", blocks=0, epoch_blocks=0)
+        return Attacked(plain, scenario, 0), job
 
     def _search_dht(self) -> None:
         """Double the identities until some attack hides the victim, and then price that attack."""

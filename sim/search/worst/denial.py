@@ -1,0 +1,108 @@
+"""The attacks on the agents' service that the goal `deny` tries, in the order of their price.
+
+Agents are free, so their attacks come first. Validators then act through faults of their own links
+and machines, which strike their votes and proposals too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from sim.engine.agents.parameters import registration_bytes
+from sim.engine.genesis import stakes
+from sim.protocol.units import PPM
+from sim.scenario.model import Scenario
+from sim.scenario.rules.agents import dht_nodes
+from sim.settings.quantities import DURATION, SIZE
+from sim.settings.selection import up_to_share
+from sim.world.agents.directory_settings import AgentNodes, OneHop
+from sim.world.chance import Chance
+
+_PER_S = 10
+_SPAM = (("transactions", 1 << 20), ("transactions", 5 << 10), ("messages", 1 << 20))
+"""What spamming agents send, and its size in bytes."""
+_SPAMMERS = (6_400, 1_600, 400, 100, 25)
+"""One in so many agents sends spam."""
+_OTHERS = 100
+"""One in so many agents floods the registry, or lies in the DHT."""
+_LATEST_NS = 600 * 10**9
+"""The longest delay that a link fault may have."""
+_STAKE_PPM = 100_000
+"""The attacker's validators are the smallest ones, with at most this share of the stake."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Denial:
+    """An attack on the agents' service, as a scenario states it, with its price."""
+
+    deed: str = ""
+    """What its agents or validators do, in words that follow "they". It is empty for spam."""
+    adversaries: tuple[dict[str, Any], ...] = ()
+    faults: tuple[dict[str, Any], ...] = ()
+    agents: int = 0
+    bits_per_s: int = 0
+    """What its agents send, without retries."""
+    validators: int = 0
+    stake_ppm: int = 0
+
+
+def denials(scenario: Scenario, seed: int) -> Iterator[Denial]:
+    """Yield the attacks that apply to a scenario with agents. The seed deals the stakes."""
+    agents = scenario.agents
+    assert agents is not None
+    for count in sorted({max(1, agents.count // each) for each in _SPAMMERS}):
+        for what, size_bytes in _SPAM:
+            spam = _flood("agent_spam", count) | {"what": what, "size": SIZE.format(size_bytes)}
+            bits = 8 * count * _PER_S * size_bytes
+            yield Denial(adversaries=(spam,), agents=count, bits_per_s=bits)
+    count = max(1, agents.count // _OTHERS)
+    flood: dict[str, Any] = {"adversaries": (_flood("registration_flood", count),), "agents": count}
+    flood["bits_per_s"] = 8 * count * _PER_S * registration_bytes(agents)
+    yield Denial(deed="flood the registry", **flood)
+    yield from _on_dht(scenario)
+    yield from _by_validators(scenario, seed, flood)
+
+
+def _flood(kind: str, count: int) -> dict[str, Any]:
+    return {"kind": kind, "agents": {"random": count}, "rate": f"{_PER_S} /s"}
+
+
+def _on_dht(scenario: Scenario) -> Iterator[Denial]:
+    assert scenario.agents is not None
+    routing = scenario.agents.directory.routing
+    if isinstance(routing, OneHop) or not isinstance(routing.nodes, AgentNodes):
+        return
+    count = max(1, dht_nodes(scenario.agents, scenario.validators) // _OTHERS)
+    for deed, attack in (
+        ("answer no query in the DHT", {"kind": "lookup_drop"}),
+        ("poison half of the DHT's contacts", {"kind": "table_poisoning", "contacts": "50 %"}),
+    ):
+        yield Denial(deed=deed, adversaries=({**attack, "nodes": {"random": count}},), agents=count)
+
+
+def _by_validators(scenario: Scenario, seed: int, flood: dict[str, Any]) -> Iterator[Denial]:
+    agents, dealt = scenario.agents, stakes(scenario.validators, Chance(seed, 0))
+    ids = up_to_share(dealt, _STAKE_PPM, heaviest=False)
+    if agents is None or not ids:
+        return
+    own, late = {"ids": list(ids)}, DURATION.format(min(scenario.deadline_ns, _LATEST_NS))
+    drop = {"kind": "link_loss", "from": own, "at": "0 s"}
+    moves: dict[str, dict[str, Any]] = {
+        "pass no traffic on": {"faults": (drop,)},
+        f"pass traffic on {late} late": {
+            "faults": ({**drop, "kind": "link_delay", "amount": late},)
+        },
+    }
+    if agents.transaction_relays or agents.transaction_fanout:
+        moves["relay no batches"] = {"adversaries": ({"kind": "withhold_batches", "relays": own},)}
+    if isinstance(agents.directory.routing, OneHop):
+        lie = {"kind": "lying_host", "hosts": own, "lie": "deny"}
+        moves["deny the records that they host"] = {"adversaries": (lie,)}
+    if agents.failover is not None:
+        crash = {"kind": "crash", "nodes": own, "at": "0 s"}
+        moves["force a failover while the registry is flooded"] = {"faults": (crash,), **flood}
+    stake_ppm = sum(dealt[who] for who in ids) * PPM // sum(dealt)
+    for deed, move in moves.items():
+        yield Denial(deed=deed, validators=len(ids), stake_ppm=stake_ppm, **move)

@@ -340,18 +340,20 @@ def test_a_missing_extra_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("goal", "most"), [("halt", 0.005), ("fork", 0.10)])
-def test_the_specified_design_breaks_cheaply_under_four_of_five_seeds(
-    goal: str, most: float, tmp_path: Path
-) -> None:
-    grant = "partition" if goal == "fork" else ()
+def test_a_flood_halts_the_specified_design_with_three_identities(tmp_path: Path) -> None:
+    found = search("million_agents", tmp_path, seeds=1)
+    assert (found.stake, found.best.identities, found.is_complete) == (0.00177, 3, True)
+
+
+@pytest.mark.slow
+def test_the_specified_design_forks_cheaply_under_four_of_five_seeds(tmp_path: Path) -> None:
     found = [
         search(
-            "million_agents", tmp_path / str(seed), goal, grant=grant, seed=seed, workers=2
+            "million_agents", tmp_path / str(seed), "fork", grant="partition", seed=seed, workers=2
         ).stake
         for seed in range(1, 6)
     ]
-    assert sum(stake is not None and stake <= most for stake in found) >= 4, found
+    assert sum(stake is not None and stake <= 0.10 for stake in found) >= 4, found
 
 
 @pytest.mark.slow
@@ -377,6 +379,8 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(tmp_path: Path) -> No
     assert found.stake <= 0.005
     assert "floods the coming leaders with forged votes" in " ".join(repr(found).split())
     assert found.best in found.front()
+    assert found.is_complete
+    assert "The search ended there" in dict(found.scope)["tried"]
     assert found.frame("history")["stake_percent"][0] == 0.188  # 15,000 of 8,015,000
     scenario["consensus"] |= {"fair_queueing": {}}
     network = full_network(sim.load_scenario(scenario))

@@ -181,7 +181,7 @@ def _within(budget_s: float, strategy: Strategy, powers: PowerSearch) -> bool:
     for step, share in steps:
         strategy.runs.deadline_s = began_s + share * budget_s
         with suppress(OutOfTime):
-            if step == strategy.lower or not strategy.is_below_small:
+            if step in (strategy.flood, strategy.lower) or not strategy.is_below_small:
                 step()
             ended += 1
         if powers.confirmed is not None or strategy.request.goal == "deny":

@@ -367,11 +367,11 @@ def test_the_repaired_design_needs_a_third_of_the_stake(goal: str, tmp_path: Pat
 def test_a_flood_is_found_unless_peers_are_served_by_stake(tmp_path: Path) -> None:
     scenario = {
         **TINY,
-        "validators": {"count": 8, "workers": {"consensus": 1}, "placement": [WEST]},
+        "validators": {"count": 16, "workers": {"consensus": 1}, "placement": [WEST]},
         "signatures": {"kind": "custom", "size": "1 KiB", "sign": "100 us", "verify": "2 ms"},
         "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
         "quorum": {"adaptive": False},
-        "ledger": {"min_stake": 5_000},
+        "ledger": {"min_stake": 10_000},
         "consensus": {**QUICK, "timer_base": "200 ms"},
     }
     found = search(scenario, tmp_path, trials=1, seeds=1, small=4)
@@ -381,7 +381,7 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(tmp_path: Path) -> No
     assert found.best in found.front()
     assert found.is_complete
     assert "The search ended there" in dict(found.scope)["tried"]
-    assert found.frame("history")["stake_percent"][0] == 0.188  # 15,000 of 8,015,000
+    assert found.frame("history")["stake_percent"][0] == 0.188  # 30,000 of 16,030,000
     scenario["consensus"] |= {"fair_queueing": {}}
     network = full_network(sim.load_scenario(scenario))
     attacked = network.under(found.best.adversaries, 1)

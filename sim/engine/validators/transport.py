@@ -343,7 +343,6 @@ class Transport:
         self._statements: dict[type, tuple[int, Flow, int]] = {}
         """The cost, flow and loss threshold of each kind of message with one signature."""
         self._latest: list[Transmission | None] = [None] * len(nodes)
-        """The last message of each validator to one peer, other than a statement."""
         self._receiver = receiver
         self._order_key = chance.key("validators/broadcast-order")
         self._regions = np.array([node.region for node in nodes], dtype=np.int64)
@@ -366,7 +365,6 @@ class Transport:
         """Records single messages; None if nothing does."""
         self.cross_tunnel: Callable[[int, int, int, int], int] | None = None
         """`TunnelTraffic.cross`, or None if the scenario has no tunnels."""
-        self._region_count = traffic.regions
         self._limits, self._bounds = limits, bounds
         bounds.watch(limits, [node.validator for node in nodes])
         cpus = [node.cpu.workers for node in nodes]
@@ -453,7 +451,7 @@ class Transport:
 
     def withhold(self, source: Node, to: int, sent: Transmission, reason: str) -> None:
         """Count a reply or a forwarded copy that is never sent."""
-        pair = source.region * self._region_count + self.nodes[to].region
+        pair = source.region * self.traffic.regions + self.nodes[to].region
         sent.flow.offer(pair, 0)
         self.traffic.lost(reason, sent.message, pair, 0)
         if reason == OVER_SHARE and self._fair:
@@ -557,7 +555,7 @@ class Transport:
             elif to != source.id and ruled is not None:
                 self.multiplied_bytes += size
                 target = self.nodes[to]
-                pair = source.region * self._region_count + target.region
+                pair = source.region * self.traffic.regions + target.region
                 sent.flow.offer(pair, size)
                 self.lose(self._new_copy(source, target, pair, sent, ready_ns), "link_rule")
 
@@ -602,7 +600,7 @@ class Transport:
         """
         target = self.nodes[to]
         size = sent.size_bytes
-        pair = source.region * self._region_count + target.region
+        pair = source.region * self.traffic.regions + target.region
         sent.flow.offer(pair, size)
         if sent.risk and bits & LOSS_MASK < sent.risk:
             delay += self.retransmission(source.region, target.region, size, delay, bits)

@@ -47,7 +47,7 @@ def test_the_scenario_of_the_directory_is_met(name: str) -> None:
 
 def test_every_scenario_is_of_a_kind_that_is_run() -> None:
     found = {path.stem for path in (ROOT / "scenarios").glob("*.yaml")}
-    assert found == {*QUICK, *DIRECTORY, *MILLION, "a_day"}
+    assert found == {*QUICK, *DIRECTORY, *MILLION, "a_day", "million_agents_daily"}
 
 
 def test_files_named_in_the_documentation_exist() -> None:

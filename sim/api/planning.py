@@ -35,6 +35,7 @@ def plan(
     min_validators: int | None = None,
     min_per_region: int = 1,
     keep_government: bool = False,
+    edge_gateways: bool = False,
     ranges: dict[str, str] | None = None,
     prices: PriceSource = None,
     replicates: int = 3,
@@ -61,6 +62,8 @@ def plan(
         min_validators: The fewest validators to consider. The default is one per region.
         min_per_region: The fewest validators, and so gateways, in each of the scenario's regions.
         keep_government: Whether agents of government regions must stay in these after a loss.
+        edge_gateways: Whether to put machines that are not validators in front of those that
+            cannot hold the connections of their agents.
         ranges: Uncertain assumptions, which give the bill a range: scenario keys or
             "assumed_prices", each with a text such as "2 kB..8 kB".
         prices: A table of prices that replace or add to the built-in ones: a path, a data
@@ -82,6 +85,7 @@ def plan(
     asked |= {"survive": survive, "keep_validators": keep_validators}
     asked |= {"min_validators": min_validators, "min_per_region": min_per_region}
     asked |= {"keep_government": keep_government, "ranges": ranges, "replicates": replicates}
+    asked |= {"edge_gateways": edge_gateways}
     request = request_of(loaded, {"low": low, "expected": agents, "high": high}, **asked)
     with Work(workers, progress, budget) as work, suppress(OutOfTime):
         table = price_table(prices)

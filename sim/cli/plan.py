@@ -46,6 +46,9 @@ _PerRegion = Annotated[int, typer.Option(min=1, help="Fewest validators in each 
 _Government = Annotated[
     bool, typer.Option("--keep-government", help="Keep government agents in government regions.")
 ]
+_Edges = Annotated[
+    bool, typer.Option("--edge-gateways", help="Add gateways that are not validators where needed.")
+]
 _Ranges = Annotated[
     list[str] | None,
     typer.Option("--range", metavar="KEY=LOW..HIGH", help="An assumption that is uncertain."),
@@ -76,6 +79,7 @@ def plan(
     min_validators: _Least = None,
     min_per_region: _PerRegion = 1,
     keep_government: _Government = False,
+    edge_gateways: _Edges = False,
     range_: _Ranges = None,
     prices: _Prices = None,
     keys: TableKeys = None,
@@ -107,4 +111,5 @@ def plan(
             prices=table_keys(prices, keys) if keys else prices, replicates=replicates, out=out,
             workers=pool, budget=budget, names=[scenario], csv=csv, json=json, ranges=ranges,
             min_per_region=min_per_region, keep_government=keep_government,
+            edge_gateways=edge_gateways,
         )  # fmt: skip

@@ -44,17 +44,6 @@ PHASE_VALIDATORS = 13
 """With 13 validators, rounding a quorum up to whole validators moves no cell across a limit."""
 CAPACITY, PLAN = "capacity", "daily_plan"
 """The folder `plan` is never remade, because the checks of a released notebook read it."""
-DAILY = [
-    "name=daily",
-    "title=Agents with a daily cycle on 150 validators",
-    "validators.disk.retention=30 d",
-    *(
-        f"agents.workload.{kind}.arrivals="
-        f"{{kind: diurnal, rate: {rate}, amplitude: 50 %, peak: 18 h}}"
-        for kind, rate in (("messages", "0.22 /s"), ("transactions", "0.011 /s"))
-    ),
-]
-"""The settings in which the stored plan's scenario differs from `million_agents`."""
 _RANGES = {
     "agents.workload.transactions.arrivals.rate": "0.005 /s..0.016 /s",
     "agents.workload.messages.size": "128 B..2 kB",
@@ -142,9 +131,9 @@ def keep_capacity(folder: Path) -> None:
 
 
 def keep_plan(folder: Path) -> None:
-    """Plan `million_agents` for 3 and 10 million agents. It takes 11 CPU-minutes."""
+    """Plan `million_agents_daily` for 3 and 10 million agents. It takes about 10 CPU-minutes."""
     with tempfile.TemporaryDirectory() as out:
-        job = load_scenario(shipped() / "million_agents.yaml", DAILY)
+        job = load_scenario(shipped() / "million_agents_daily.yaml")
         asked: dict[str, Any] = {"keep_validators": True, "ranges": _RANGES, "replicates": 1}
         found = plan(job, "3M", high="10M", out=out, **asked)
         (folder / PLAN).mkdir(exist_ok=True)

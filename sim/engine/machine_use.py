@@ -30,6 +30,8 @@ WARM_UP_SHARE = 0.2
 Analysis", 5th ed., section 9.5.1, replication and deletion)."""
 ON_CORES = ("cpu", "execution", "ingress", "egress", "shard", "relay")
 """The stations whose servers are the machine's processor cores."""
+_ON_EDGES = ("ingress", "egress")
+"""The stations that a validator's edge gateways take over, if it has any."""
 _PATIENCE_NS = {"disk": SECOND_NS, "connections": 0}
 _USUAL_PATIENCE_NS = SECOND_NS // 10
 """A machine is overloaded once a part of it has fallen this far behind. Buffers absorb a shorter
@@ -75,6 +77,8 @@ class MachineUse(NamedTuple):
     cores: float
     written_bytes_per_s: float
     connections: int
+    """Those of the validator or of one of its edge gateways, whichever holds more."""
+    agents: int = 0
 
 
 class MachineOverload(NamedTuple):
@@ -100,6 +104,8 @@ class MachineAccount:
         self.ended_ns = scenario.duration_ns if ended_ns is None else ended_ns
         self.first, self.step_s = warm_up(scenario, self.ended_ns)
         self.regions, self.servers = validator_regions(scenario), Servers(scenario)
+        agents = scenario.agents
+        self._edges = [agents.edges_in(region) if agents else 0 for region in self.regions]
 
     def seconds(self, first: int | None = None, end: int | None = None) -> tuple[pl.Expr, int]:
         """Return the filter for the rows of a period, widened to whole steps, and its length."""
@@ -125,15 +131,18 @@ class MachineAccount:
     @cached_property
     def _machines(self) -> pl.LazyFrame:
         """The bytes in both directions of each link, and the connections, by step and validator."""
+        edges = pl.col("node").replace_strict(dict(enumerate(self._edges)), return_dtype=pl.Int64)
+        agents, peers = pl.col("agents"), len(self.regions) - 1
+        at_edges = pl.max_horizontal(-(-agents // edges) + 1, edges + peers)
         return (
             self._table("machines")
             .filter(pl.col("link_bytes") > 0)
             .select(
-                *("second", "link_bytes", "to_users_bytes", "from_users_bytes"),
+                *("second", "link_bytes", "to_users_bytes", "from_users_bytes", "agents"),
                 station="node",
                 uplink=pl.col("sent_bytes") + pl.col("to_users_bytes"),
                 downlink=pl.col("received_bytes") + pl.col("from_users_bytes"),
-                connections=pl.col("agents") + len(self.regions) - 1,
+                connections=pl.when(edges > 0).then(at_edges).otherwise(agents + peers),
             )
         )
 
@@ -155,7 +164,9 @@ class MachineAccount:
 
     @cached_property
     def _cores(self) -> pl.LazyFrame:
-        on_cores = self._stations.filter(pl.col("class").is_in(ON_CORES))
+        has_edges = pl.col("station").is_in([node for node, n in enumerate(self._edges) if n])
+        elsewhere = has_edges & pl.col("class").is_in(_ON_EDGES)
+        on_cores = self._stations.filter(pl.col("class").is_in(ON_CORES), ~elsewhere)
         return on_cores.group_by("second", "station").agg(pl.col("busy_ns").sum())
 
     def _whole_parts(self) -> Iterator[pl.LazyFrame]:
@@ -236,17 +247,18 @@ class MachineAccount:
         per_s = SECOND_NS / max(1, span_ns)
         users = pl.max_horizontal(pl.sum("to_users_bytes", "from_users_bytes"))
         by_node = self._machines.filter(inside).group_by("station")
-        links = by_node.agg(pl.sum("uplink", "downlink"), users, pl.max("connections")).collect()
+        most = pl.max("connections", "agents")
+        links = by_node.agg(pl.sum("uplink", "downlink"), users, most).collect()
         counts = {node: rest for node, *rest in links.iter_rows()}
         busy = self._cores.filter(inside).group_by("station").agg(pl.sum("busy_ns")).collect()
         cores = dict(busy.iter_rows())
         written = self._written.filter(inside).select(pl.sum("written")).collect().item()
         found = {}
         for node in range(len(self.regions)):
-            *sizes, connections = counts.get(node, (0, 0, 0, 0))
+            *sizes, connections, agents = counts.get(node, (0, 0, 0, 0, 0))
             sent, received, of_users = (8 * size * per_s for size in sizes)
             busy_cores = cores.get(node, 0) * per_s / SECOND_NS
-            others = busy_cores, written * per_s, connections
+            others = busy_cores, written * per_s, connections, agents
             found[node] = MachineUse(sent, received, of_users, *others)
         return found
 

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 _MOST_REGIONS = 15
 _ROW_INCHES = 0.17
 _LONGEST_CHANGE = 100
-_COLOUR = dict(zip(ITEMS, (*COLOURS, "#6B4C9A", "#8C564B", "#B5BD61"), strict=True))
+_MORE_COLOURS = ("#6B4C9A", "#8C564B", "#B5BD61", "#1B3A57", "#F2A7A0")
+_COLOUR = dict(zip(ITEMS, (*COLOURS, *_MORE_COLOURS), strict=True))
 
 
 @style()

@@ -231,6 +231,30 @@ def fleet(scenario: Scenario) -> list[MachineGroup]:
     return groups
 
 
+def edge_fleet(scenario: Scenario) -> list[MachineGroup]:
+    """Return the edge gateways of each region, on an assumed type.
+
+    Those of one validator together have its bandwidth, and a core for each of their servers.
+    """
+    if (agents := scenario.agents) is None or agents.edge_gateways is None:
+        return []
+    types, groups = machine_types(scenario.validators.machine_types), []
+    hardware = hardware_of(scenario.network, scenario.validators)
+    placed = scenario.validators.regions()
+    for region, count in Counter(placed).items():
+        if each := agents.edges_in(region):
+            links = (
+                h.bandwidth_bits_per_s
+                for h, at in zip(hardware, placed, strict=True)
+                if at == region
+            )
+            cores = math.ceil((agents.ingress.servers + agents.egress.servers) / each)
+            needed = Hardware(math.ceil(max(links) / each), 0, cores)
+            machine = _assumed(types, region.partition(":")[0], needed, BASE_MEMORY_BYTES)
+            groups.append(MachineGroup(region, machine, True, needed, count * each))
+    return groups
+
+
 def moved(scenario: Scenario, group: MachineGroup, region: str) -> MachineGroup:
     """Return the machines that the same validators would have in another region."""
     provider = region.partition(":")[0]

@@ -18,6 +18,7 @@ from tests.agents.cases import MS, SECOND, Case, basic, network
 from tests.agents.scripts import compare
 
 REGIONS = (0, 0, 1, 1, 1, 1, 2, 2, 2)
+ZONES = (0, 1, 2, 3, 3, 3, 6, 7, 7)
 FAR = (2, 3, 4, 5)
 SIZE = 5_120 + 64
 WIRE_NS = 10 * SIZE
@@ -100,6 +101,25 @@ def test_a_dead_or_withholding_relay_costs_one_timeout_and_one_copy(fault):
     assert sent["resent_batch", 0, 1] == 1
 
 
+def test_one_copy_enters_each_zone_and_takes_one_more_hop():
+    held, sent = settled(spreading(world(s.TransactionRelays()), zones=ZONES))
+    assert sent == settled(world(s.TransactionRelays()))[1]
+    firsts = [times for times in held if min(FAR, key=times.__getitem__) == 2]
+    assert firsts
+    for times in firsts:
+        # Validator 2 is alone in its zone, and sends one copy to the three of the other zone.
+        relay, *others = sorted(times[node] - times[2] for node in FAR[1:])
+        assert relay == MS + 2 * WIRE_NS
+        assert others == [relay + MS + (turn + 1) * WIRE_NS for turn in (1, 2)]
+
+
+def test_the_gateway_replaces_a_zones_dead_relay_and_then_avoids_it():
+    zoned = spreading(world(s.TransactionRelays()), zones=(0, 1, 2, 3, 4, 4, 6, 7, 7))
+    held, sent = settled(zoned, changes.NodeDown(4))
+    assert sent["resent_batch", 0, 1] == 1
+    assert max(times[5] for times in held) < 3 * SECOND
+
+
 def test_a_region_is_left_to_pull_after_the_last_attempt():
     cut = changes.LinkChange(sources=(0,), targets=FAR, blocked=True)
     held, sent = settled(world(s.TransactionRelays(attempts=3)), cut)
@@ -137,6 +157,8 @@ def script_of(faults, nodes):
         (0, {"downlink_bps": 10**6}),
         (1, {"uplink_bps": 2 * 10**6, "workers": (1, 2, 3) * 3, "batch": s.Batch(count=3)}),
         (2, {"downlink_bps": (10**6, 10**9, 10**7) * 3, "relays": None, "fanout": 2}),
+        (0, {"downlink_bps": 10**6, "zones": ZONES}),
+        (1, {"uplink_bps": 2 * 10**6, "zones": (0, 1, 2, 3, 2, 3, 6, 6, 8)}),
     ],
 )
 def test_relays_equal_the_reference_under_crashes_cuts_and_withholding(seed, changed):

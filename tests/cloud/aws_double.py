@@ -3,7 +3,8 @@
 moto's CloudFormation has no EKS clusters, trails, backups and bucket policies, and forgets locks of
 buckets: those resources are created through the services' own interfaces, from the same properties.
 Its `Fn::GetAZs` names zones of us-east-1 wherever it is asked (`test_what_the_double_gets_wrong`):
-zones are put in here. It knows no ML-DSA keys: elliptic-curve ones stand in for them.
+zones are put in here. It knows no ML-DSA keys: elliptic-curve ones stand in for them. Its stacks
+refuse listeners for TCP, and lack the propagation of routes: these two are left out.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ NOT_IN_ITS_STACKS = (
     "AWS::Backup::BackupPlan",
     "AWS::Backup::BackupSelection",
     "AWS::EC2::LaunchTemplate",
+    "AWS::EC2::VPNGatewayRoutePropagation",
+    "AWS::ElasticLoadBalancingV2::Listener",
 )
 
 

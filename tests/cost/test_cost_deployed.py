@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import re
+from collections import defaultdict
 from itertools import product
+from math import ceil
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +20,7 @@ import sim
 from sim.analysis.cost.bill import priced
 from sim.analysis.cost.prices import price_table
 from sim.analysis.cost.usage import Usage
+from sim.engine.machine_use import MachineAccount
 from sim.export.deploy.plans import write
 from sim.scenario import sizing
 from sim.search.plan.sizing import offers
@@ -124,12 +127,13 @@ def test_graviton_is_planned_only_if_named_and_gets_an_image_for_arm(tmp_path: P
 
 @pytest.fixture(scope="module", params=[{}, {"retention": "30 d"}], ids=["recent", "a month"])
 def deployed(request: Any, tmp_path_factory: pytest.TempPathFactory) -> tuple[Any, Path]:
-    """The bill and the plans of two peered regions in each cloud."""
+    """The bill and the plans of two peered regions in each cloud, once with edge gateways."""
     regions, folder = [OHIO, "aws:us-east-1", VIRGINIA, TEXAS], tmp_path_factory.mktemp("plans")
     scenario = network(
         regions, clouds={"custody": {"aws": {"kind": "service"}}}, disk=request.param
     )
-    scenario = scenario if request.param else scenario.set(clouds=None)
+    edges = {"clouds": None, "agents.edge_gateways": {OHIO: 1, TEXAS: 3}}
+    scenario = scenario if request.param else scenario.set(edges)
     write(scenario, folder)
     pairs = product(("batches", "agents"), regions, regions)
     return bill_of(scenario, dict.fromkeys(pairs, 1e6)), folder
@@ -148,12 +152,72 @@ def test_every_exported_resource_is_billed_or_listed_and_every_billed_one_export
     files = folder.glob("a*/*.template.json")
     exported = {each.get("Type") or each["type"] for file in files for each in resources(file)}
     assert exported <= set(re.findall("`(.*?)`", table))
-    exported |= {"StatefulSet", "Tunnels"}
+    exported |= {"StatefulSet"}
     there = [items for names, items in rows if any(name in names for name in exported)]
     priced_items = (items for items in there if not items.startswith(("free", "left out")))
     assert {item for items in priced_items for item in items.split(", ")} == set(bill.by_item())
-    tunnelled = bill.frame().filter(item="tunnels")["region"]
-    assert set(re.findall(r"- From (\S+) to", guide)) == set(tunnelled)
+
+
+def test_each_region_has_the_tunnels_balancer_and_machines_of_its_bill(deployed) -> None:
+    bill, folder = deployed
+    for region in bill.by_region():
+        lines = bill.frame().filter(region=region)
+        (file,) = folder.glob(f"a*/{region.partition(':')[2]}.template.json")
+        own = defaultdict(list)
+        for each in resources(file):
+            kind = re.split("::|/", each.get("Type") or each["type"])[-1]
+            own[kind].append(each.get("Properties") or each.get("properties"))
+        hours = dict(lines.filter(unit="hour").group_by("item").agg(pl.sum("quantity")).rows())
+        assert hours["tunnels"] == 730 * len(own["VPNConnection"] + own["virtualNetworkGateways"])
+        assert len(own["VPNConnection"] + own["connections"]) == 2
+        assert hours["load balancers"] == 730 * len(own["LoadBalancer"] + own["loadBalancers"])
+        pools = [pool for each in own["managedClusters"] for pool in each["agentPoolProfiles"]]
+        counts = [each["count"] for each in pools]
+        counts += [each["ScalingConfig"]["DesiredSize"] for each in own["Nodegroup"]]
+        assert hours["machines"] + hours.get("edge gateways", 0) == 730 * sum(counts)
+        types = {each["LaunchTemplateData"]["InstanceType"] for each in own["LaunchTemplate"]}
+        billed = lines.filter(pl.col("item").is_in(["machines", "edge gateways"]))["detail"]
+        assert types | {each["vmSize"] for each in pools} == {n.split(":")[1] for n in billed}
+
+
+def test_a_load_balancer_is_billed_for_both_directions_or_for_its_connections() -> None:
+    bill = bill_of(network([OHIO, EAST]), {("agents", EAST, EAST): 1e6})
+    sent = 1_500 * 10 * 5_120 * PER_MONTH
+    by_hand = 730 * (0.0225 + 0.025) + sent * 0.006 + (sent + 1e6 * PER_MONTH) * 0.005
+    assert bill.by_item()["load balancers"] == pytest.approx(by_hand)
+    idle = network([OHIO], "0.0001 /s").set({"agents.count": 1_000_000})
+    assert bill_of(idle).by_item()["load balancers"] == pytest.approx(730 * (0.0225 + 10 * 0.006))
+
+
+def test_with_a_relay_per_zone_each_batch_is_billed_once_for_each_further_zone(tmp_path) -> None:
+    """Ohio has three zones. Of 11 copies of a batch, 8 leave their zone, or else 2."""
+    usd = {}
+    for per in ("region", "zone"):
+        scenario = network([OHIO, EAST], "0.1 /s", count=24).set(duration="3 s")
+        scenario = scenario.set({"agents.count": 300, "agents.transaction_relays": {"per": per}})
+        run = sim.run(scenario, tmp_path, progress=False)
+        assert run.verdict == "met"
+        lines = sim.cost(run).frame().filter(item="egress between zones", region=OHIO)
+        usd[per] = lines.filter(detail="transaction batches")["usd"].item()
+    assert usd["zone"] == pytest.approx(2 * 30 * 5_184 * PER_MONTH * 0.02, rel=0.3)
+    assert usd["region"] == pytest.approx(4 * usd["zone"], rel=0.02)
+
+
+def test_edge_gateways_take_over_the_connections_and_the_servers_for_agents(tmp_path) -> None:
+    scenario = network([EAST], "0.1 /s").set({"agents.count": 300, "duration": "2 s"})
+    edged = scenario.set({"agents.edge_gateways": {EAST: 4}})
+    run = sim.run(scenario, tmp_path, progress=False)
+    plain, spared = (MachineAccount(each, run.table).machines()[0] for each in (scenario, edged))
+    assert (plain.connections, spared.connections) == (plain.agents + 3, ceil(plain.agents / 4) + 1)
+    uses = MachineAccount(scenario, run.table).uses()
+    ingress = sum(use.busy for use in uses if (use.station, use.node) == ("ingress", 0))
+    assert plain.cores - spared.cores == pytest.approx(ingress) != 0
+    # Four edge gateways share eight servers, so each has two physical cores.
+    bill = bill_of(edged)
+    assert bill.by_item()["edge gateways"] == pytest.approx(16 * 730 * 0.192)
+    assert bill.fleet_lines[-1].startswith("16 x az:Standard_D4s_v5")
+    with pytest.raises(ValueError, match="there is no validator in aws:us-east-2"):
+        scenario.set({"agents.edge_gateways": {OHIO: 1}})
 
 
 def test_the_exported_volumes_and_endpoints_are_those_of_the_bill(deployed) -> None:

@@ -49,22 +49,26 @@ def internet(gib: float) -> float:
     return total / gib
 
 
-def by_hand(*, relayed: bool) -> dict[str, float]:
+def by_hand(per: str) -> dict[str, float]:
+    relayed, crossings = bool(per), {"": ZONES, "region": 52.5, "zone": 5 * 2 + 3 + 5}[per]
     to_clouds = (7 if relayed else 76) * T + 76 * P
     return {
         "machines": 730 * (41 * 1.936 + 51 * 1.92 + 35 * 1.536 + 5 * 1.712 + 10 * (1.776 + 1.84)),
-        "egress between zones": (T * (52.5 if relayed else ZONES) + P * ZONES + LOCAL) * 0.02,
+        "egress between zones": (T * crossings + P * ZONES + LOCAL) * 0.02,
         "egress between regions": T * (RELAYED_REGIONS if relayed else REGIONS) + P * REGIONS,
         "egress between clouds": to_clouds * internet(to_clouds + M),
         "egress to agents": M * internet(to_clouds + M),
         "disks": 300 * (41 * 0.1 + 35 * 0.08) + 384 * (51 * 0.1925 + 25 * 0.154),
+        "load balancers": 7 * 730 * (0.0225 + 0.025)
+        + (T + M / 0.9 + M) * (0.52 * 0.006 + 0.48 * 0.005),
     }
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("relayed", [False, True])
-def test_every_item_is_within_five_per_cent(relayed: bool, tmp_path: Path) -> None:
-    scenario = sim.load_scenario("million_agents", ["agents.transaction_relays={}"] * relayed)
+@pytest.mark.parametrize("per", ["", "region", "zone"])
+def test_every_item_is_within_five_per_cent(per: str, tmp_path: Path) -> None:
+    relays = {"agents.transaction_relays": {"per": per}} if per else {}
+    scenario = sim.load_scenario("million_agents", relays)
     bill = sim.cost(sim.run(scenario, out=tmp_path))
-    expected = by_hand(relayed=relayed)
+    expected = by_hand(per)
     assert {item: bill.by_item()[item] for item in expected} == pytest.approx(expected, rel=0.05)

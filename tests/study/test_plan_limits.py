@@ -8,11 +8,14 @@ from typing import Any
 import pytest
 
 import sim
+from sim.analysis.cost.usage import Usage
 from sim.scenario import sizing
 from sim.search.plan import search
 from sim.search.plan.candidates import Catalogue
+from sim.search.plan.costs import at_pace
 from sim.search.plan.request import request_of
 from sim.search.plan.search import scenarios_for
+from sim.search.plan.sizing import ample
 from sim.search.plan.variants import at_mean_load
 
 QUICK = {"headroom": "0", "survive": "none", "keep_validators": True, "replicates": 1}
@@ -91,6 +94,30 @@ def test_four_machines_of_azure_cannot_hold_three_million_connections(tmp_path) 
     plan = planned(network(["az:eastus"], 3_000_000, "0.0005 /s"), tmp_path)
     assert plan.best is None
     assert "limit of 500,000 connections per machine in az:eastus: 150 %" in plan.answer()[1]
+    assert "--edge-gateways" in plan.answer()[2]
+
+
+@pytest.mark.slow
+def test_two_edge_gateways_for_each_validator_hold_three_million_connections(tmp_path) -> None:
+    plan = planned(network(["az:eastus"], 3_000_000, "0.0005 /s"), tmp_path, edge_gateways=True)
+    assert plan.best.deployment.edges == (("az:eastus", 2),)
+    assert plan.answer()[0].startswith("3,000,000 agents need 12 machines")
+    assert plan.wording().binds().startswith("limit of 500,000 connections per machine")
+    assert plan.best.evidence[-1].metrics["connections"] == pytest.approx(375_000, rel=0.01)
+    assert plan.best.cost.items["edge gateways"] == pytest.approx(8 * 730 * 0.384)
+    assert sim.open_plan(plan.path).best_scenario().agents.edges_in("az:eastus") == 2
+
+
+def test_slower_blocks_also_write_fewer_certificates() -> None:
+    usage = Usage({("consensus", "a", "b"): 8.0}, 1.0, sizing.Growth(12, 600, 1_000))
+    assert at_pace(usage, 1 / 4).growth == sizing.Growth(3, 150, 1_000)
+
+
+@pytest.mark.parametrize(("validators", "per"), [(6, None), (8, "zone")])
+def test_zones_get_relays_if_one_has_several_validators(validators: int, per: Any) -> None:
+    scenario = network(["aws:us-east-2", "az:eastus"], 20, "1 /s")
+    assert ample(scenario, validators, relays=True).agents.transaction_relays.per == per
+    assert ample(scenario, validators, relays=False).agents.transaction_relays is None
 
 
 @pytest.mark.slow

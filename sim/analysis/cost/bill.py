@@ -30,7 +30,7 @@ GROUPINGS: dict[str, Callable[[BillLine], str]] = {
     "traffic": lambda line: line.detail if line.item.startswith("egress") else "all other items",
 }
 """The ways to add up the lines of a bill."""
-_LEFT_OUT = "load balancers for agents, NAT, logs, audit trails, support, taxes and discounts"
+_LEFT_OUT = "NAT, logs, audit trails, support, taxes and discounts"
 
 
 def dollars(usd: float) -> str:
@@ -124,7 +124,7 @@ class MonthlyCosts(Displayed):
         """Return the prices that the bill uses as a price table. A missing price is null."""
         rows: dict[tuple[object, ...], None] = {}
         for line in self.lines:
-            kind = line.detail.partition(",")[0].rpartition(":")[2] * (line.item == items.MACHINES)
+            kind = line.detail.partition(",")[0].rpartition(":")[2] * (line.priced_as == "machine")
             place = (line.priced_as, kind, line.region, line.to)
             missing = [(0.0, None, "", "", "")]
             for figures in [astuple(tier)[4:] for tier in line.tiers] or missing:
@@ -182,7 +182,9 @@ class MonthlyCosts(Displayed):
         }
         further = [plural(count, name) for name, count in others.items() if count]
         roles = f"for {plural(validators, 'validator')}, plus {' and '.join(further)}"
-        return sizing.fleet_lines(self.machines) + ([roles] if further else [])
+        edges = sizing.fleet_lines(sizing.edge_fleet(self.scenario))
+        own = sizing.fleet_lines(self.machines) + ([roles] if further else [])
+        return own + [f"{line}, as edge gateways" for line in edges]
 
     def table(self, by: str = "item") -> TextTable:
         """Return the amounts by `item`, `region` or `traffic`, with their total."""
@@ -238,6 +240,8 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Mont
         *items.key_lines(scenario, usage, table),
         *items.tunnel_lines(usage, table),
         *items.cluster_lines(scenario, groups, table),
+        *items.balancer_lines(scenario, usage, table),
+        *items.edge_lines(scenario, table),
     ]
     lines.sort(key=lambda line: ITEMS.index(line.item))
     disk = disk_use(scenario, groups, usage.growth, table)

@@ -8,9 +8,10 @@ from dataclasses import dataclass, replace
 
 from sim.analysis.cost.prices import HOURS_PER_MONTH, UNITS, Prices, Tiers, mean_usd
 from sim.analysis.cost.usage import TO_AGENTS, Usage
-from sim.protocol.units import SECOND_NS
+from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
+from sim.scenario.notes.offered import online_share
 from sim.scenario.sizing import MachineGroup
 from sim.world.cloud.custody import custody_of
 from sim.world.cloud.deployment import PROVIDERS, endpoints, partition_of
@@ -32,9 +33,15 @@ ITEMS = (
     "key services",
     "tunnels",
     "clusters",
+    "load balancers",
+    "edge gateways",
 )
 """The kinds of lines, in the order of a bill."""
-MACHINES, ZONES, REGIONS, CLOUDS, AGENTS, DISKS, BACKUPS, KEYS, TUNNELS, CLUSTERS = ITEMS
+MACHINES, ZONES, REGIONS, CLOUDS, AGENTS, DISKS, BACKUPS, KEYS, TUNNELS, CLUSTERS = ITEMS[:-2]
+BALANCERS, EDGES = ITEMS[-2:]
+_CONNECTIONS_PER_UNIT = 100_000
+"""AWS charges as much for an hour of so many connections as for one GiB, if that is more (AWS,
+"Elastic Load Balancing pricing")."""
 TRAFFIC = {
     "batches": "transaction batches",
     "consensus": "consensus",
@@ -119,10 +126,44 @@ def machine_lines(
 ) -> Iterator[BillLine]:
     """Yield the machines of validators, candidates and warm standbys, which run all month."""
     for region, group, is_standby in _with_standbys(scenario, groups):
-        machine, hours = group.machine, group.count * HOURS_PER_MONTH
-        tiers = prices.find("machine", region, type=machine.type) if machine else ()
-        detail = (machine.name if machine else "unknown type") + (", standby" if is_standby else "")
-        yield BillLine(MACHINES, region, detail, hours, mean_usd(tiers, hours), "machine", tiers)
+        yield _machine_line(MACHINES, region, group, ", standby" * is_standby, prices)
+
+
+def _machine_line(
+    item: str, region: str, group: MachineGroup, role: str, prices: Prices
+) -> BillLine:
+    machine, hours = group.machine, group.count * HOURS_PER_MONTH
+    tiers = prices.find("machine", region, type=machine.type) if machine else ()
+    detail = (machine.name if machine else "unknown type") + role
+    return BillLine(item, region, detail, hours, mean_usd(tiers, hours), "machine", tiers)
+
+
+def edge_lines(scenario: Scenario, prices: Prices) -> Iterator[BillLine]:
+    """Yield the edge gateways and their system disks."""
+    for group in sizing.edge_fleet(scenario):
+        system = volumes_for(group.region, sizing.SYSTEM_DISK_GIB)
+        yield _machine_line(EDGES, group.region, group, "", prices)
+        yield _volume_line(group.region, "edge system", group.count, system, prices)
+
+
+def balancer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[BillLine]:
+    """Yield each region's load balancer for agents, and what passes it in both directions."""
+    if (agents := scenario.agents) is None:
+        return
+    serving, online = demand.serving(scenario), agents.count * online_share(agents)
+    sent = sum(rate * size for rate, size in demand.mean_flows(scenario).values())
+    shares, delivered = defaultdict[str, float](float), defaultdict[str, float](float)
+    for home, count in zip(agents.placement.regions, agents.placement.counts(PPM), strict=True):
+        shares[serving[home]] += count / PPM
+    for (lane, _, target), rate in usage.bytes_per_s.items():
+        delivered[serving.get(target, target)] += rate * (lane == TO_AGENTS)
+    for region in dict.fromkeys(scenario.validators.regions()):
+        if _provider(region) in PROVIDERS:
+            gib = (sent * shares[region] + delivered[region]) * MONTH_S / GIB
+            if _provider(region) == "aws":
+                gib = max(gib, online * shares[region] / _CONNECTIONS_PER_UNIT * HOURS_PER_MONTH)
+            yield _line(BALANCERS, region, "hours", HOURS_PER_MONTH, "balancer", prices)
+            yield _line(BALANCERS, region, "traffic", gib, "balanced", prices)
 
 
 def storage_lines(
@@ -189,12 +230,14 @@ def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
     """
     validators, serving = Counter(scenario.validators.regions()), demand.serving(scenario)
     amounts = defaultdict[tuple[str, str, str, str], float](float)
+    is_zoned = scenario.agents is not None and scenario.agents.has_zone_relays
     for (lane, source, target), rate in usage.bytes_per_s.items():
         detail, amount = TRAFFIC.get(lane, lane), rate * MONTH_S / GIB
         if lane == TO_AGENTS:
             amounts[AGENTS, serving.get(target, target), detail, ""] += amount
         elif source == target:
-            amounts[ZONES, source, detail, ""] += amount * _crossing(source, validators[source])
+            share = _crossing(source, validators[source], once=is_zoned and lane == "batches")
+            amounts[ZONES, source, detail, ""] += amount * share
         elif _provider(source) == _provider(target):
             amounts[REGIONS, source, detail, target] += amount
         else:
@@ -217,9 +260,14 @@ def _provider(region: str) -> str:
     return region.partition(":")[0]
 
 
-def _crossing(region: str, validators: int) -> float:
-    """Return the share of the pairs of a region's validators that are in different zones."""
+def _crossing(region: str, validators: int, *, once: bool) -> float:
+    """Return the share of the bytes between a region's validators that leave their zone.
+
+    All pairs send alike, unless what goes to all validators enters each zone only `once`.
+    """
     if validators < 2:
         return 0.0
     zones = Counter(spread_over_zones([region] * validators)).values()
+    if once:
+        return (len(zones) - 1) / (validators - 1)
     return 1 - sum(n * (n - 1) for n in zones) / (validators * (validators - 1))

@@ -43,6 +43,8 @@ UNITS = {
     "tunnel": "hour",
     "cluster": "hour",
     "endpoint": "hour",
+    "balancer": "hour",
+    "balanced": "GiB",
     "throughput": "MiB/s-month",
     "disk": "GiB-month",
     "backup": "GiB-month",

@@ -32,7 +32,7 @@ from sim.world.agents.settings import Agents, AlwaysOn, Direct, Uniform
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel, load_costs
 from sim.world.crypto.suites import SIGNATURE_BYTES
-from sim.world.network.regions import known_regions
+from sim.world.network.regions import known_regions, spread_over_zones
 from sim.world.network.tables import NetworkTables
 from sim.world.routing.parameters import (
     HIERARCHICAL,
@@ -100,6 +100,7 @@ def plane_parameters(
             workers=_shared(tuple(each.agent_workers for each in hardware)),
             fanout=agents.transaction_fanout or 0,
             relays=agents.transaction_relays,
+            zones=_relay_zones(agents, census),
         ),
         retries=agents.retries,
         store=agents.store,
@@ -121,6 +122,11 @@ def _gateways(scenario: Scenario, agents: Agents, census: Census) -> tuple[int, 
     if agents.gateways is None:
         return tuple(range(scenario.validators.count))
     return census.select(agents.gateways, "agents/gateways")
+
+
+def _relay_zones(agents: Agents, census: Census) -> tuple[int, ...]:
+    zones = spread_over_zones(census.regions) if agents.has_zone_relays else ()
+    return tuple(map(zones.index, zones))
 
 
 def registration_bytes(agents: Agents) -> int:

@@ -153,6 +153,8 @@ class PayloadReference:
         region, avoid_ns = self.plane.p.node_region, self.avoid_ns[batch.gateway]
         near = [node for node in order[1:] if region[node] == region[batch.gateway]]
         far = [node for node in order[1:] if node not in near]
+        if self.p.zones:
+            near.sort(key=lambda node: avoid_ns.get(node, 0) > self.env.now)
         members: dict[int, list[int]] = {}
         for node in sorted(far, key=lambda node: avoid_ns.get(node, 0) > self.env.now):
             members.setdefault(region[node], []).append(node)
@@ -175,11 +177,23 @@ class PayloadReference:
 
     def _pass_on(self, batch: TransactionBatch, sender: int) -> list[simpy.Event]:
         """Hand the copies for a validator's children to its uplink; return when each has left."""
+        if self.p.zones:
+            self._choose_zone_relays(batch, sender)
         events = []
         for rank, child in enumerate(batch.children[sender]):
             events.append(self._send(batch, sender, rank))
             self.env.process(self._follow(batch, sender, child, events[-1]))
         return events
+
+    def _choose_zone_relays(self, batch: TransactionBatch, sender: int) -> None:
+        """Leave the sender's children in each other zone to the first of them."""
+        zones, relays, direct = self.p.zones, dict[int, int](), []
+        for child in batch.children[sender]:
+            if zones[child] == zones[sender] or relays.setdefault(zones[child], child) == child:
+                direct.append(child)
+            else:
+                batch.children[relays[zones[child]]].append(child)
+        batch.children[sender] = direct
 
     def _follow(
         self, batch: TransactionBatch, sender: int, node: int, left: simpy.Event, failures: int = 0

@@ -126,8 +126,9 @@ def networks_apart(deployment: CloudDeployment, plans: Plans) -> Iterator[str]:
 @_check_each
 def zones_have_subnets(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
     """Each zone has a subnet of its own inside the region's network."""
-    azure = "Microsoft.Network/virtualNetworks subnets properties addressPrefix"
-    block, subnets = _network(plan), _at(plan, "AWS::EC2::Subnet CidrBlock", azure)
+    block, subnets = _network(plan), _at(plan, "AWS::EC2::Subnet CidrBlock")
+    for each in _at(plan, "Microsoft.Network/virtualNetworks subnets"):
+        subnets += [each["properties"]["addressPrefix"]] * (each["name"] != "GatewaySubnet")
     if len(subnets) != site.zones:
         yield f"{len(subnets)} subnets for {site.zones} zones"
     for subnet in subnets:
@@ -268,8 +269,13 @@ def backups_planned(deployment: CloudDeployment, site: Site, plan: Plan) -> Iter
 @_check_each
 def validators_all_there(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
     """There are as many machines as validators were simulated, spread evenly over the zones."""
-    azure = "Microsoft.ContainerService/managedClusters agentPoolProfiles count"
-    counts = list(map(int, _at(plan, "AWS::EKS::Nodegroup ScalingConfig DesiredSize", azure)))
+    pools = _at(
+        plan, "AWS::EKS::Nodegroup", "Microsoft.ContainerService/managedClusters agentPoolProfiles"
+    )
+    own = (each for each in pools if "Taints" not in each and "nodeTaints" not in each)
+    counts = [
+        int(each.get("ScalingConfig", {}).get("DesiredSize", each.get("count"))) for each in own
+    ]
     if sum(counts) != site.validators:
         yield f"{sum(counts)} machines for {site.validators} validators"
     elif counts and max(counts) - min(counts) > 1:

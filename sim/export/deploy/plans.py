@@ -61,6 +61,7 @@ def deployment(scenario: Scenario) -> CloudDeployment:
     copies = {region: default_replica(region, list(regions)) for region in regions}
     copies.update(clouds.replicas)
     groups = sizing.fleet(scenario)
+    edges = {group.region: group.machine for group in sizing.edge_fleet(scenario)}
     sites = []
     for region, count in regions.items():
         custody = _signing(clouds, region)
@@ -76,6 +77,8 @@ def deployment(scenario: Scenario) -> CloudDeployment:
             workers=workers,
             vcpus=machine.vcpus,
             is_arm=machine.is_arm,
+            edges=scenario.agents.edges_in(region) if scenario.agents else 0,
+            edge_machine=edges.get(region),
         )
         sites.append(site)
     return CloudDeployment(
@@ -87,6 +90,7 @@ def deployment(scenario: Scenario) -> CloudDeployment:
         backup_hours=clouds.backups.every_ns // _HOUR_NS,
         backup_keep_days=-(-clouds.backups.keep_ns // _DAY_NS),
         memory_gib=-(-sizing.memory_bytes(scenario) // GIB),
+        has_agents=scenario.agents is not None,
     )
 
 
@@ -109,7 +113,8 @@ def _machine(
 def sizes(scenario: Scenario) -> dict[str, list[str]]:
     """Return sentences on the machines and disks of the plans, and on what is too small."""
     groups, growth = sizing.fleet(scenario), sizing.expected_growth(scenario)
-    machines = sizing.fleet_lines(groups)
+    edges = sizing.fleet_lines(sizing.edge_fleet(scenario))
+    machines = sizing.fleet_lines(groups) + [f"{line}, as edge gateways" for line in edges]
     if any(group.is_assumed for group in groups):
         machines.append(sizing.ASSUMED)
     types = Counter(region for region, _ in dict.fromkeys((g.region, g.machine) for g in groups))
@@ -161,7 +166,7 @@ def _read_me(scenario: Scenario, whole: CloudDeployment, made: Sequence[PlanFile
         scenario=scenario,
         sites=whole.sites,
         partitions=sorted({site.partition for site in whole.sites}),
-        tunnelled={site.region: whole.tunnelled(site) for site in whole.sites},
+        has_agents=whole.has_agents,
         signatures=scenario.signatures.kind if scenario.signatures else "ml-dsa-87",
         namespace=namespace_of(scenario),
         image=IMAGE,

@@ -53,6 +53,13 @@ def _fits_the_validators(agents: Any, validators: Any) -> Iterator[Finding]:
 
 
 @needs("agents!", "validators")
+def _edge_gateways(agents: Any, validators: Any) -> Iterator[Finding]:
+    for region in agents.edge_gateways.regions if agents.edge_gateways else ():
+        if region not in validators.placement.each(validators.count):
+            yield ("agents", "edge_gateways", region), f"there is no validator in {region}"
+
+
+@needs("agents!", "validators")
 def _next_hop(agents: Any, validators: Any) -> Iterator[Finding]:
     if not isinstance(agents.next_hop, EntryGateway):
         return

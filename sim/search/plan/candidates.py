@@ -22,7 +22,15 @@ from sim.search.errors import Unworkable
 from sim.search.plan import costs, pauses, tolerance
 from sim.search.plan.records import Deployment, Rejection
 from sim.search.plan.runs import Bench, TestedPoint
-from sim.search.plan.sizing import Candidate, MachineNeeds, ample, offers, short_timer_ns
+from sim.search.plan.sizing import (
+    Candidate,
+    MachineNeeds,
+    ample,
+    offers,
+    short_timer_ns,
+    with_ample_edges,
+    with_needed_edges,
+)
 from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders
 from sim.world.cloud.limits import provider_limit
 
@@ -61,6 +69,7 @@ class Catalogue:
     bench: Bench
     skipping_from: int | None = None
     """The fewest validators that have needed leader reputation to outlive a loss."""
+    may_add_edges: bool = False
     candidates: list[Candidate] = field(default_factory=list)
     rejected: list[Rejection] = field(default_factory=list)
     usages: dict[tuple[Shape, int], Usage] = field(default_factory=dict)
@@ -130,10 +139,11 @@ class Catalogue:
 
     def _pilot(self, shape: Shape) -> None:
         """Run a shape on ample hardware, and add its candidates or the reason why it has none."""
-        scenario = ample(self.design, shape.validators, relays=shape.relays)
+        least = ample(self.design, shape.validators, relays=shape.relays)
+        scenario = with_ample_edges(least) if self.may_add_edges else least
         tests = self.bench.test(scenario, "pilot", str(shape))
         usage = costs.at_demand(measured(tests[0].run), self.design, self.usual, tests[0].scale)
-        self._bound(shape, scenario, usage)
+        self._bound(shape, least, usage)
         view_s, places = 1 / (usage.growth.blocks_per_s or 1e-9), self.losses(scenario)
         if not tests[0].evidence.missed and places:
             timer_ns = short_timer_ns(scenario, view_s, scenario.consensus.min_block_interval_ns)
@@ -155,7 +165,8 @@ class Catalogue:
                 self._floors = {s: usd for s, usd in self._floors.items() if s[0] <= shape[0]}
             return
         plain = shaped(self.design, shape.validators, relays=shape.relays)
-        works = (work for each in tests for work in each.works)
+        works = [work for each in tests for work in each.works]
+        plain = with_needed_edges(plain, works) if self.may_add_edges else plain
         needs = MachineNeeds(plain, works, view_s, has_losses=bool(places))
         types = offers(plain, self.prices, needs.memory_bytes)
         if why := _lacking_memory(types):

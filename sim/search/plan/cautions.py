@@ -19,6 +19,8 @@ from sim.search.plan.variants import (
 
 _FEATURES = {
     "agents.transaction_relays": "transactions are sent once per region and relayed inside it",
+    "agents.transaction_relays.per": "transactions enter each zone only once",
+    "agents.edge_gateways": "machines that are not validators hold the agents' connections",
     "agents.failover": "agents move to another region when their gateways are down",
     "agents.failover.regions": "all agents fail over only to government regions",
     "agents.directory.replicas": "the directory has replicas in other regions",
@@ -46,8 +48,7 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
     else:
         yield "The plan does not provide for the loss of a zone, region or provider."
     yield from _unlimited(made, best)
-    changed = {key for key, _, _ in plan.changes}
-    changed -= set() if best.deployment.relays else {"agents.transaction_relays"}
+    changed = {key for key, _, after in plan.changes if after != "none"}
     if needed := dict.fromkeys(words for key, words in _FEATURES.items() if key in changed):
         yield f"The plan relies on what the scenario does not have: {'; '.join(needed)}."
 
@@ -116,6 +117,6 @@ def _unlimited(made: Scenario, best: Option) -> Iterator[str]:
     connected = max(test.metrics.get("connections", 0) for test in best.evidence)
     if connected >= _MANY_CONNECTIONS and not made.validators.max_connections:
         yield (
-            f"With the headroom, the busiest gateway serves {float(f'{connected:.2g}'):,.0f} "
+            f"With the headroom, the busiest machine serves {float(f'{connected:.2g}'):,.0f} "
             "agents at once. Only Azure documents a limit for that, so test it on a real machine."
         )

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
+from dataclasses import astuple, replace
 
 from sim.analysis.cost.bill import MonthlyCosts
 from sim.analysis.cost.usage import Usage
 from sim.scenario import demand
 from sim.scenario.demand import peak_factor
 from sim.scenario.model import Scenario
-from sim.search.plan.records import Cost
+from sim.scenario.sizing import Growth, edge_fleet
+from sim.search.plan.records import AS_EDGES, Cost
 
 
 def at_demand(usage: Usage, design: Scenario, usual: Scenario, scale: float) -> Usage:
@@ -38,7 +39,9 @@ def at_pace(usage: Usage, factor: float) -> Usage:
         for flow, rate in usage.bytes_per_s.items()
     }
     signatures = {region: rate * factor for region, rate in usage.signatures_per_s.items()}
-    return replace(usage, bytes_per_s=flows, signatures_per_s=signatures)
+    blocks, size, payload = astuple(usage.growth)
+    growth = Growth(blocks * factor, size * factor, payload)
+    return replace(usage, bytes_per_s=flows, growth=growth, signatures_per_s=signatures)
 
 
 def without_relays(usage: Usage, scenario: Scenario) -> Usage:
@@ -73,6 +76,7 @@ def cost_of(bill: MonthlyCosts) -> Cost:
 def fleet_of(bill: MonthlyCosts) -> dict[str, int]:
     """Return the number of machines of each type in a bill."""
     counts = Counter[str]()
-    for group in bill.machines:
-        counts[group.machine.name if group.machine else "unknown"] += group.count
+    for groups, role in ((bill.machines, ""), (edge_fleet(bill.scenario), AS_EDGES)):
+        for group in groups:
+            counts[(group.machine.name if group.machine else "unknown") + role] += group.count
     return dict(sorted(counts.items()))

@@ -35,7 +35,8 @@ class MachineWork:
     """What one station does: the mean number of its servers that are busy, and its jobs.
 
     `ceiling` is the share of its servers that the scenario's expectations allow it to use.
-    `access_bits_per_s` is the traffic of its gateway with agents, in the busier direction.
+    `access_bits_per_s` is the traffic of its gateway with agents, in the busier direction, and
+    `agents` the most that were connected to that gateway.
     """
 
     station: str
@@ -46,6 +47,7 @@ class MachineWork:
     jobs_per_s: float
     ceiling: float
     access_bits_per_s: float = 0.0
+    agents: int = 0
 
 
 def scaled_up(tables: Tables, scale: float) -> Tables:
@@ -85,9 +87,10 @@ def work_of(account: MachineAccount, first: int) -> list[MachineWork]:
     machines, found = account.machines(first), []
     for station, lane, node, busy, _, jobs in account.uses(first):
         if lane not in (WHOLE, LEADER):
-            region, access = account.regions[node], machines[node].users_bits_per_s
+            region, own = account.regions[node], machines[node]
+            users = own.users_bits_per_s, own.agents
             ceiling = _ceiling(account.scenario, station, region)
-            found.append(MachineWork(station, lane, node, region, busy, jobs, ceiling, access))
+            found.append(MachineWork(station, lane, node, region, busy, jobs, ceiling, *users))
     return found
 
 

@@ -9,6 +9,8 @@ from typing import Literal, TypeAlias
 Survive: TypeAlias = Literal["none", "zone", "region", "provider"]
 Stage: TypeAlias = Literal["arithmetic", "pilot", "rehearsal", "full run"]
 """The ways to test a deployment, from the cheapest to the most certain."""
+AS_EDGES = " as edge gateways"
+"""What follows the machine type of edge gateways in a fleet."""
 FULL = 0.97
 """A resource that uses more of its allowance than this has no room for chance, and fails a run."""
 
@@ -27,6 +29,8 @@ class PlanRequest:
     """Whether the agents of government regions must stay in such regions after a loss."""
     ranges: tuple[tuple[str, ...], ...] = ()
     """The uncertain assumptions, each with its low and its high value."""
+    edge_gateways: bool = False
+    """Whether edge gateways may be added where a validator cannot hold its connections."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +53,10 @@ class Deployment:
     """Whether the plan has had to turn on leader reputation, with a slowly growing view timer."""
     servers: tuple[tuple[str, int], ...] = ()
     """The servers of each stage of a gateway, by its section under `agents`."""
+    zone_relays: bool = False
+    """Whether each zone has a relay too."""
+    edges: tuple[tuple[str, int], ...] = ()
+    """The edge gateways in front of each validator, by region."""
 
 
 @dataclass(frozen=True, slots=True)

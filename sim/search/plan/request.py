@@ -36,6 +36,7 @@ def request_of(
     replicates: int,
     min_per_region: int = 1,
     keep_government: bool = False,
+    edge_gateways: bool = False,
     ranges: Mapping[str, str] | None = None,
 ) -> PlanRequest:
     """Return the request for a scenario. Raises Unworkable with everything that is wrong."""
@@ -81,6 +82,7 @@ def request_of(
         validators=sizes,
         replicates=replicates,
         keep_government=keep_government,
+        edge_gateways=edge_gateways,
         ranges=tuple((key, *map(str.strip, text.split(".."))) for key, text in ranges.items()),
     )
 

@@ -149,6 +149,7 @@ class Plan(Answer):
         return {
             "validators": deployment.validators,
             "relays": deployment.relays,
+            "zone_relays": deployment.zone_relays,
             "machines": fleet_text(option),
             "usd_per_month": round(cost.usd, 2),
             "has_all_prices": cost.is_complete,

@@ -132,10 +132,8 @@ class _Search:
 
     def _start(self, suspects: Sequence[str], skipping_from: int | None) -> None:
         """Make the candidates anew, sized also for the loss of the `suspects`."""
-        sizes = self.request.validators
-        self.catalogue = Catalogue(
-            self.design, self.usual, sizes, suspects, self.prices, self.bench, skipping_from
-        )
+        asked = self.design, self.usual, self.request.validators, suspects, self.prices, self.bench
+        self.catalogue = Catalogue(*asked, skipping_from, self.request.edge_gateways)
 
     @property
     def is_spent(self) -> bool:
@@ -229,7 +227,8 @@ class _Search:
             is_unlucky = any(t.blames_leaders for t in tests) and own.block_interval_ns >= pace_ns
             if own == failed.deployment or is_unlucky:
                 return False
-            if "fixed" in full and own.servers == failed.deployment.servers:
+            was = failed.deployment
+            if "fixed" in full and (own.servers, own.edges) == (was.servers, was.edges):
                 return False
             if ("cores" in full and fewer_cores) or (full == {"bandwidth"} and is_narrower):
                 return False

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from itertools import product
+from itertools import chain, product
 from math import ceil, inf
 
 from sim.analysis.cost.prices import HOURS_PER_MONTH, Prices, candidates
@@ -23,7 +23,15 @@ from sim.scenario.sections.checks import CountCheck
 from sim.scenario.sizing import fleet, memory_bytes, volumes
 from sim.search.plan.loads import LINKS, MachineWork, gateway_share, memory_needed
 from sim.search.plan.records import FULL, Deployment
-from sim.search.plan.variants import STAGES, agents_of, deployed, round_up, servers_of
+from sim.search.plan.variants import (
+    STAGES,
+    agents_of,
+    deployed,
+    round_up,
+    servers_of,
+    shaped,
+    with_edges,
+)
 from sim.world.cloud.limits import most_volumes, provider_limit
 from sim.world.cloud.machines import Machine
 from sim.world.cloud.zones import is_offered
@@ -32,6 +40,9 @@ from sim.world.crypto.costs import load_costs
 _AMPLE_BITS_PER_S = 600 * 10**9
 _AMPLE_LANES = {"consensus": 0.5, "batches": 0.25, "agents": 0.25}
 _AMPLE_SERVERS = 256
+_AMPLE_EDGES = 1_000
+_CONNECTION_USE = 0.9
+"""A machine gets at most this share of the connections that it may hold."""
 _MOST_ADMITTED = 1_000_000
 _FOR_BURSTS = 2
 """A gateway gets this many times the servers and the rate limit that its mean load needs."""
@@ -47,9 +58,7 @@ _PACES_MS = (100, 250, 500, 1_000, 2_000, 5_000)
 def ample(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
     """Return the scenario of a pilot, whose hardware and rate limits hold nothing back."""
     deployment = replace(
-        as_stated(scenario),
-        validators=validators,
-        relays=relays,
+        as_stated(shaped(scenario, validators, relays=relays)),
         machines=(),
         consensus_share_ppm=PPM // 2,
         dissemination_share_ppm=PPM // 2,
@@ -70,6 +79,8 @@ def as_stated(scenario: Scenario) -> Deployment:
     return Deployment(
         validators=scenario.validators.count,
         relays=agents.transaction_relays is not None,
+        zone_relays=agents.has_zone_relays,
+        edges=_edges_of(scenario),
         machines=tuple(machines.items()),
         block_interval_ns=scenario.consensus.min_block_interval_ns,
         timer_ns=scenario.consensus.timer_base_ns,
@@ -79,6 +90,29 @@ def as_stated(scenario: Scenario) -> Deployment:
         agent_workers=scenario.validators.workers.agents,
         admitted_per_s=-(-agents.admission.rate_nhz // SECOND_NS),
     )
+
+
+def _edges_of(scenario: Scenario) -> tuple[tuple[str, int], ...]:
+    regions, agents = dict.fromkeys(scenario.validators.regions()), agents_of(scenario)
+    return tuple((region, n) for region in regions if (n := agents.edges_in(region)))
+
+
+def with_ample_edges(scenario: Scenario) -> Scenario:
+    """Return the scenario of a pilot in which no limit on connections holds anything back."""
+    return with_edges(
+        scenario, ((region, _AMPLE_EDGES) for region in scenario.validators.regions())
+    )
+
+
+def with_needed_edges(scenario: Scenario, pilots: Iterable[list[MachineWork]]) -> Scenario:
+    """Add the fewest edge gateways that hold the connections of each region's busiest validator."""
+    edges, peers = dict(_edges_of(scenario)), len(scenario.validators.regions()) - 1
+    for each in chain.from_iterable(pilots):
+        most = scenario.validators.max_connections or provider_limit(each.region, "connections")
+        if each.agents + peers > _CONNECTION_USE * most:
+            needed = min(_AMPLE_EDGES, max(1, ceil(each.agents / (_CONNECTION_USE * most))))
+            edges[each.region] = max(needed, edges.get(each.region, 0))
+    return with_edges(scenario, edges.items())
 
 
 def short_timer_ns(scenario: Scenario, view_s: float, pace_ns: int) -> int:
@@ -228,6 +262,8 @@ class MachineNeeds:
         deployment = Deployment(
             validators=scenario.validators.count,
             relays=agents.transaction_relays is not None,
+            zone_relays=agents.has_zone_relays,
+            edges=_edges_of(scenario),
             machines=tuple((name, machine.name) for name, machine in machines.items()),
             block_interval_ns=pace_ns,
             timer_ns=timer_ns if self._has_losses else scenario.consensus.timer_base_ns,

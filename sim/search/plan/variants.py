@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import ceil, floor, log10
 from typing import Any
@@ -32,11 +32,11 @@ from sim.search.capacity import resources
 from sim.search.capacity.resize import resized
 from sim.search.errors import Unworkable
 from sim.search.plan.records import Deployment, Survive
-from sim.settings.fields import to_plain
+from sim.settings.fields import Placement, to_plain
 from sim.world.agents.directory_settings import OneHop
 from sim.world.agents.settings import Agents, ClosedLoop, Failover, TransactionRelays
 from sim.world.cloud.machines import GIB, Disk
-from sim.world.network.regions import known_regions
+from sim.world.network.regions import known_regions, spread_over_zones
 
 THIN_AGENTS = 100_000
 """The population of a pilot or a rehearsal."""
@@ -135,13 +135,31 @@ def prepared(scenario: Scenario, survive: Survive) -> Scenario:
 
 
 def shaped(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
-    """Return the scenario with a number of validators, and with or without relays for batches."""
+    """Return the scenario with a number of validators, and with or without relays for batches.
+
+    Zones get relays too if any of them has several validators, since that can only save traffic.
+    """
+    made = resized(scenario, validators)
+    zones = spread_over_zones(made.validators.regions())
+    return _relayed(made, relays=relays, per_zone=len(set(zones)) < len(zones))
+
+
+def _relayed(scenario: Scenario, *, relays: bool, per_zone: bool) -> Scenario:
     agents = agents_of(scenario)
     if not relays:
-        agents = replace(agents, transaction_relays=None)
-    elif agents.transaction_relays is None:
-        agents = replace(agents, transaction_relays=TransactionRelays(), transaction_fanout=None)
-    return resized(replace(scenario, agents=agents), validators)
+        return replace(scenario, agents=replace(agents, transaction_relays=None))
+    own = agents.transaction_relays or TransactionRelays()
+    if per_zone != agents.has_zone_relays:
+        own = replace(own, per="zone" if per_zone else None)
+    agents = replace(agents, transaction_relays=own, transaction_fanout=None)
+    return replace(scenario, agents=agents)
+
+
+def with_edges(scenario: Scenario, edges: Iterable[tuple[str, int]]) -> Scenario:
+    """Return the scenario with so many edge gateways in front of each validator, by region."""
+    counts = dict(edges)
+    placement = Placement(tuple(counts), tuple(counts.values())) if counts else None
+    return replace(scenario, agents=replace(agents_of(scenario), edge_gateways=placement))
 
 
 def skipping_lost_leaders(scenario: Scenario) -> Scenario:
@@ -162,7 +180,9 @@ def skipping_lost_leaders(scenario: Scenario) -> Scenario:
 
 def deployed(scenario: Scenario, deployment: Deployment) -> Scenario:
     """Return the scenario with all choices of a deployment."""
-    made = shaped(scenario, deployment.validators, relays=deployment.relays)
+    made = resized(scenario, deployment.validators)
+    made = _relayed(made, relays=deployment.relays, per_zone=deployment.zone_relays)
+    made = with_edges(made, deployment.edges)
     made = skipping_lost_leaders(made) if deployment.leader_reputation else made
     workers = Workers(consensus=deployment.consensus_workers, agents=deployment.agent_workers)
     network = replace(
@@ -327,7 +347,8 @@ _CHOSEN = (
         "consensus.max_block_transactions",
         "consensus.max_block_refs",
     ),
-    *("agents.transaction_relays", "agents.transaction_fanout", "agents.admission.rate"),
+    *("agents.transaction_relays", "agents.transaction_relays.per", "agents.transaction_fanout"),
+    *("agents.admission.rate", "agents.edge_gateways"),
     *(f"agents.{name}.servers" for name in STAGES.values()),
     *("agents.failover", "agents.failover.regions", "agents.directory.replicas"),
 )

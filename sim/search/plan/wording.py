@@ -10,16 +10,25 @@ from sim.analysis.card import TextTable
 from sim.analysis.formatting import join, plural, rounded, time_text
 from sim.scenario import demand
 from sim.scenario.model import Scenario
+from sim.scenario.sizing import edge_fleet
 from sim.search.capacity.resize import resized
 from sim.search.capacity.resources import peaks_text
 from sim.search.plan import tolerance
 from sim.search.plan.cautions import cautions
 from sim.search.plan.ranges import range_words
-from sim.search.plan.records import Cost, DemandPlan, Limit, Option, PlanRequest, TestedLoad
+from sim.search.plan.records import (
+    AS_EDGES,
+    Cost,
+    DemandPlan,
+    Limit,
+    Option,
+    PlanRequest,
+    TestedLoad,
+)
 from sim.search.plan.request import with_headroom
 from sim.search.plan.search import label, short_name
 from sim.search.plan.sizing import provider_of
-from sim.search.plan.variants import agents_of
+from sim.search.plan.variants import agents_of, deployed
 
 RANKS = ("best", "second", "third")
 _WORTH_EXTRAPOLATING = 0.15
@@ -144,6 +153,8 @@ class Wording:
         if reasons:
             count = own if own in reasons else max(reasons)
             yield f"{count} validators fail: {reasons[count]}."
+            if "connections" in reasons[count] and not self.request.edge_gateways:
+                yield "`--edge-gateways` adds machines that hold the agents' connections."
         if not self.plan.is_exhaustive:
             yield "The search gave up after too many candidates had failed."
 
@@ -152,7 +163,9 @@ class Wording:
         if (best := self.plan.best) is None:
             return []
         deployment = best.deployment
-        extra = sum(best.fleet.values()) - deployment.validators
+        extra = (
+            sum(n for name, n in best.fleet.items() if AS_EDGES not in name) - deployment.validators
+        )
         items = sorted(best.cost.items.items(), key=lambda item: -item[1])
         facts = [
             (
@@ -238,7 +251,11 @@ class Wording:
             "may be down": str(down),
             "may be dishonest": str(bad),
             **machines,
-            "relays": "yes" if deployment.relays else "no",
+            "relays": "per zone"
+            if deployment.zone_relays
+            else "yes"
+            if deployment.relays
+            else "no",
             "block interval": f"at least {time_text(pace_ns)}" if pace_ns else "no minimum",
             "leader reputation": "added" if self._needs_reputation(option) else "as it is",
             "binds first": binding(option)[0].resource,
@@ -255,6 +272,11 @@ class Wording:
             rows = [
                 (at, short_name(types[provider_of(at)]), str(n))
                 for at, n in Counter(regions).items()
+            ]
+            rows += [
+                (each.region, short_name(each.machine.name) + AS_EDGES, str(each.count))
+                for each in edge_fleet(deployed(self.scenario, best.deployment))
+                if each.machine
             ]
         return TextTable(("region", "type", "machines"), rows, 2)
 

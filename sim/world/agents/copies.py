@@ -68,9 +68,12 @@ class CopyQueues(NamedTuple):
     relay_avoid_ns: int
     avoid_ns: I64
     """By [gateway, validator]: the time until which the gateway avoids that relay."""
+    zone: I64
+    """Each validator's zone, as a number below that of the validators; empty unless zones have
+    relays."""
     relay_of: I64
     tail_of: I64
-    """Scratch space, like `relay_of`: for each region, the relay's copy and its last child."""
+    """Scratch space, like `relay_of`: by region or zone, the relay's copy and its last child."""
 
 
 class BatchNetwork:
@@ -108,8 +111,9 @@ class BatchNetwork:
             relay_timeout_ns=relays.timeout_ns if relays else 0,
             relay_avoid_ns=relays.avoid_for_ns if relays else 0,
             avoid_ns=np.zeros((nodes, nodes if relays else 0), np.int64),
-            relay_of=np.zeros(regions, np.int64),
-            tail_of=np.zeros(regions, np.int64),
+            zone=np.array(parameters.zones, np.int64),
+            relay_of=np.zeros(max(regions, nodes), np.int64),
+            tail_of=np.zeros(max(regions, nodes), np.int64),
         )
         self._closed: list[Rows] = []
         self._closed_bytes = np.zeros((regions, regions), np.int64)

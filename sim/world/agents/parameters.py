@@ -128,6 +128,8 @@ class Dissemination:
     header_bytes: int = 64
     fanout: int = 0
     relays: TransactionRelays | None = None
+    zones: tuple[int, ...] = ()
+    """The zone of each validator, numbered across all regions; empty unless zones have relays."""
     retain_ns: int = 60_000_000_000
     """Batches committed longer ago than this are dropped from memory and count as held by all."""
 

@@ -355,6 +355,10 @@ class TransactionRelays:
     The relay is drawn anew for each batch. The gateway serves its own region itself.
     """
 
+    per: Literal["region", "zone"] | None = None
+    """With `zone`, the gateway and each region's relay send only one copy to each other zone of
+    their region, where a further relay forwards it. That saves traffic between zones. If omitted,
+    only regions have relays."""
     timeout_ns: Annotated[int, duration("1 ms", "1 min")] = 200_000_000
     """How long a gateway waits for a region to acknowledge a batch, beyond the median round trip,
     before it tries another relay. The default is an assumption."""
@@ -480,6 +484,10 @@ class Agents:
     gateways: Selection | None = None
     """The validators that serve agents; all genesis validators if omitted. A region without a
     gateway is served by the nearest region that has one."""
+    edge_gateways: Annotated[Placement, Placed(Count(1, 1_000), even=False)] | None = None
+    """By region, the number of machines in front of each validator that are not validators. They
+    hold its agents' connections and run its `ingress` and `egress` servers. If omitted, each
+    validator does that itself."""
     capabilities: Annotated[int, Count(1, 65_536)] = 64
     """Number of distinct capabilities. Each agent has one of them."""
     sessions: Sessions = AlwaysOn()
@@ -518,3 +526,13 @@ class Agents:
     omitted, such agents are cut off until one of their gateways returns."""
     store: Store = Store()
     """How gateways store messages for agents that are offline."""
+
+    @property
+    def has_zone_relays(self) -> bool:
+        """Whether transaction batches enter each zone only once."""
+        return self.transaction_relays is not None and self.transaction_relays.per == "zone"
+
+    def edges_in(self, region: str) -> int:
+        """Return the number of edge gateways in front of each validator of a region."""
+        edges = self.edge_gateways or Placement(())
+        return dict(zip(edges.regions, edges.amounts or (), strict=True)).get(region, 0)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from itertools import islice
 
 from sim.world.cloud.custody import Custody
+from sim.world.cloud.machines import Machine
 from sim.world.cloud.settings import Clouds, ValidatorTraffic
 
 PROVIDERS = ("aws", "az")
@@ -38,6 +39,7 @@ class Site:
     that is always the paired region. `custody` is the key service that signs votes, or None if
     validators sign themselves. `machine` is the provider's name of the validators' machine type,
     `workers` the number of CPUs that a validator requests on it, and `vcpus` the number it has.
+    Each validator has `edges` edge gateways of the type `edge_machine` in its zone.
     """
 
     region: str
@@ -50,6 +52,8 @@ class Site:
     workers: int = 0
     vcpus: int = 0
     is_arm: bool = False
+    edges: int = 0
+    edge_machine: Machine | None = None
 
     @property
     def provider(self) -> str:
@@ -89,6 +93,8 @@ class CloudDeployment:
     backup_keep_days: int
     memory_gib: int
     """The memory that a validator requests."""
+    has_agents: bool = False
+    """Whether each region has a load balancer for agents."""
 
     def peers(self, site: Site) -> tuple[Site, ...]:
         """Return the sites whose validators may send to those of `site`, its own first."""
@@ -131,10 +137,17 @@ class CloudDeployment:
         near = (other for other in self.sites if other.partition == site.partition)
         return [other for other in near if other.region in talks - {site.region}]
 
-    def tunnelled(self, site: Site) -> list[str]:
-        """Return the regions of other partitions that exchange messages with `site`."""
+    def tunnelled(self, site: Site) -> list[Site]:
+        """Return the sites of other partitions that exchange messages with `site`."""
         talks = (*self.peers(site), *self.reached(site))
-        return sorted({other.region for other in talks if other.partition != site.partition})
+        return [each for each in self.sites if each in talks and each.partition != site.partition]
+
+    def gateway_block(self, site: Site) -> ipaddress.IPv4Network:
+        """Return addresses for the subnet of a site's VPN gateway, apart from all networks."""
+        taken = [ipaddress.IPv4Network(each.block) for each in self.sites]
+        blocks = ipaddress.IPv4Network("100.64.0.0/10").subnets(new_prefix=26)
+        free = (block for block in blocks if not any(map(block.overlaps, taken)))
+        return next(islice(free, self.sites.index(site), None))
 
     def services_block(self) -> ipaddress.IPv4Network:
         """Return addresses for the services inside a cluster, apart from every site's network."""

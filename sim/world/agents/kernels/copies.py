@@ -21,7 +21,7 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
-from sim.world.agents.kernels.copy_relays import NONE, choose_relays
+from sim.world.agents.kernels.copy_relays import NONE, choose_relays, choose_zone_relays
 from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.payload import CLOSED, COUNT, FIRST, GATEWAY, SIZE
 from sim.world.agents.kernels.replicas import blocked
@@ -421,6 +421,8 @@ def on_send(plane: Any, net: Any, copy: int) -> None:
     elif row.child != NONE:
         if net.relay_attempts > 0:
             choose_relays(net, plane.links.region, copy)
+        if len(net.zone) > 0:
+            choose_zone_relays(net, copy)
         child, row.child = row.child, NONE
         send(plane, net, row.sender, child, row.time_ns)
     elif plane.down[row.sender]:
@@ -450,6 +452,8 @@ def on_received(plane: Any, net: Any, copy: int) -> None:
     if row.child != NONE and net.withholds[row.receiver]:
         abandon_children(plane, net, copy, row.time_ns)
     elif row.child != NONE:
+        if len(net.zone) > 0:
+            choose_zone_relays(net, copy)
         child, row.child = row.child, NONE
         send(plane, net, row.receiver, child, row.time_ns)
     if passes(plane, net, CPU, row.receiver, copy):

@@ -1,4 +1,4 @@
-"""Choose the validator that relays a transaction batch in each region.
+"""Choose the validator that relays a transaction batch in each region, and in each zone.
 
 A copy is one batch on its way to one validator; `copies.py` describes its row and moves it. The
 functions here only rearrange the linked lists of copies.
@@ -52,7 +52,32 @@ def choose_relays(net: Any, region: Any, own: int) -> None:
                 relay[there] = last = append(net, own, last, each)
             else:
                 tail[there] = append(net, relay[there], tail[there], each)
-    for each in shuffled:
-        if region[net.copies[each].receiver] == region[gateway]:
-            last = append(net, own, last, each)
+    for avoided in range(2):
+        for each in shuffled:
+            node = net.copies[each].receiver
+            goes_last = len(net.zone) > 0 and net.avoid_ns[gateway, node] > now_ns
+            if region[node] == region[gateway] and goes_last == avoided:
+                last = append(net, own, last, each)
     net.copies[last].is_last = 1
+
+
+@noinline
+def choose_zone_relays(net: Any, parent: int) -> None:
+    """Rearrange the children of `parent`, so that only one copy enters each other zone.
+
+    The first child in each other zone is its relay, and the rest there become the relay's children.
+    This happens just before they are sent, so the children of a failed relay are a flat list.
+    """
+    relay, tail, home = net.relay_of, net.tail_of, net.zone[net.copies[parent].receiver]
+    for there in range(len(relay)):
+        relay[there] = tail[there] = NONE
+    copy, last, is_last = net.copies[parent].child, NONE, 0
+    while copy != NONE:
+        row = net.copies[copy]
+        following, there, is_last = row.following, net.zone[row.receiver], row.is_last
+        if there == home or relay[there] == NONE:
+            relay[there] = last = append(net, parent, last, copy)
+        else:
+            tail[there] = append(net, relay[there], tail[there], copy)
+        copy = following
+    net.copies[last].is_last = is_last

@@ -1,7 +1,8 @@
 schema: creto-sim/1
-name: daily
+name: million_agents_daily
 title: Agents with a daily cycle on 150 validators
-question: Does the network stay safe and keep committing?
+question: What must be bought if the load of `million_agents` rises and falls by half each day, and 
+  every validator keeps 30 days of history? The cycle is an assumption. Ask with `creto-sim plan`.
 seed: 2026
 replicates: 1
 duration: 60 s

@@ -56,6 +56,7 @@ if TYPE_CHECKING:
     from sim.search.answer import Answer
     from sim.search.capacity.search import Capacity, capacity, open_capacity
     from sim.search.explore.flaws import flaws
+    from sim.search.explore.mutants import mutants
     from sim.search.explore.portfolio import Explored, explore
     from sim.search.fuzz.campaign import fuzz
     from sim.search.fuzz.shrink import shrink
@@ -109,6 +110,7 @@ __all__ = [
     "fuzz",
     "load_scenario",
     "means",
+    "mutants",
     "open_capacity",
     "open_plan",
     "open_run",

@@ -24,7 +24,7 @@ from sim.search.work import RESUMED, SearchProgress, Workers
 _RESUMABLE = {
     **{kind: kind for kind in ("capacity", "curve", "fit", "plan", "worst")},
     **{kind: kind for kind in ("fuzz", "explore", "flaws", "phase", "baselines", "dht")},
-    **{kind: kind for kind in ("recovery", "resilience", "targets", "published")},
+    **{kind: kind for kind in ("mutants", "recovery", "resilience", "targets", "published")},
     "live": "run_live",
 }
 """For each kind of search, its function in `sim`. A stored request can call no other."""

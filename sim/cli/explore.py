@@ -9,7 +9,7 @@ import typer
 
 import sim
 from sim.cli.answers import answer
-from sim.cli.exit_codes import with_exit_code
+from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.options import Budget, Csv, Json, Out, Scheduler, workers_of
 from sim.compiled.finder import prefer_interpreted
 
@@ -32,6 +32,14 @@ Nodes = Annotated[
 EpochBlocks = Annotated[
     int | None,
     typer.Option(min=3, max=11, help="Blocks per epoch of creto; must be less than --views."),
+]
+Mutants = Annotated[
+    bool,
+    typer.Option(
+        "--mutants",
+        help="Put one mistake at a time into the protocol, and count those that the search "
+        "catches. --budget is then the CPU time for each; by default 30 s.",
+    ),
 ]
 Cores = Annotated[
     int | None,
@@ -63,6 +71,7 @@ def explore(
         bool, typer.Option("--monitors", help="Also check each schedule with all monitors (slow).")
     ] = False,
     epoch_blocks: EpochBlocks = None,
+    mutants: Mutants = False,
     seed: Annotated[int, typer.Option(min=0, help="Seed of the leaders and the schedules.")] = 1,
     workers: Cores = None,
     scheduler: Scheduler = None,
@@ -91,13 +100,17 @@ def explore(
         prefer_interpreted()
     sources = {name: context.get_parameter_source(name) for name in context.params}
     given = {name for name, source in sources.items() if source and source.name != "DEFAULT"}
+    pool = workers_of(jobs if workers is None else workers, scheduler)
+    common: dict[str, Any] = {"budget": budget, "seed": seed, "workers": pool, "out": out}
+    if mutants:
+        if others := sorted(given.intersection([*_OF_ONE_STRATEGY, "nodes", "paced", "minutes"])):
+            option = others[0].replace("_", "-")
+            raise UsageError(f"--mutants measures the default search: leave out --{option}")
+        return answer(sim.mutants, protocol, csv=csv, json=json, **common)
     asked: dict[str, Any] = {"nodes": nodes} if "nodes" in given else {}
     if given.intersection(_OF_ONE_STRATEGY) or given.isdisjoint(("budget", "minutes")):
         asked |= {"faults": faults, "views": views, "monitors": monitors}
     if random:
         asked["strategies"], minutes = ["random"], minutes or 1
-    asked |= {"budget": budget, "seed": seed, "paced": paced, "epoch_blocks": epoch_blocks}
-    pool = workers_of(jobs if workers is None else workers, scheduler)
-    return answer(
-        sim.explore, protocol, minutes, workers=pool, out=out, csv=csv, json=json, **asked
-    )
+    asked |= {"paced": paced, "epoch_blocks": epoch_blocks}
+    return answer(sim.explore, protocol, minutes, csv=csv, json=json, **common, **asked)

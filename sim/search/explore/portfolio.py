@@ -15,7 +15,7 @@ from sim.compiled.cache import SWITCH
 from sim.engine.stopping import graceful
 from sim.search.errors import Problem, Unworkable
 from sim.search.explore.counterexample import Counterexample
-from sim.search.explore.judging import shortened
+from sim.search.explore.judging import is_real, shortened
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.result import Explored
 from sim.search.explore.script_rules import listed
@@ -30,6 +30,7 @@ from sim.search.explore.workers import (
     Covered,
     ExploreRequest,
     ExploreTask,
+    FoundViolation,
     Worker,
     go_on,
 )
@@ -130,6 +131,28 @@ def _searched(
         search = _Search(request, work, ProgressFile(folder), lambda: stop.requested)
         search.run(workers)
         return search.result(_SHORTENING_S if shorten else 0, folder)
+
+
+def searched_alone(protocol: dict[str, Any], seed: int, cpu_s: float) -> Covered:
+    """Run the default search in this process for so much CPU time, and return what it covered.
+
+    If the protocol fails without any fault, the finding has an empty schedule.
+    """
+    began_s = time.process_time()
+    asked = {"seed": seed, "paced": False, "faults": None, "epoch_blocks": None}
+    request = _request(protocol, (), None, strategies=STRATEGIES, **asked)
+    network = request.network(request.sizes[0])
+    if (broke := network.outcome(network.execution(()))) and is_real(network, (), broke):
+        return Covered(finding=FoundViolation(broke, (), EXHAUSTIVE, network.size))
+    worker = Worker(request, 0)
+
+    def is_over(share: float = 1) -> bool:
+        return worker.covered.finding is not None or time.process_time() > began_s + share * cpu_s
+
+    worker.sample(lambda: is_over(_BEFORE_EXHAUSTING))
+    worker.exhaust(_EXHAUSTING * cpu_s, is_over)
+    worker.sample(is_over)
+    return worker.covered
 
 
 def _with_defaults(asked: dict[str, Any]) -> dict[str, Any]:

@@ -112,9 +112,10 @@ class MutationScore(Answer):
         caught, counted = counts[CAUGHT], counts[CAUGHT] + counts[SURVIVED]
         answer = "No mutant works without faults, so there is no score."
         if counted:
+            share = percent(round(caught / counted, 2))
             answer = (
                 f"The search caught {caught} of the {plural(counted, 'mutant')} that work without "
-                f"faults ({percent(round(caught / counted, 2))}), and found nothing in the protocol itself."
+                f"faults ({share}), and found nothing in the protocol itself."
             )
         left_out = [f"{each}: {counts[each]}" for each in (OBVIOUS, RAISES) if counts[each]]
         survivors = [

@@ -34,6 +34,11 @@ class {name}({name}):
     def quorum_of(self, phase):
         return super().quorum_of(phase) {sign} (phase.__name__ == "{phase}")
 """
+_LOSING_PROPOSALS = """
+from sim.protocol.words import BlockWord, phases_of
+
+{name}.forgets += tuple(each for each in phases_of({name}) if issubclass(each, BlockWord))
+"""
 _FORGETTING = """
 
 class {name}({name}):
@@ -98,9 +103,9 @@ class Mutator:
         self._trees = {file: ast.parse(text) for file, text in self._texts.items()}
         self._main = next(iter(self._files))
 
-    def sources(self, file: str = "", text: str = "") -> Sources:
-        """Return the files of the protocol, with another text for one of them if that is given."""
-        texts = self._texts | ({file: text} if file else {})
+    def sources(self, changed: dict[str, str] | None = None) -> Sources:
+        """Return the files of the protocol, with other texts for those that are `changed`."""
+        texts = self._texts | (changed or {})
         return tuple((self._files | {name: t.encode() for name, t in texts.items()}).items())
 
     def mutants(self) -> list[Mutant]:
@@ -109,7 +114,7 @@ class Mutator:
         for file, function in self._functions():
             for kind, old, new, change in _changes(function):
                 text = _spliced(self._texts[file], old, new)
-                found.append(Mutant(kind, file, old.lineno, change, self.sources(file, text)))
+                found.append(Mutant(kind, file, old.lineno, change, self.sources({file: text})))
             if function.name in ("start", "__init__"):
                 found += self._forgetful(file, function)
         different = {mutant.sources: mutant for mutant in found}.values()
@@ -145,11 +150,13 @@ class Mutator:
             signs = {"-": "less", "+": "more"} if issubclass(phase, Ballot) else {}
             for sign, word in signs.items():
                 change = f"a certificate of `{name}` needs a weight of one {word}"
-                sources = self._extended(_THRESHOLD, sign=sign, phase=name)
+                sources = self._extended(_THRESHOLD, self._texts, sign=sign, phase=name)
                 yield Mutant(THRESHOLD, file, definition.lineno, change, sources)
             if phase.durable:
-                change = f"a restart forgets that `{name}` was signed"
-                sources = self.sources(file, f"{self._texts[file]}\n\n{name}.durable = False\n")
+                # A validator that kept the proposals would only sign the same again.
+                change = f"a restart forgets that `{name}` was signed, and the proposals"
+                texts = self._texts | {file: f"{self._texts[file]}\n\n{name}.durable = False\n"}
+                sources = self._extended(_LOSING_PROPOSALS, texts)
                 yield Mutant(RESTART, file, definition.lineno, change, sources)
 
     def _forgetful(self, file: str, start: ast.FunctionDef) -> Iterator[Mutant]:
@@ -159,15 +166,15 @@ class Mutator:
                 targets = node.targets if isinstance(node, ast.Assign) else [node.target]
                 for target, value in (pair for e in targets for pair in _assigned(e, node.value)):
                     statement = f"{ast.unparse(target)} = {ast.unparse(value)}"
-                    sources = self._extended(_FORGETTING, statement=statement)
+                    sources = self._extended(_FORGETTING, self._texts, statement=statement)
                     yield Mutant(
                         RESTART, file, node.lineno, f"a restart sets `{statement}`", sources
                     )
 
-    def _extended(self, template: str, **values: str) -> Sources:
-        """Return the files with a subclass that takes the name of the protocol."""
+    def _extended(self, template: str, texts: dict[str, str], **values: str) -> Sources:
+        """Return files in which more code follows the protocol's class, and changes it."""
         more = template.format(name=self.protocol.__name__, **values)
-        return self.sources(self._main, self._texts[self._main] + more)
+        return self.sources(texts | {self._main: texts[self._main] + more})
 
 
 def _assigned(target: ast.expr, value: ast.expr) -> Iterator[tuple[ast.expr, ast.expr]]:

@@ -24,6 +24,7 @@ from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.ledger import Ledger
+from sim.protocol.rules import FaultModel
 from sim.protocol.types import EpochParameters
 from sim.protocol.validator import Validator
 from sim.scenario.hardware import hardware_of
@@ -132,7 +133,8 @@ def _replicas(scenario: Scenario, genesis: list[int], chance: Chance) -> Callabl
     rules, settings = protocols.rules_of(scenario.protocol)
     loaded = scenario.agents is not None or scenario.clients is not None
     beacon, parameters = leader_seed(chance), consensus_parameters(scenario)
-    electorate = Electorate(genesis, beacon, parameters.leader, rules.resilience, loaded=loaded)
+    model = FaultModel.declared(rules, settings, scenario.consensus.timer_base_ns)
+    electorate = Electorate(genesis, beacon, parameters.leader, model, loaded=loaded)
     if scenario.lockstep is not None:
         electorate.order = scenario.lockstep.leaders or ()
     return lambda me: Replica(me, parameters, electorate, rules, settings)

@@ -30,6 +30,10 @@ class Rules:
 
     resilience: ClassVar[int] = 3
     """The total weight exceeds this multiple of f: 3 for n >= 3f + 1, and 5 for n >= 5f + 1."""
+    crash_percent: ClassVar[int] = 0
+    """The share of the total weight that may crash besides f. Rounded down, that weight is c."""
+    crash_resilience: ClassVar[int] = 0
+    """The multiple of c that the total weight needs in addition: 2 for n >= 3f + 2c + 1."""
     byzantine: ClassVar[bool | None] = None
     """Whether the f faulty validators may be Byzantine. If False, they only crash. By default they
     may, unless `resilience` is 2 or less without `synchrony`, which no BFT protocol achieves."""
@@ -54,7 +58,7 @@ class Rules:
         electorate, heard = replica.electorate, replica.heard
         self.me, self._heard = replica.me, heard
         self.quorum = electorate.quorum
-        """The total weight minus f."""
+        """The total weight minus f, and minus c if the protocol declares `crash_percent`."""
         self.view = self.now_ns = 0
         self.final = electorate.genesis
         """The last committed block."""
@@ -109,6 +113,8 @@ class FaultModel(NamedTuple):
     """Whether faulty validators may do more than crash."""
     delay_bound_ns: int | None = None
     """The longest delay of a message between honest validators, or None in partial synchrony."""
+    crash_percent: int = 0
+    crash_resilience: int = 0
 
     @classmethod
     def declared(
@@ -121,7 +127,8 @@ class FaultModel(NamedTuple):
         bound_ns = timer_base_ns if name else None
         if name and name != "timer_base":
             bound_ns = settings[name] if name in settings else getattr(protocol, name)
-        return cls(protocol.resilience, byzantine, bound_ns)
+        crashes = protocol.crash_percent, protocol.crash_resilience
+        return cls(protocol.resilience, byzantine, bound_ns, *crashes)
 
     @classmethod
     def of(cls, rules: Rules | None) -> FaultModel:
@@ -130,7 +137,11 @@ class FaultModel(NamedTuple):
 
     def tolerated(self, size: int) -> int:
         """Return how many of `size` validators of equal weight may be faulty."""
-        return (size - 1) // self.resilience
+        return max(0, size - 1 - self.crash_resilience * self.crashes(size)) // self.resilience
+
+    def crashes(self, size: int) -> int:
+        """Return how many further validators of equal weight may crash."""
+        return size * self.crash_percent // 100
 
 
 class AuthorError(Exception):

@@ -7,10 +7,12 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
+from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.rules import FaultModel, Rules
 from sim.scenario.model import validate
 from sim.scenario.notes.fault_model import excesses
 from sim.scenario.notes.warnings import warnings_of
+from sim.search.explore.network import SmallNetwork
 from sim.search.fuzz.around import draw_around
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
@@ -50,7 +52,24 @@ def scenario_of(kind, **changes):
     ],
 )
 def test_the_model_follows_from_the_class(declared, model):
-    assert FaultModel.declared(type("Mine", (Rules,), declared), {"delta_ns": 5}, 7) == model
+    found = FaultModel.declared(type("Mine", (Rules,), declared), {"delta_ns": 5}, 7)
+    assert found == FaultModel(*model)
+
+
+@pytest.mark.parametrize(
+    ("lines", "count", "faults", "quorum"),
+    [
+        (("resilience = 5", "crash_percent = 20"), 6, 1, 4),
+        (("resilience = 5", "crash_percent = 20"), 100, 19, 61),
+        (("crash_percent = 17", "crash_resilience = 2"), 6, 1, 4),
+        (("crash_percent = 17", "crash_resilience = 2"), 12, 2, 8),
+    ],
+)
+def test_the_quorum_leaves_room_for_declared_crashes(variant, lines, count, faults, quorum):
+    rules = SmallNetwork(parts_of(variant(*lines))["protocol"], 6, 1).rules
+    electorate = Electorate([1] * count, 0, "round_robin", FaultModel.of(rules))
+    assert (rules.f, rules.quorum) == (1, 4)
+    assert (electorate.faults, electorate.quorum) == (faults, quorum)
 
 
 def test_correct_raft_is_not_blamed_for_a_byzantine_leader():
@@ -129,6 +148,8 @@ def test_a_restart_loses_what_the_protocol_forgets(variant, forgets):
         ('forgets = "prepared"', "must be a tuple"),
         ('forgets = ("lock",)', "must give it the value after a restart"),
         ("resilience = 0", "must be a positive integer"),
+        ("crash_percent = 0.2", "must be an integer from 0 to 49"),
+        ("crash_resilience = -1", "such as 2 for n >= 3f"),
     ],
 )
 def test_a_wrong_declaration_is_refused(variant, line, error):

@@ -12,6 +12,7 @@ from typing import Any, Final
 from sim.protocol.effects import Committed, SetTimer, ViewChanged
 from sim.protocol.multi_signature import members
 from sim.protocol.pacemaker import leader
+from sim.protocol.rules import FaultModel
 from sim.protocol.types import (
     QC,
     Block,
@@ -37,16 +38,16 @@ class Electorate:
         stakes: Sequence[int],
         beacon: int,
         leaders: str,
-        resilience: int = 3,
+        model: FaultModel | None = None,
         *,
         loaded: bool = False,
     ) -> None:
-        unit = gcd(*stakes)
+        unit, model = gcd(*stakes), model or FaultModel()
         self.weights = tuple(stake // unit for stake in stakes)
         self.size = len(stakes)
         self.total = sum(self.weights)
-        self.faults = (self.total - 1) // resilience
-        self.quorum = self.total - self.faults
+        self.faults = model.tolerated(self.total)
+        self.quorum = self.total - self.faults - model.crashes(self.total)
         self.loaded = loaded
         zero = digest("equal", self.size, beacon)
         self.genesis = Block(0, 0, 0, 0, bytes(32), QC(0, 0, zero, 0))

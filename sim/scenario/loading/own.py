@@ -134,6 +134,10 @@ def _wrong_declarations(protocol: type[Rules]) -> Iterator[str]:
     name, forgets = protocol.__name__, protocol.forgets
     if type(protocol.resilience) is not int or protocol.resilience < 1:
         yield f"`{name}.resilience` must be a positive integer, such as 3 for n >= 3f + 1"
+    if type(protocol.crash_percent) is not int or not 0 <= protocol.crash_percent < 50:
+        yield f"`{name}.crash_percent` must be an integer from 0 to 49"
+    if type(protocol.crash_resilience) is not int or protocol.crash_resilience < 0:
+        yield f"`{name}.crash_resilience` must be an integer, such as 2 for n >= 3f + 2c + 1"
     if not isinstance(protocol.byzantine, bool | None):
         yield f"`{name}.byzantine` must be True or False"
     leaders = protocol.honest_leaders

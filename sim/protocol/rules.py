@@ -47,6 +47,9 @@ class Rules:
     """Whether each block has one parent. If not, `commit` orders all ancestors of a block."""
     synchronous_clocks: ClassVar[bool] = False
     """Whether liveness needs synchronised clocks. `explore` then expects no commit after a jump."""
+    timers_grow: ClassVar[bool] = False
+    """Whether its timers grow until they outlast the delays of messages. `explore` then expects
+    commits even if honest messages take longer than the first timer."""
     honest_leaders: ClassVar[int | None] = None
     """How many honest leaders in a row a commit needs while a Byzantine validator attacks. By
     default `explore` assumes 1 if a single proposal can commit, and otherwise 8."""

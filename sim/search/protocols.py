@@ -60,11 +60,18 @@ def short_name(protocol: Mapping[str, Any]) -> str:
     return str(protocol["kind"]).rpartition(":")[2].lower()
 
 
+def is_scenario(protocol: ProtocolLike) -> bool:
+    """Return whether a protocol is given as a scenario or its file."""
+    if isinstance(protocol, str | os.PathLike):
+        return os.fspath(protocol).endswith((".yaml", ".yml"))
+    return isinstance(protocol, Scenario)
+
+
 def _loaded(protocol: ProtocolLike) -> ProtocolLike:
     if not isinstance(protocol, str | os.PathLike):
         return protocol
     name = os.fspath(protocol)
-    return load_scenario(name) if name.endswith((".yaml", ".yml")) else name
+    return load_scenario(name) if is_scenario(name) else name
 
 
 def _kind(given: object) -> str:

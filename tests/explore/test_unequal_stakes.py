@@ -8,7 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import sim
+from sim.protocol.rules import FaultModel
 from sim.search.explore.counterexample import Counterexample
+from sim.search.explore.shapes import Shape
 from sim.search.explore.stakes import lopsided, may_be_faulty
 from sim.search.explore.workers import Covered, ExploreRequest, Worker
 from sim.search.protocols import parts_of
@@ -17,8 +19,9 @@ HEADS = f"{Path(__file__).with_name('protocols.py')}:QuorumOfHeads"
 
 
 def searched(kind, stakes, schedules):
+    shares = ((Shape(4), 3), *((Shape(4, each), 1) for each in stakes))
     request = ExploreRequest(
-        parts_of(kind)["protocol"], (4,), 1, False, ("random", "timed", "guided"), stakes=stakes
+        parts_of(kind)["protocol"], (4,), 1, False, ("random", "timed", "guided"), shares=shares
     )
     worker, played = Worker(request, 0), count()
     worker.sample(lambda: next(played) >= schedules)
@@ -27,7 +30,7 @@ def searched(kind, stakes, schedules):
 
 @given(st.lists(st.integers(1, 20), min_size=4, max_size=9), st.sampled_from([2, 3, 5]))
 def test_no_choice_of_faulty_validators_exceeds_the_fault_model(weights, resilience):
-    most, fallible = may_be_faulty(weights, resilience)
+    most, fallible = may_be_faulty(weights, FaultModel(resilience))
     assert most <= len(fallible)
     assert most <= len(weights) - 2
     for chosen in combinations(fallible, most):
@@ -37,9 +40,9 @@ def test_no_choice_of_faulty_validators_exceeds_the_fault_model(weights, resilie
 @pytest.mark.parametrize("resilience", [2, 3, 5])
 def test_lopsided_stakes_allow_more_faulty_validators_than_equal_ones(resilience):
     for size in range(max(4, resilience + 1), 14):
-        by_heads = (size - 1) // resilience
-        assert may_be_faulty([1] * size, resilience) == (by_heads, list(range(size)))
-        assert may_be_faulty(lopsided(size, resilience), resilience)[0] > by_heads
+        by_heads, model = (size - 1) // resilience, FaultModel(resilience)
+        assert may_be_faulty([1] * size, model) == (by_heads, list(range(size)))
+        assert may_be_faulty(lopsided(size, resilience), model)[0] > by_heads
 
 
 def test_a_quorum_of_heads_forks_only_with_unequal_stakes_and_the_engine_agrees(tmp_path):
@@ -48,32 +51,33 @@ def test_a_quorum_of_heads_forks_only_with_unequal_stakes_and_the_engine_agrees(
     finding = covered.finding
     assert (finding.broke, finding.weights) == ("conflict", (3, 3, 1, 1))
     assert Covered.of(covered.plain()) == covered
-    found = Counterexample(request.network(4, weights=finding.weights), finding.schedule)
+    found = Counterexample(request.network(finding.shape), finding.schedule)
     assert found.store(tmp_path).outcome == "violated"
 
 
 @pytest.mark.parametrize("stakes", [(3, 3, 1, 1), (10, 1, 1, 1)])
 def test_a_correct_protocol_raises_no_alarm(stakes):
-    covered = searched("simplex", (lopsided(4, 3), stakes), 40)[1]
+    covered = searched("simplex", (lopsided(4, 3), stakes), 50)[1]
     assert covered.finding is None
-    assert covered.weighted[stakes] > 10
+    assert covered.weighted[stakes] > 5
 
 
 @pytest.mark.parametrize(
-    ("amounts", "tried"),
+    ("amounts", "tried", "unused"),
     [
-        ([2, 1, 2, 1], [(2, 1, 2, 1)]),
-        ([1] * 4, []),
-        ([2] + [1] * 13, []),
-        ([6, 1, 1, 1], [(6, 1, 1, 1)]),  # A quorum needs 7 of 9.
-        ([7, 1, 1, 1], []),  # A quorum needs 7 of 10.
+        ([2, 1, 2, 1], [(2, 1, 2, 1)], ()),
+        ([1] * 4, [], ()),
+        ([2] + [1] * 13, [], ("validators.count", "validators.stake")),
+        ([6, 1, 1, 1], [(6, 1, 1, 1)], ()),  # A quorum needs 7 of 9.
+        ([7, 1, 1, 1], [], ("validators.stake",)),  # A quorum needs 7 of 10.
     ],
 )
-def test_the_stakes_of_a_small_scenario_are_tried(amounts, tried):
+def test_the_stakes_of_a_small_scenario_are_tried(amounts, tried, unused):
     stake = {"kind": "listed", "amounts": [each * 1_000_000 for each in amounts]}
     scenario = sim.load_scenario(
         {"protocol": {"kind": "simplex"}, "validators": {"count": len(amounts), "stake": stake}}
     )
     found = sim.explore(scenario, budget="10 ms", strategies=["random"], workers=1, progress=False)
-    assert found.request.stakes == ((3, 3, 1, 1), *tried)
-    assert "No other stakes were tried" in str(found)
+    weights = [shape.weights for shape, _ in found.request.shares if shape.weights]
+    assert (weights, found.request.unused) == ([(3, 3, 1, 1), *tried], unused)
+    assert ("were not used: validators." in str(found)) == bool(unused)

@@ -74,6 +74,8 @@ class RoundNode:
         self.lies: tuple[tuple[str, int | None], ...] = ()
         self.oldest_first = False
         """Whether it handles the messages with the oldest certificates first in each round."""
+        self.is_hasty = False
+        """Whether its timers expire at the end of each round in which it receives a message."""
         self.twin: RoundNode | None = None
         """A second copy of a Byzantine validator, which has the same identity and key."""
         self.peers: tuple[int, ...] = ()
@@ -96,6 +98,8 @@ class RoundNode:
                 self._expire(number, out)
             elif does == "oldest_first":
                 self.oldest_first = True
+            elif does == "hasty":
+                self.is_hasty = True
             elif does == "twin":
                 self.peers = victim
                 if self.twin is None:
@@ -115,8 +119,8 @@ class RoundNode:
         return _addressed(out, rest) + _addressed(sent, peers)
 
     def behave(self) -> None:
-        """End all Byzantine actions."""
-        self.lies, self.twin = (), None
+        """End all Byzantine actions, and the haste of its timers."""
+        self.lies, self.twin, self.is_hasty = (), None, False
 
     def _new_twin(self, number: int, out: list[Any]) -> RoundNode:
         """Start a second copy of this validator from genesis, with the same clock."""
@@ -133,6 +137,9 @@ class RoundNode:
             self._take(received(sender, message), number, out)
             if self.lies and ("two_faced", sender) in self.lies:
                 out += [Send(sender, each) for each in lies.echo(self.core.me, message)]
+        if self.is_hasty and letters:
+            for name in [each for each in self.timers if each != REPAIR]:
+                self.timers[name] = (0, self.timers[name][1])
         self._expire(number, out)
 
     def next_round(self) -> int:

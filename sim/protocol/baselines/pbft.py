@@ -45,6 +45,7 @@ def rank(certificate: Certificate) -> tuple[int, int]:
 
 class Pbft(Rules):
     symmetric = True
+    timers_grow = True
     checkpoint_interval: int = 16
 
     def start(self) -> None:

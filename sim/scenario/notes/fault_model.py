@@ -136,8 +136,8 @@ def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[Excess]:
     if round_ns > bound_ns:
         yield Excess("lockstep.round", f"is {DURATION.format(round_ns)}")
     for index, deed in enumerate(lockstep.deeds):
-        if deed.does == "early" and not _spares_honest(scenario, [deed.node]):
-            key = f"lockstep.deeds.{index} (early)"
+        if deed.does in ("early", "hasty") and not _spares_honest(scenario, [deed.node]):
+            key = f"lockstep.deeds.{index} ({deed.does})"
             yield Excess(key, "lets a timer expire early", deed.round * round_ns)
     for index, rule in enumerate(lockstep.script or ()):
         is_late = rule.does == "drop" or (1 + (rule.rounds or 0)) * round_ns > bound_ns

@@ -21,6 +21,7 @@ class Deed:
     """Identity number of the validator."""
     does: Literal[
         "early",
+        "hasty",
         "oldest_first",
         "twin",
         "two_faced",
@@ -31,10 +32,12 @@ class Deed:
         "invent",
         "flood",
     ]
-    """With `early`, the validator's clock jumps to its next timer. With `oldest_first`, it handles
-    the messages of each later round in the order of the certificates that they carry. The other
-    values are Byzantine actions that last until `honest_from`. `twin` starts a second copy of the
-    validator, or gives it other `peers`. `invent` and `flood` act only in the main protocol."""
+    """With `early`, the validator's clock jumps to its next timer. With `hasty`, its timers expire
+    at the end of each round in which it receives a message, until `honest_from`. With
+    `oldest_first`, it handles the messages of each later round in the order of the certificates
+    that they carry. The other values are Byzantine actions that last until `honest_from`. `twin`
+    starts a second copy of the validator, or gives it other `peers`. `invent` and `flood` act only
+    in the main protocol."""
     victim: Annotated[int, Count(0, 10**6)] | None = None
     """Identity number of the validator against which `two_faced` or `withhold` is aimed. Other
     actions have no victim."""
@@ -44,7 +47,7 @@ class Deed:
 
     @property
     def is_byzantine(self) -> bool:
-        return self.does not in ("early", "oldest_first")
+        return self.does not in ("early", "hasty", "oldest_first")
 
 
 @settings

@@ -6,10 +6,12 @@ a faulty validator may crash or go on attacking.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from random import Random
 
 from sim.scenario.sections.script import ScriptRule
+from sim.search.explore.anchors import Anchors
+from sim.search.explore.collusion import Collusion
 from sim.search.explore.execution import Execution
 from sim.search.explore.falsehoods import Falsehoods, Habits
 from sim.search.explore.history import VOTE, History
@@ -21,9 +23,11 @@ from sim.search.explore.schedule import (
     LIFT,
     ONGOING,
     RULE,
+    SLOW,
     STABLE,
     Schedule,
     Step,
+    faulty_of,
     liars_of,
 )
 from sim.search.explore.script_rules import send
@@ -49,7 +53,7 @@ def opening(die: Random, network: SmallNetwork) -> Schedule:
     if not (network.model.byzantine and network.tolerated):
         return ()
     # Within a synchrony bound, the network alone can do little.
-    if network.most_delay is None and die.random() < 0.35:
+    if network.most_delay is None and die.random() < 0.35 / network.tolerated:
         return ()
     liars = die.sample(network.fallible, network.tolerated)
     if network.first_leader in {*network.fallible} - {*liars} and die.random() < 0.2:
@@ -63,7 +67,8 @@ def opening(die: Random, network: SmallNetwork) -> Schedule:
 
 
 def _powers(network: SmallNetwork, liars: tuple[int, ...]) -> AdversaryPowers:
-    return AdversaryPowers(network.tolerated, liars, network.timer_rounds, network.most_delay)
+    timing = network.timer_rounds, network.most_delay
+    return AdversaryPowers(network.tolerated, liars, *timing, network.rules)
 
 
 class Adversary:
@@ -87,6 +92,8 @@ class Adversary:
         self._seen: set[int] = set()
         self._haste = die.choice((0, 0, 0.1, 1))
         """The probability per round of cutting off those who alone have committed."""
+        self._collusion = 0.35 if len(self._liars) > 1 else 0.08
+        """The probability that all liars tell the same victims the same lie."""
         self._cut_off = self._has_votes = self.is_over = False
 
     def steps(self) -> Iterator[Step]:
@@ -97,6 +104,8 @@ class Adversary:
             self._height = len(execution.chain)
             self._seen = {view for _, view in [*history.views][-1:]}
             self._begin()
+            if self._liars and self._network.model.crash_percent and self._die.random() < 0.2:
+                yield from self._crash(history.round + 1, self._liars)
         if any(view not in self._seen for _, view in history.entered):
             # A view in which nobody has voted offers little, and so does one round of a DAG.
             self._views -= 1 if self._has_votes else 0.25
@@ -189,6 +198,11 @@ class Adversary:
             kinds.append(Falsehoods if network.has_rules and die.random() < 0.88 else Habits)
             if is_bounded and network.chained and die.random() < 0.4:
                 kinds = [Staggering]
+            elif network.has_rules and network.chained and die.random() < self._collusion:
+                kinds = [Collusion, *(each for each in kinds if die.random() < 0.5)]
+        if not (network.chained or is_bounded or TwinsTactic in kinds) and die.random() < 0.6:
+            kinds = [Anchors, *(e for e in kinds if e is Falsehoods and die.random() < 0.4)]
+            self._haste, self._views = 0, max(self._views, 2)
         powers = _powers(network, self._liars)
         self._tactics = [kind(die, self._history, powers) for kind in kinds]
 
@@ -196,11 +210,33 @@ class Adversary:
         """Heal the network, and decide what the faulty validators do from then on."""
         die, network, draw = self._die, self._network, self._die.random()
         yield Step(number, STABLE)
+        faulty = self._liars or die.sample(network.fallible, network.tolerated)
         if self._liars and draw < (0.5 if self._history.secret(network.tolerated) else 0.25):
             yield Step(number, ONGOING, self._liars[:1], self._pool.draw())
             yield from (Step(number, "down", (me,)) for me in self._liars[1:])
             if die.random() < 0.5:
                 yield Step(number, "oldest_first")
         elif draw < 0.85:
-            faulty = self._liars or die.sample(network.fallible, network.tolerated)
             yield from (Step(number, "down", (me,)) for me in sorted(faulty))
+        yield from self._crash(number, faulty)
+        if network.most_lag and die.random() < (0.9 if network.shape.has_long_timers else 0.3):
+            # A message that is late already must not be delayed beyond the bound.
+            yield self._slow_links(number + (network.most_delay or 0))
+
+    def _crash(self, number: int, faulty: Sequence[int]) -> Iterator[Step]:
+        """Crash the validators that the protocol tolerates besides the `faulty`, unless done."""
+        network, down = self._network, faulty_of(self._execution.schedule)
+        others = [me for me in range(network.size) if me not in faulty]
+        if network.model.crash_percent and down <= {*faulty} and self._die.random() < 0.8:
+            self._die.shuffle(others)
+            yield from (Step(number, "down", (me,)) for me in network.may_crash(others))
+
+    def _slow_links(self, number: int) -> Step:
+        """Delay all messages, those from or to some validators, or those from some to the rest."""
+        die, everyone = self._die, tuple(range(self._network.size))
+        some = tuple(sorted(die.sample(everyone, die.randint(1, len(everyone) - 1))))
+        rest = tuple(me for me in everyone if me not in some)
+        links = (everyone, everyone), (some, everyone), (everyone, some), (some, rest)
+        by, to = die.choice(links)
+        most = self._network.most_lag
+        return Step(number, SLOW, by, (to, die.choice((most, die.randint(1, most)))))

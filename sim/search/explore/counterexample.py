@@ -26,9 +26,11 @@ from sim.search.explore.network import BREACH, SmallNetwork
 from sim.search.explore.schedule import (
     BYZANTINE,
     CUTS,
+    HASTY,
     LIFT,
     ONGOING,
     RULE,
+    SLOW,
     STABLE,
     Schedule,
     Step,
@@ -68,6 +70,7 @@ _FAULTS = {
     "twin": "{0} runs twice: its second copy talks to {rest}, and its first to the others",
     "oldest_first": "from now on, the messages with the oldest certificates arrive first",
     BYZANTINE: "{0} is Byzantine",
+    HASTY: "from now on, all timers expire at once, so no validator waits for a late message",
     "heal": "the partition heals",
     "down": "{0} crashes and stays down",
     "restart": "{0} restarts, and loses the messages in flight to it",
@@ -105,6 +108,10 @@ def fault_text(step: Step, schedule: Schedule, names: Mapping[str, str]) -> str:
         return rule_text(step.detail, names)
     if step.kind == LIFT:
         return f"{subject_text(step.detail)} gets through again"
+    if step.kind == SLOW:
+        receivers, rounds = step.detail
+        ends = f"from {listed(step.nodes)} to {listed(receivers)}"
+        return f"from now on, messages {ends} take {1 + rounds} rounds"
     if step.kind == ONGOING:
         behaviours = "; ".join(map(str, step.detail)) or "follows the protocol"
         return f"{step.nodes[0]} goes on attacking. In every view, it {behaviours}"

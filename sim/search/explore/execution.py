@@ -7,6 +7,7 @@ engine repeats the same rounds from the scenario that `SmallNetwork.scenario` wr
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from itertools import product
 from typing import Any, TypeAlias
 
 from sim.engine.validators.lockstep import Deed, Letter
@@ -17,9 +18,11 @@ from sim.search.explore.ongoing_attack import OngoingAttack
 from sim.search.explore.schedule import (
     BYZANTINE,
     CUTS,
+    HASTY,
     LIFT,
     ONGOING,
     RULE,
+    SLOW,
     STABLE,
     Schedule,
     Step,
@@ -71,6 +74,9 @@ class Execution:
         self.work = 0
         """The number of rounds that single validators have played."""
         self._lost = frozenset[tuple[int, int]]()
+        self._lags: dict[tuple[int, int], int] = {}
+        """The rounds by which messages are late, by their sender and receiver."""
+        self._late: dict[int, dict[int, list[Letter]]] = {}
         self._deeds: dict[int, list[Deed]] = {}
         self._due: dict[int, list[Step]] = {}
         self._liars: list[int] = []
@@ -129,13 +135,13 @@ class Execution:
         self.healed, self.goal = self.number, len(self.chain) + self.blocks_due
         self._lost = frozenset()
         self._script.clear()
-        self._due.clear()
+        self._due = {at: [s for s in due if s.kind == SLOW] for at, due in self._due.items()}
         for node in self.nodes.values():
             node.behave()
 
     def _inject(self, step: Step) -> None:
         _, kind, struck, detail = step
-        if kind in ("down", "oldest_first", ONGOING):
+        if kind in ("down", "oldest_first", ONGOING, SLOW):
             self._inject_lasting(step)
         elif self.number >= self.healed:
             return
@@ -148,6 +154,8 @@ class Execution:
         elif kind == BYZANTINE:
             self._liars.append(struck[0])
             self.nodes[struck[0]].liar = True
+        elif kind == HASTY:
+            self._inject_everywhere(kind)
         elif kind == "restart":
             # As in the engine, a validator restarts once, and before its other faults of the round.
             others = [deed for deed in self._deeds.get(struck[0], ()) if deed[0] != kind]
@@ -162,8 +170,14 @@ class Execution:
             self.nodes.pop(step.nodes[0], None)
         elif step.kind == ONGOING and self.history is not None:
             self.ongoing = OngoingAttack(self.history, step.nodes[0], step.detail)
+        elif step.kind == SLOW:
+            receivers, rounds = step.detail
+            self._lags |= dict.fromkeys(product(step.nodes, receivers), rounds)
         else:
-            self._deeds |= {me: [*self._deeds.get(me, ()), (step.kind, None)] for me in self.nodes}
+            self._inject_everywhere(step.kind)
+
+    def _inject_everywhere(self, deed: str) -> None:
+        self._deeds |= {me: [*self._deeds.get(me, ()), (deed, None)] for me in self.nodes}
 
     def _begin_rule(self, rule: Any) -> None:
         if not self._directors:
@@ -171,8 +185,8 @@ class Execution:
             for director in self._directors:
                 director.script = self._script
         self._script.append(rule)
-        if rule.does == "send":
-            self._wake[rule.source[0]] = self.number
+        for me in rule.source if rule.does == "send" else ():
+            self._wake[me] = self.number
 
     def _check(self, acted: Iterable[int]) -> str:
         for me in acted:
@@ -184,8 +198,8 @@ class Execution:
         return ""
 
     def _send(self, effects: dict[int, list[Any]]) -> None:
-        number, lost, wake = self.number, self._lost, self._wake
-        post = self.post = dict[int, list[Letter]]()
+        number, lost, wake, lags = self.number, self._lost, self._wake, self._lags
+        post = self.post = self._late.pop(number, {})
         for me, node in self.nodes.items():
             out = effects.get(me)
             if (out and self._script) or wake[me] <= number:
@@ -196,7 +210,10 @@ class Execution:
                 continue
             sent = node.letters(out)
             for to, message in sent:
-                if (me, to) not in lost:
+                if lags and (me, to) in lags:
+                    late = self._late.setdefault(number + lags[me, to], {})
+                    late.setdefault(to, []).append((me, message))
+                elif (me, to) not in lost:
                     post.setdefault(to, []).append((me, message))
             if self.witness is not None:
                 self.witness(number, node, sent)

@@ -6,6 +6,7 @@ schedule so far, so nothing here knows a particular protocol.
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterator
 from random import Random
 from types import UnionType
@@ -60,6 +61,8 @@ class Falsehoods(Tactic):
         self._equivocates = die.choice((0, 0.5, 1))
         self._withholds = die.choice((0, 0, 0.3))
         self._agrees = self.chance(0.7 if self._equivocates else 0.3)
+        self._in_chorus = len(powers.liars) > 1 and self.chance(0.6)
+        """Whether all liars falsify their votes and reports in the same way."""
         self._agreed: set[tuple[Slot, bytes, int | None]] = set()
 
     def steps(self) -> Iterator[Step]:
@@ -69,7 +72,15 @@ class Falsehoods(Tactic):
             if said.role == VOTE and self._agrees:
                 yield from self._agree(said)
             elif said.by in self.powers.liars:
-                yield from self._lie(said)
+                in_chorus = self._in_chorus and said.role != PROPOSAL
+                yield from self._lie_together(said) if in_chorus else self._lie(said)
+
+    def _lie_together(self, said: Said) -> Iterator[Step]:
+        """Let the first liar that speaks in a slot decide for all."""
+        liars = tuple(sorted(self.powers.liars))
+        if next(me for me in self.history.said[said.slot] if me in liars) == said.by:
+            for step in self._lie(said):
+                yield step._replace(detail=dataclasses.replace(step.detail, source=liars))
 
     def _agree(self, said: Said) -> Iterator[Step]:
         """Vote for whatever an honest validator votes for, towards whoever counts that vote."""

@@ -7,7 +7,7 @@ partition is a cut, and a Byzantine action is a lie.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
 from decimal import Decimal
@@ -26,16 +26,20 @@ from sim.search.explore.history import PROPOSAL, REPORT, VOTE, History
 from sim.search.explore.schedule import (
     BYZANTINE,
     CUTS,
+    HASTY,
     LIFT,
     ONGOING,
     RULE,
+    SLOW,
     STABLE,
     Schedule,
     cut_ends,
+    faulty_of,
     liars_of,
 )
 from sim.search.explore.schedule import Step as Step
 from sim.search.explore.schedule import longer as longer
+from sim.search.explore.shapes import Shape
 from sim.search.explore.stakes import Weights, may_be_faulty
 from sim.search.explore.watched import ERROR, LIVELOCK, STANDSTILL, Chain, WatchedNode
 from sim.settings.fields import to_plain
@@ -43,6 +47,10 @@ from sim.settings.quantities import DURATION
 from sim.world.chance import Chance
 
 TIMER_ROUNDS = 3
+LONG_TIMER_ROUNDS = 8
+"""The first timer of a network in which it outlasts four messages that take two rounds each."""
+_LONGEST_TIMER = 12
+"""The multiple of the first timer to which timers may grow in order to outlast slow messages."""
 HOLD_ROUNDS = 8
 """Partitions and Byzantine actions last this many more rounds: for a timeout and a commit."""
 STILL_TIMERS = 50
@@ -57,7 +65,7 @@ _BELOW_THE_TOP_LEVEL = {
     "missed": ["10 %", "100 %"],
 }
 """Thresholds that keep the quorum below 82 %, at which one crash among four halts the chain."""
-_NOT_DEEDS = (*CUTS, "restart", "down", RULE, LIFT, BYZANTINE, STABLE, ONGOING)
+_NOT_DEEDS = (*CUTS, "restart", "down", RULE, LIFT, BYZANTINE, STABLE, ONGOING, SLOW)
 _LEAST_STAKE = 1_000_000
 _TICK_NS = 100_000
 """Rounds last a multiple of this time."""
@@ -69,7 +77,8 @@ class SmallNetwork:
     With `paced`, a leader waits for a timer before it proposes. With `monitors`, the engine runs
     each schedule again, and the main protocol gets stakes and epochs so that offenders can be
     punished. `epoch_blocks` is for the main protocol; by default, no epoch ends while faults are
-    injected. Raises ValueError if these settings do not give a valid scenario.
+    injected. With `has_long_timers`, timers that grow may grow further, and other timers last eight
+    rounds instead of three. Raises ValueError if these settings do not give a valid scenario.
     """
 
     def __init__(
@@ -83,12 +92,15 @@ class SmallNetwork:
         monitors: bool = False,
         epoch_blocks: int | None = None,
         weights: Weights = (),
+        has_long_timers: bool = False,
     ) -> None:
         self.protocol, self.size, self.seed, self.weights = protocol, size, seed, weights
         self.round_ns, self.last_fault = 100_000_000, 1
-        self.timer_rounds = TIMER_ROUNDS
+        self.timer_rounds = self._base_rounds = TIMER_ROUNDS
         """The length of the protocol's first timer."""
-        self.monitors = monitors
+        self.monitors, self.shape = monitors, Shape(size, weights, has_long_timers)
+        self.most_lag = 0
+        """The rounds by which an honest message may be late after the heal."""
         self._consensus: dict[str, Any] = {"leader": "round_robin"}
         self._validators: dict[str, Any] = {"count": size, "placement": ["aws:us-gov-west-1"]}
         self._sections: dict[str, Any] = {}
@@ -117,14 +129,27 @@ class SmallNetwork:
         """Under a synchrony bound, the rounds by which an honest message may be late."""
         if self.model.delay_bound_ns is not None:
             self._fit_into_the_bound(min(own, default=0))
-        if paced:
-            self._consensus["min_block_interval"] = self.time(TIMER_ROUNDS / 2)
+        elif has_long_timers and getattr(self.nodes()[0].core, "rules", Rules).timers_grow:
+            self._consensus["timer_max"] = self.time(_LONGEST_TIMER * TIMER_ROUNDS)
+            self.most_lag = TIMER_ROUNDS + 1
             self._resolve()
-        rules = getattr(first.core, "rules", None)
+        elif has_long_timers:
+            self.most_lag = 1
+            self.round_ns = _ticks(self.round_ns * TIMER_ROUNDS // LONG_TIMER_ROUNDS)
+            self.timer_rounds = self._base_rounds = LONG_TIMER_ROUNDS
+            self._resolve()
+        if paced:
+            self._consensus["min_block_interval"] = self.time(self._base_rounds / 2)
+            self._resolve()
+        self._read_declarations(getattr(first.core, "rules", None), views)
+
+    def _read_declarations(self, rules: Any, views: int) -> None:
+        """Note what the protocol says of itself, and what a run without faults shows."""
+        weights = self.weights or (1,) * self.size
         self.rules: Any = rules
         """One validator's rules, for their declarations, or None for the main protocol."""
         self.has_rules = rules is not None
-        self.tolerated, self.fallible = may_be_faulty(weights or [1] * size, self.model.resilience)
+        self.tolerated, self.fallible = may_be_faulty(weights, self.model)
         """Any `tolerated` of the `fallible` validators together are within the fault model."""
         self.needs_clocks: bool = getattr(rules, "synchronous_clocks", False)
         self.symmetric: bool = getattr(rules, "symmetric", False)
@@ -139,6 +164,14 @@ class SmallNetwork:
         self.has_claims = any(each.holds is not bytes for each in reports)
         """Whether some report has fields, such as a view change with its sender's lock."""
 
+    def may_crash(self, candidates: Iterable[int]) -> list[int]:
+        """Return the first of some validators that may crash besides the f faulty ones."""
+        weights, found = self.weights or (1,) * self.size, list[int]()
+        for me in candidates:
+            if sum(weights[each] for each in (*found, me)) <= self.model.crashes(sum(weights)):
+                found.append(me)
+        return found
+
     def _fit_into_the_bound(self, timer_ns: int) -> None:
         """Make a round a half or a third of the protocol's bound on message delays."""
         bound_ns = self.model.delay_bound_ns or 0
@@ -146,7 +179,7 @@ class SmallNetwork:
             self.round_ns = _ticks(bound_ns // (2 if bound_ns % (3 * _TICK_NS) else 3))
             self.timer_rounds = max(TIMER_ROUNDS, timer_ns // self.round_ns)
             self._resolve()
-        self.most_delay = max(0, bound_ns // self.round_ns - 1)
+        self.most_delay = self.most_lag = max(0, bound_ns // self.round_ns - 1)
 
     @property
     def healed(self) -> int:
@@ -185,7 +218,7 @@ class SmallNetwork:
         self.first_proposal_round = min(
             (p.round for p in execution.history.proposals.values()), default=0
         )
-        return max(1, begun.get(views + 1, TIMER_ROUNDS * views + 1) - 1)
+        return max(1, begun.get(views + 1, self._base_rounds * views + 1) - 1)
 
     def nodes(self) -> list[WatchedNode]:
         return [WatchedNode(self._core(i), self.size, self.round_ns) for i in range(self.size)]
@@ -232,11 +265,12 @@ class SmallNetwork:
         """Play on until a violation, which is returned, or until commits after healing."""
         while not (broke := execution.play_round()) and len(execution.chain) < execution.goal:
             waited = execution.number - execution.healed
-            if waited > HOLD_ROUNDS and self.is_excused(tuple(execution.schedule)):
+            if waited <= HOLD_ROUNDS:
+                continue
+            if self.is_excused(execution.schedule):
                 break
-            if waited >= (
-                execution.patience or self.patience(attacked=execution.ongoing is not None)
-            ):
+            limit = execution.patience or self.patience(attacked=execution.ongoing is not None)
+            if waited >= limit and waited >= limit * self.slack(execution.schedule):
                 return STANDSTILL if execution.ongoing is None else LIVELOCK
         return broke
 
@@ -252,6 +286,15 @@ class SmallNetwork:
         """Return the number of rounds within which the healed network must commit two blocks."""
         return self.timer_rounds * (ONGOING_TIMERS if attacked else STILL_TIMERS)
 
+    def slack(self, schedule: Sequence[Step]) -> int:
+        """Return the multiple of `patience` that a schedule gets.
+
+        Timers need several failed views to outgrow slow messages, and they grow with each of many
+        faulty leaders in a row.
+        """
+        outlasts = any(s.kind == SLOW and s.detail[1] > (self.most_delay or 1) for s in schedule)
+        return (4 if outlasts else 1) * max(1, len(faulty_of(schedule)) - 1)
+
     def heal_of(self, schedule: Schedule) -> int:
         """Return the round from which a schedule has no partition and no Byzantine behaviour."""
         if stable := [step.round for step in schedule if step.kind == STABLE]:
@@ -260,15 +303,17 @@ class SmallNetwork:
         lasting = any(step.kind not in (*CUTS, "restart", "early") for step in schedule)
         return self.healed if lasting or last_cut != "heal" else self.last_fault + 1
 
-    def is_excused(self, schedule: Schedule) -> bool:
+    def is_excused(self, schedule: Sequence[Step]) -> bool:
         """Return True if no commit is due: a timer fired early, and the protocol needs clocks.
 
-        Nor is one due if light faulty validators take more turns to lead than their stake gives.
+        Nor is one due after timers have expired at once for many views, which lets them grow, or if
+        light faulty validators take more turns to lead than their stake gives.
         """
-        faulty = {step.nodes[0] for step in schedule if step.kind in ("down", ONGOING)}
-        if self.weights and len(faulty) > self.model.tolerated(self.size):
+        by_heads = self.model.tolerated(self.size) + self.model.crashes(self.size)
+        if self.weights and len(faulty_of(schedule)) > by_heads:
             return True
-        return self.needs_clocks and any(step.kind == "early" for step in schedule)
+        excuses = (HASTY, "early") if self.needs_clocks else (HASTY,)
+        return any(step.kind in excuses for step in schedule)
 
     # -- as a scenario --------------------------------------------------------------------------
 
@@ -285,15 +330,9 @@ class SmallNetwork:
         if jitter:
             late = {"amount": time(jitter), "probability": "50 %", "start": time(healed)}
             rules.append({"kind": "delay", "from": {"ids": list(range(self.size))}, **late})
-        crashes = [
-            {"kind": "crash", "nodes": {"ids": list(nodes)}, "at": time(at - 0.1)}
-            | ({"until": time(at - 0.05)} if kind == "restart" else {})
-            for at, kind, nodes, _ in dict.fromkeys(schedule)
-            if kind == "down" or (kind == "restart" and at < healed)
-        ]
         attacked = any(step.kind == ONGOING for step in schedule)
         stays = attacked or any(step.kind == "oldest_first" for step in schedule)
-        patience = self.patience(attacked=attacked)
+        patience = self.patience(attacked=attacked) * self.slack(schedule)
         end = healed + (patience + 2 if attacked else 2 * patience)
         lockstep = {"round": time(1), "rounds": end if stays else healed - 1}
         lockstep |= {"deeds": list(self._deeds(schedule, healed)), **self._script(schedule, healed)}
@@ -310,11 +349,11 @@ class SmallNetwork:
             "duration": time(end),
             "protocol": dict(self.protocol),
             "validators": dict(self._validators),
-            "consensus": {"timer_base": time(TIMER_ROUNDS), **self._consensus},
+            "consensus": {"timer_base": time(self._base_rounds), **self._consensus},
             "signatures": {"kind": "custom", "size": "0 B", "sign": "0 s", "verify": "0 s"},
             "network": {"bandwidth": "100 Gbit/s", **links},
             **self._sections,
-            "faults": crashes,
+            "faults": list(self._faults(schedule, healed)),
             "lockstep": lockstep,
             "expect": [{"safety": "held"}, {"liveness": live}],
         }
@@ -326,6 +365,16 @@ class SmallNetwork:
             unbond = {"kind": "unbond", "amount": 1_000, "at": self.time(0.5)}
             plain["operations"] = [{**unbond, "validator": me} for me in range(self.size)]
         return plain | {"duration": self.time(5 * self.healed), "expect": plain["expect"][:1]}
+
+    def _faults(self, schedule: Schedule, healed: int) -> Iterator[dict[str, Any]]:
+        for at, kind, nodes, detail in dict.fromkeys(schedule):
+            if kind == "down" or (kind == "restart" and at < healed):
+                crash = {"kind": "crash", "nodes": {"ids": list(nodes)}, "at": self.time(at - 0.1)}
+                yield crash | ({"until": self.time(at - 0.05)} if kind == "restart" else {})
+            elif kind == SLOW:
+                ends = {"from": {"ids": list(nodes)}, "to": {"ids": list(detail[0])}}
+                times = {"amount": self.time(detail[1]), "at": self.time(at - 0.1)}
+                yield {"kind": "link_delay", **ends, **times}
 
     def _rules(self, schedule: Schedule, healed: int) -> Iterator[dict[str, Any]]:
         steps = [step for step in schedule if step.kind in CUTS and step.round < healed]
@@ -341,7 +390,7 @@ class SmallNetwork:
     def _deeds(self, schedule: Schedule, healed: int) -> Iterator[dict[str, Any]]:
         for at, kind, nodes, _ in schedule:
             deed = {"round": at, "does": kind}
-            if kind == "oldest_first":
+            if kind == "oldest_first" or (kind == HASTY and at < healed):
                 yield from (deed | {"node": me} for me in range(self.size))
             elif kind == "twin" and at < healed:
                 yield deed | {"node": nodes[0], "peers": list(nodes[1:])}

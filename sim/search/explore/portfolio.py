@@ -13,6 +13,7 @@ from typing import Any
 from sim.analysis.formatting import join, plural
 from sim.compiled.cache import SWITCH
 from sim.engine.stopping import graceful
+from sim.scenario.model import Scenario
 from sim.search.errors import Problem, Unworkable
 from sim.search.explore.counterexample import Counterexample
 from sim.search.explore.judging import shortened
@@ -20,7 +21,17 @@ from sim.search.explore.network import SmallNetwork
 from sim.search.explore.result import Explored
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
-from sim.search.explore.stakes import Weights, has_sole_quorum, lopsided, weights_of
+from sim.search.explore.shapes import (
+    MAIN,
+    MINOR,
+    SIZES,
+    Shape,
+    own_shape,
+    share_of,
+    sizes_of,
+    unused_keys,
+)
+from sim.search.explore.stakes import lopsided
 from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
@@ -34,7 +45,7 @@ from sim.search.explore.workers import (
     go_on,
 )
 from sim.search.progress_file import ProgressFile, budget_of
-from sim.search.protocols import ProtocolLike, parts_of, scenario_of, short_name
+from sim.search.protocols import ProtocolLike, is_scenario, parts_of, scenario_of, short_name
 from sim.search.work import RESUMED, SearchProgress, Work, Workers, digest_of
 from sim.study.dask_cluster import DaskSlots
 from sim.study.progress import time_left
@@ -43,8 +54,6 @@ from sim.study.workers import HereSlot, WorkerSlot, cores
 
 __all__ = ["Explored", "explore"]
 
-SIZES = range(4, 14)
-"""The numbers of validators that a search can be asked for."""
 _RANGES = {"nodes": SIZES, "faults": range(21), "views": range(1, 13), "epoch_blocks": range(3, 12)}
 _BEFORE_EXHAUSTING, _EXHAUSTING = 0.1, 0.2
 """The share of the time before the exhaustive search begins, and its share of all cores' time."""
@@ -77,14 +86,14 @@ def explore(
 
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
-            file, or the values of a scenario's section `protocol`. A scenario's stakes are tried
-            too, if it has at most 13 validators and none is a quorum by itself.
+            file, or the values of a scenario's section `protocol`. A scenario's validators are
+            tried too, with their stakes, if they are at most 13 and none is a quorum by itself.
         minutes: The budget in minutes, if there is no `budget`.
         budget: The wall-clock time to search for, such as "10 min". The default is two minutes,
             except that trying all schedules of up to `faults` faults has no limit.
         seed: The seed of the search and of the order of leaders.
         nodes: The number of validators, from 4 to 13. By default the smallest network that
-            tolerates a fault is tried, and also the next few sizes; one strategy alone tries four.
+            tolerates a fault is tried, and larger ones up to 13; one strategy alone tries four.
         paced: Whether leaders wait for a timer before they propose.
         strategies: Some of "exhaustive", "random", "timed" and "guided". The default is all.
         faults: The largest number of faults in a schedule; 2 by default.
@@ -107,7 +116,7 @@ def explore(
         minutes = 2
     work = Work(workers, progress, budget_of(budget, minutes), _problems(minutes, **asked))
     values, scenario = parts_of(protocol)["protocol"], scenario_of(protocol)
-    request = _request(values, weights_of(scenario), **asked)
+    request = _request(values, scenario if is_scenario(protocol) else None, **asked)
     out, folder = RESUMED.get() or out, None
     with work:
         if out is not None:
@@ -158,25 +167,29 @@ def _problems(minutes: float | None, strategies: Sequence[str], **asked: Any) ->
 
 
 def _request(
-    protocol: dict[str, Any], own: Weights, nodes: int | None, **asked: Any
+    protocol: dict[str, Any], scenario: Scenario | None, nodes: int | None, **asked: Any
 ) -> ExploreRequest:
-    """Return the request of a search, given its scenario's `own` stakes. Raises Unworkable."""
+    """Return the request of a search, given any scenario of its protocol. Raises Unworkable."""
     if asked["epoch_blocks"] is not None and protocol["kind"] != "creto":
         raise Unworkable(f"{protocol['kind']} has no epochs: their length is for creto only")
     try:
         network = SmallNetwork(protocol, nodes or SIZES[0], 1, asked["seed"], paced=asked["paced"])
     except ValueError as error:
         raise Unworkable(("paced", f"fails: {error}") if asked["paced"] else str(error)) from None
-    resilience = network.model.resilience
-    least = max(SIZES[0], resilience + 1)
-    sizes = (nodes,) if nodes else tuple(range(least, least + (4 if resilience == 3 else 3)))
-    stakes: list[Weights] = []
-    # The main protocol caps weights, which makes them all but equal in so small a network.
-    if network.has_rules and asked["faults"] is None:
-        stakes = [lopsided(sizes[0], resilience)]
-        if len(own) in SIZES and nodes in (None, len(own)) and not has_sole_quorum(own, resilience):
-            stakes.append(own)
-    request = ExploreRequest(protocol, sizes, **asked, stakes=tuple(stakes))
+    model, own = network.model, None
+    sizes = (nodes,) if nodes else sizes_of(model)
+    shares = {Shape(size): share_of(size, sizes, model) for size in sizes}
+    if asked["faults"] is None:
+        if model.delay_bound_ns is None:
+            shares[Shape(sizes[0], has_long_timers=True)] = MINOR
+        # The main protocol caps weights, which makes them all but equal in so small a network.
+        if network.has_rules:
+            shares[Shape(sizes[0], lopsided(sizes[0], model.resilience))] = MINOR
+        if scenario is not None and nodes in (None, scenario.validators.count):
+            own = own_shape(scenario, model, has_rules=network.has_rules)
+            shares |= {own: MAIN} if own else {}
+    unused = () if scenario is None else unused_keys(scenario, own, sizes)
+    request = ExploreRequest(protocol, sizes, **asked, shares=(*shares.items(),), unused=unused)
     if request.is_finite and not can_copy(network):
         raise Unworkable(f"the exhaustive search cannot copy compiled validators: set {SWITCH}=0")
     return request
@@ -301,7 +314,7 @@ class _Search:
         finder, end_s = self._finder(), time.process_time() + seconds
         if finder is None or (finding := finder.finding) is None:
             return None
-        network = self._request.network(finding.size, finding.views, finding.weights)
+        network = self._request.network(finding.shape, finding.views)
         schedule = finding.schedule
 
         def stop() -> bool:

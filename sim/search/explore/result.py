@@ -34,16 +34,14 @@ from sim.search.explore.workers import (
     ExploreRequest,
 )
 from sim.search.progress_file import INTERRUPTED
+from sim.settings.own import is_own
 from sim.settings.quantities import DURATION
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 NO_PROOF = "This is no proof: known forks of real protocols take 3 to 8 faults"
-_LEFT_OUT = (
-    "No other stakes were tried, whatever a scenario says, and none of its settings outside "
-    "`protocol`. There were no transactions, and the validator set never changed."
-)
+_LEFT_OUT = "There were no transactions, and the validator set never changed."
 _SCHEDULES = {"strategy": pl.String, "validators": pl.Int64, "schedules": pl.Int64}
 _EVENTS = {"round": pl.Int64, "is_fault": pl.Boolean, "event": pl.String}
 _NAMES = {
@@ -60,7 +58,11 @@ def model_text(model: FaultModel) -> str:
     timing = "messages may be lost or late until the network heals"
     if model.delay_bound_ns is not None:
         timing = f"honest messages arrive within {DURATION.format(model.delay_bound_ns)}"
-    return f"Fault model: f of n >= {model.resilience}f + 1 validators {faults}, and {timing}."
+    if model.crash_percent:
+        faults += f", c of them ({model.crash_percent} %) may crash besides"
+    crashes = f" + {model.crash_resilience}c" if model.crash_resilience else ""
+    least = f"{model.resilience}f{crashes} + 1"
+    return f"Fault model: f of n >= {least} validators {faults}, and {timing}."
 
 
 @dataclass(repr=False)
@@ -178,9 +180,7 @@ class Explored(Answer):
             return f"Searched for {took}{', until interrupted' if self.interrupted else ''}."
         played = plural(self.schedules, "schedule")
         strategy = f'the strategy "{_NAMES[self.strategy]}"'
-        among = f"{self.nodes} validators"
-        if weights := self.counterexample.network.weights:
-            among += f" with the stakes {ratio_text(weights)}"
+        among = self.counterexample.network.shape
         return f"Found among {among} by {strategy}, after {played} and {took}."
 
     def coverage(self) -> list[str]:
@@ -191,6 +191,9 @@ class Explored(Answer):
                 f"In {plural(attacked, 'schedule')}, a Byzantine validator went on attacking after "
                 "the network had healed."
             )
+        if self.model.crash_percent:
+            crashed = plural(sum(each.with_crashes for each in self.lanes), "schedule")
+            lines.append(f"In {crashed}, more than f validators were Byzantine or had crashed.")
         if alarms := sum(each.false_alarms for each in self.lanes):
             lines.append(f"{plural(alarms, 'stall')} ended once messages left the lockstep.")
         no_proof = f"{NO_PROOF}, and only drawn schedules had that many."
@@ -199,7 +202,25 @@ class Explored(Answer):
                 f"{NO_PROOF}, timed by the protocol's events, and often false view changes. "
                 "A search with a budget and no other option looks for those."
             )
-        return [*lines, *self._leaders(), *self._rules(), self._stakes(), _LEFT_OUT, no_proof]
+        lines += [self._delays(), *self._leaders(), *self._rules(), self._stakes(), _LEFT_OUT]
+        return [*lines, no_proof]
+
+    def _delays(self) -> str:
+        if not (slowed := sum(each.slowed for each in self.lanes)):
+            return "After the heal, every honest message took one round."
+        limit = "a quarter of the first timer; declare `timers_grow` for more"
+        if self.model.delay_bound_ns is not None:
+            limit = "the bound"
+        elif getattr(self.request.network(self.request.sizes[0], 1).rules, "timers_grow", False):
+            limit = "5/3 of the first timer"
+        elif not is_own(self.request.protocol["kind"]):
+            limit = limit.partition(";")[0]
+        late = f"honest messages were late in {plural(slowed, 'schedule')}"
+        return f"After the heal, {late}. They took no longer than {limit}."
+
+    def _unused(self) -> Iterator[str]:
+        if self.request.unused:
+            yield f"These settings of the scenario were not used: {', '.join(self.request.unused)}."
 
     def _stakes(self) -> str:
         tried = sum((each.weighted for each in self.lanes), Counter[Weights]())
@@ -225,7 +246,7 @@ class Explored(Answer):
     def _covered(self, strategy: str) -> str:
         counts = {
             size: count
-            for size in sorted({*self.request.sizes, *map(len, self.request.stakes)})
+            for size in sorted({size for each in self.lanes for _, size in each.schedules})
             if (count := sum(each.schedules[strategy, size] for each in self.lanes))
         }
         total, complete = sum(counts.values()), self.complete
@@ -262,7 +283,8 @@ class Explored(Answer):
             (file, *pictures), outcome, no_picture = self.saved
             files = [f"creto-sim run {shlex.quote(str(file))} repeats it: {outcome}"]
             files += [f"wrote {each}" for each in pictures] or [f"no picture: {no_picture}"]
-        lines = [self.effort(), model_text(self.model), *(() if found else self.coverage())]
+        lines = [self.effort(), model_text(self.model), *self._unused()]
+        lines += () if found else self.coverage()
         return Card(
             title=self.headline(),
             lines=[("", line) for line in (*filter(None, [self.shortfall]), *lines)],

@@ -24,6 +24,10 @@ STABLE = "stable"
 """The kind of the step that heals everything: the global stabilisation time."""
 ONGOING = "ongoing"
 """The kind of a step with which a Byzantine validator goes on attacking the healed network."""
+SLOW = "slow"
+"""The kind of a step from which the messages of some validators to others are late for good."""
+HASTY = "hasty"
+"""The kind of a step from which the timers of all validators expire at once, until the heal."""
 
 
 class Step(NamedTuple):
@@ -33,7 +37,8 @@ class Step(NamedTuple):
     kind: str
     nodes: tuple[int, ...] = ()
     detail: Any = None
-    """The script rule that begins or ends, or the tactics of an ongoing attack."""
+    """The script rule that begins or ends, the tactics of an ongoing attack, or the receivers of
+    slow messages and the rounds by which they are late."""
 
 
 Schedule: TypeAlias = tuple[Step, ...]
@@ -47,6 +52,11 @@ def fault_count(schedule: Schedule) -> int:
 def liars_of(schedule: Iterable[Step]) -> tuple[int, ...]:
     """Return the validators that a schedule declares Byzantine."""
     return tuple(step.nodes[0] for step in schedule if step.kind == BYZANTINE)
+
+
+def faulty_of(schedule: Iterable[Step]) -> set[int]:
+    """Return the validators that a schedule leaves down or attacking after the heal."""
+    return {step.nodes[0] for step in schedule if step.kind in ("down", ONGOING)}
 
 
 def cuts(size: int) -> list[tuple[str, tuple[int, ...]]]:

@@ -56,10 +56,15 @@ def replace(
 
 
 def send(
-    number: int, slot: Slot, by: int, to: Sequence[int] | None, value: Any, proof: Any = None
+    number: int,
+    slot: Slot,
+    by: int | Sequence[int],
+    to: Sequence[int] | None,
+    value: Any,
+    proof: Any = None,
 ) -> Step:
-    now = Numbers((number,))
-    return _step(number, slot, [by], to, does="send", round=now, value=value, proof=proof)
+    now, senders = Numbers((number,)), [by] if isinstance(by, int) else sorted(by)
+    return _step(number, slot, senders, to, does="send", round=now, value=value, proof=proof)
 
 
 # Names of contents
@@ -140,4 +145,5 @@ def rule_text(rule: ScriptRule, names: Mapping[str, str]) -> str:
     given = {"value": rule.value, "proof": rule.proof}
     contents = [f"{key}: {_contents_text(x, names)}" for key, x in given.items() if x is not None]
     verb = "falsifies its" if rule.does == "replace" else "sends an extra"
+    by = f"each of {by}" if len(rule.source or ()) > 1 else by
     return f"{by} {verb} {subject}{to}" + (f" ({'; '.join(contents)})" if contents else "")

@@ -134,6 +134,7 @@ class Explorer:
         self._silence: Post = (0,) * size
         self._cuts = [(cut, _links(lost_links(*cut, size), size)) for cut in partitions(network)]
         self._moves = [[*a, *b] for a, b in (moves(me, network) for me in range(size))]
+        self._crashes = network.model.crashes(size)
         self._whole = _links(frozenset(), size)
         self._masked = cache(lambda sent, links: tuple(map(mul, sent, links)))
 
@@ -240,7 +241,7 @@ class Explorer:
                 if len(steps) + len(more) <= left
             ]
         for results, steps in ways:
-            if sum(bool(local.lies) for local, _ in results) > self.network.tolerated:
+            if not self._is_tolerated([local for local, _ in results]):
                 continue
             uncut = self._joined(results, links, chain, goal, so_far := schedule + steps)
             yield uncut, so_far
@@ -248,6 +249,11 @@ class Explorer:
                 after = self._joined(results, others, chain, goal, so_far)
                 if after[1] != uncut[1] or not self._postpone:
                     yield after, (*so_far, Step(self.found.round, *cut))
+
+    def _is_tolerated(self, nodes: list[_Local]) -> bool:
+        """Return whether at most f validators are faulty, apart from the declared crashes."""
+        faulty = sum(bool(each.lies) for each in nodes)
+        return faulty - min(self._crashes, nodes.count(_DOWN)) <= self.network.tolerated
 
     def _held(self, state: _State, schedule: Schedule) -> list[tuple[_State, Schedule]]:
         """Return the network's next state without new faults, unless it has committed enough."""
@@ -285,9 +291,10 @@ class Explorer:
         plain = self._play(local, letters)
         yield plain, ()
         faulty = sum(bool(each.lies) for each in nodes)
+        most = self.network.tolerated + self._crashes
         for kind, struck in self._moves[me] if local is not _DOWN else ():
             lasting, deed = kind not in ("restart", "early"), (kind, (*struck, None)[1])
-            too_many = lasting and not local.lies and faulty >= self.network.tolerated
+            too_many = lasting and not local.lies and faulty >= most
             if too_many or deed in local.lies or (kind == "restart" and number == 1):
                 continue
             result = self._play(_DOWN if kind == "down" else local, letters, deed)
@@ -347,6 +354,10 @@ def random_schedule(die: Die, network: SmallNetwork, faults: int) -> Schedule:
     """Draw a schedule. A round has at most one partition, and one fault per running validator."""
     size, steps = network.size, dict[tuple[int, int], Step]()
     bad = die.some(network.fallible, network.tolerated, network.tolerated)
+    others, may_crash = [me for me in range(size) if me not in bad], list[int]()
+    if network.model.crash_percent:
+        first = die.whole(0, len(others) - 1)
+        may_crash = network.may_crash(others[first:] + others[:first])
     for _ in range(faults):
         me, number = die.whole(0, size - 1), die.whole(1, network.last_fault)
         harmless = moves(me, network)[0][number == 1 :]
@@ -356,6 +367,7 @@ def random_schedule(die: Die, network: SmallNetwork, faults: int) -> Schedule:
             if network.protocol["kind"] == "creto" and not die.whole(0, 7):
                 lies += [(lie, down[1]) for lie in AT_RANDOM]
             groups += [[down], lies]
+        groups.append([("down", (each,)) for each in may_crash])
         if not any(groups):
             break
         kind, nodes = die.pick(die.pick([group for group in groups if group]))

@@ -7,6 +7,7 @@ from math import gcd
 from typing import TypeAlias
 
 from sim.engine.genesis import stakes
+from sim.protocol.rules import FaultModel
 from sim.scenario.model import Scenario
 from sim.world.chance import Chance
 
@@ -31,17 +32,18 @@ def weights_of(scenario: Scenario) -> Weights:
     return tuple(amount // unit for amount in amounts) if len({*amounts}) > 1 else ()
 
 
-def has_sole_quorum(weights: Weights, resilience: int) -> bool:
+def has_sole_quorum(weights: Weights, model: FaultModel) -> bool:
     """Return whether one validator is a quorum by itself.
 
     Work takes no time in a search, so that validator could commit for ever within one instant.
     """
-    return max(weights) >= sum(weights) - (sum(weights) - 1) // resilience
+    total = sum(weights)
+    return max(weights) >= total - model.tolerated(total) - model.crashes(total)
 
 
-def may_be_faulty(weights: Sequence[int], resilience: int) -> tuple[int, list[int]]:
+def may_be_faulty(weights: Sequence[int], model: FaultModel) -> tuple[int, list[int]]:
     """Return the most validators that may be faulty at once, and those of which any so many may."""
-    faults = (sum(weights) - 1) // resilience
+    faults = model.tolerated(sum(weights))
     lightest = sorted(range(len(weights)), key=weights.__getitem__)
     rising = sorted(weights)
     most = max(count for count in range(len(rising) - 1) if sum(rising[:count]) <= faults)

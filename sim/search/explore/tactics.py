@@ -32,6 +32,8 @@ class AdversaryPowers:
     """The length of the protocol's first timer."""
     most_delay: int | None
     """Under a synchrony bound, the rounds by which an honest validator's message may be late."""
+    rules: Any = None
+    """The rules of a validator that takes no part in the schedule, for their declarations."""
 
 
 class Tactic:

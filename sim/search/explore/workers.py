@@ -26,8 +26,17 @@ from sim.search.explore.guided import TimedSearch
 from sim.search.explore.judging import breach, is_real
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.ongoing_attack import Behaviour
-from sim.search.explore.schedule import ONGOING, Schedule, Step, fault_count
+from sim.search.explore.schedule import (
+    ONGOING,
+    SLOW,
+    Schedule,
+    Step,
+    fault_count,
+    faulty_of,
+    liars_of,
+)
 from sim.search.explore.search import Exploration, Explorer, can_copy, random_schedule
+from sim.search.explore.shapes import Shape
 from sim.search.explore.stakes import Weights
 from sim.search.explore.watched import LIVELOCK
 from sim.world.chance import Chance
@@ -37,9 +46,6 @@ EXHAUSTIVE_VIEWS = 3
 RANDOM_VIEWS, RANDOM_FAULTS = 6, 10
 _SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
 """How the work that the exhaustive search leaves is divided."""
-_MAIN_SIZE_SHARE = 7
-"""The smallest network, the smallest without a spare validator, and one with a scenario's own
-stakes get this many times the work of each other one."""
 REPORT_EVERY_S = 0.5
 """The time between two reports of a worker."""
 _COUNTERS = ("schedules", "faults", "rotation_livelocks", "weighted")
@@ -63,18 +69,23 @@ class ExploreRequest:
     views: int | None = None
     monitors: bool = False
     epoch_blocks: int | None = None
-    stakes: tuple[Weights, ...] = ()
-    """Further networks for the drawn schedules: a lopsided one, and then any of the scenario."""
+    shares: tuple[tuple[Shape, float], ...] = ()
+    """The networks of the drawn schedules, and their shares of the time. By default, the `sizes`
+    have equal shares."""
+    unused: tuple[str, ...] = ()
+    """The keys of the given scenario that the search does not follow."""
 
     @property
     def is_finite(self) -> bool:
         """Whether the search is to try all schedules of up to `faults` faults, and no others."""
         return self.faults is not None and self.strategies == (EXHAUSTIVE,)
 
-    def network(self, size: int, views: int = RANDOM_VIEWS, weights: Weights = ()) -> SmallNetwork:
-        options: dict[str, Any] = {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
-        options |= {"paced": self.paced, "weights": weights}
-        return SmallNetwork(self.protocol, size, self.views or views, self.seed, **options)
+    def network(self, shape: Shape | int, views: int = RANDOM_VIEWS) -> SmallNetwork:
+        """Return a network of a shape, or of a size with equal stakes."""
+        options = (Shape(shape) if isinstance(shape, int) else shape)._asdict()
+        options |= {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
+        options |= {"paced": self.paced, "views": self.views or views, "seed": self.seed}
+        return SmallNetwork(self.protocol, **options)
 
 
 class FoundViolation(NamedTuple):
@@ -87,6 +98,11 @@ class FoundViolation(NamedTuple):
     views: int = RANDOM_VIEWS
     is_shortened: bool = False
     weights: Weights = ()
+    has_long_timers: bool = False
+
+    @property
+    def shape(self) -> Shape:
+        return Shape(self.size, *self[6:])
 
 
 @dataclass
@@ -100,6 +116,10 @@ class Covered:
     weighted: Counter[Weights] = field(default_factory=Counter)
     """The number of those schedules that had unequal stakes."""
     ongoing_attacks: int = 0
+    slowed: int = 0
+    """The number of schedules in which honest messages were late after the heal."""
+    with_crashes: int = 0
+    """The number of schedules with more than f validators that were Byzantine or had crashed."""
     states: int = 0
     false_alarms: int = 0
     rotation_livelocks: Counter[int] = field(default_factory=Counter)
@@ -152,26 +172,17 @@ class Worker:
 
     def __init__(self, request: ExploreRequest, number: int) -> None:
         self._request, self._number = request, number
-        self._searches: dict[tuple[int, Weights], TimedSearch] = {}
-        self._dice = {
-            weights: Die(Chance(request.seed, number).stream("explore"))
-            for weights in ((), *request.stakes)
-        }
+        self._searches: dict[Shape, TimedSearch] = {}
+        self._die = Die(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
         self.coverage = RuleCoverage(smallest.rules)
         self.covered = Covered(unfired=self.coverage.unfired)
         self.exploration: Exploration | None = None
         """The progress of the exhaustive search, while it runs."""
-        tight = [size for size in request.sizes if size % smallest.model.resilience == 1]
-        main = (request.sizes[0], *tight[:1])
-        networks: dict[tuple[int, Weights], int]
-        networks = {(size, ()): _MAIN_SIZE_SHARE if size in main else 1 for size in request.sizes}
-        for weights, share in zip(request.stakes, (1, _MAIN_SIZE_SHARE), strict=False):
-            networks[len(weights), weights] = share
         self._shares = {
-            (strategy, *network): share * times
+            (strategy, shape): share * times
             for strategy, share in _SHARES.items()
-            for network, times in networks.items()
+            for shape, times in request.shares or [(Shape(size), 1) for size in request.sizes]
             if strategy in request.strategies
         }
         self._work = dict.fromkeys(self._shares, 0.0)
@@ -186,16 +197,17 @@ class Worker:
         self.covered.unfired = self.coverage.unfired
         self.covered.states = sum(search.states for search in self._searches.values())
 
-    def _play(self, strategy: str, size: int, weights: Weights) -> Execution:
-        if (size, weights) not in self._searches:
-            die = Random(f"{self._request.seed} {self._number} {weights or size}")
-            network = self._request.network(size, weights=weights)
-            self._searches[size, weights] = TimedSearch(network, die, self.coverage)
-        search, covered = self._searches[size, weights], self.covered
+    def _play(self, strategy: str, shape: Shape) -> Execution:
+        size, weights = shape.size, shape.weights
+        if shape not in self._searches:
+            name = shape if any(shape[2:]) else weights or size
+            die = Random(f"{self._request.seed} {self._number} {name!r}")
+            self._searches[shape] = TimedSearch(self._request.network(shape), die, self.coverage)
+        search, covered = self._searches[shape], self.covered
         network = search.network
         if strategy == RANDOM:
             most = RANDOM_FAULTS if self._request.faults is None else self._request.faults
-            drawn = random_schedule(self._dice[weights], network, most)
+            drawn = random_schedule(self._die, network, most)
             execution = network.execution(drawn)
             self.coverage.watch([node.core for node in execution.nodes.values()])
             broke = network.outcome(execution) or breach(network, drawn)
@@ -207,8 +219,11 @@ class Worker:
         if weights:
             covered.weighted[weights] += 1
         covered.ongoing_attacks += execution.ongoing is not None
+        covered.slowed += any(step.kind == SLOW for step in schedule)
+        covered.with_crashes += len({*faulty_of(schedule), *liars_of(schedule)}) > network.tolerated
         if broke and is_real(network, schedule, broke):
-            covered.finding = FoundViolation(broke, schedule, strategy, size, weights=weights)
+            finding = broke, schedule, strategy, size, RANDOM_VIEWS, False
+            covered.finding = FoundViolation(*finding, *shape[1:])
         elif broke == LIVELOCK:
             covered.rotation_livelocks[size] += 1
         elif broke:

@@ -1,0 +1,86 @@
+"""The networks on which a search plays its drawn schedules, and their shares of the time."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from sim.protocol.rules import FaultModel
+from sim.scenario.model import Scenario
+from sim.search.explore.stakes import Weights, has_sole_quorum, ratio_text, weights_of
+from sim.search.protocols import scenario_of
+from sim.settings.fields import to_plain
+
+SIZES = range(4, 14)
+"""The numbers of validators that a search can be asked for."""
+MAIN, MINOR = 9.0, 1.0
+"""The shares of the time of the networks that get most of it, and of the other ones."""
+_OF_TWO_FAULTS, _OF_MORE_FAULTS = 3.0, 0.6
+_HEADINGS = ("schema", "name", "title", "question", "protocol")
+_SECTIONS = ("validators", "consensus")
+"""The sections whose unused keys are listed one by one."""
+
+
+class Shape(NamedTuple):
+    """What tells one network of a search from the others."""
+
+    size: int
+    weights: Weights = ()
+    has_long_timers: bool = False
+    """Whether the timers have room for messages that take more than one round."""
+
+    def __str__(self) -> str:
+        stakes = f" with the stakes {ratio_text(self.weights)}" if self.weights else ""
+        return f"{self.size} validators{stakes}"
+
+
+def sizes_of(model: FaultModel) -> tuple[int, ...]:
+    """Return the smallest sizes that tolerate a fault, and the smallest that tolerate more."""
+    least = max(SIZES[0], model.resilience + 1)
+    tight = _tight(model, SIZES)
+    more = [size for size in tight if model.tolerated(size) > 1]
+    sizes = {least, least + 1, least + 2, *more[:2], *more[-1:], *_with_crashes(model, SIZES)[:1]}
+    return tuple(sorted(sizes))
+
+
+def share_of(size: int, sizes: Sequence[int], model: FaultModel) -> float:
+    """Return the share of the time of one of a search's `sizes`, with equal stakes.
+
+    Most flaws show in the smallest network without a spare validator, whose schedules are cheapest.
+    """
+    tight = _tight(model, sizes)
+    if size in (sizes[0], *tight[:1], *_with_crashes(model, sizes)[:1]):
+        return MAIN
+    if size not in tight:
+        return MINOR
+    return _OF_TWO_FAULTS if model.tolerated(size) == 2 else _OF_MORE_FAULTS
+
+
+def own_shape(scenario: Scenario, model: FaultModel, *, has_rules: bool) -> Shape | None:
+    """Return the network of a scenario's validators, or None if it cannot be searched."""
+    size, weights = scenario.validators.count, weights_of(scenario) if has_rules else ()
+    if size not in SIZES:
+        return None
+    return Shape(size) if weights and has_sole_quorum(weights, model) else Shape(size, weights)
+
+
+def unused_keys(scenario: Scenario, own: Shape | None, sizes: Sequence[int]) -> tuple[str, ...]:
+    """Return the keys that a scenario sets and a search does not follow, given its `own` shape."""
+    given, usual = to_plain(scenario), to_plain(scenario_of("creto"))
+    used = [*_HEADINGS, "duration"]
+    used += ["validators.stake"] * bool((own and own.weights) or not weights_of(scenario))
+    for name in _SECTIONS:
+        for plain in (given, usual):
+            plain |= {f"{name}.{key}": value for key, value in plain.pop(name).items()}
+    count = scenario.validators.count
+    usual["validators.count"] = count if own or count in sizes else None
+    return tuple(sorted(k for k, value in given.items() if k not in used and value != usual.get(k)))
+
+
+def _tight(model: FaultModel, sizes: Sequence[int]) -> list[int]:
+    """Return the sizes that tolerate more faulty validators than any smaller one."""
+    return [n for n in sizes if model.tolerated(n) > max(map(model.tolerated, range(n)))]
+
+
+def _with_crashes(model: FaultModel, sizes: Sequence[int]) -> list[int]:
+    return [size for size in sizes if model.tolerated(size) and model.crashes(size)]

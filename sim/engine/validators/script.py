@@ -277,21 +277,27 @@ class _Knowledge:
         return {"same": true, "none": None, "nil": NIL, "genesis": genesis}[written]
 
     def _proposed(self, view: int, height: int, by: int | None) -> Block:
-        """Return the first block that the validator has seen proposed in a view and at a height."""
+        """Return the first block that the validator has seen proposed in a view and at a height.
+
+        If there is none, it may be one that the validator itself has made up.
+        """
         for (phase, *place), tally in self._core.heard.slots.items():
             if issubclass(phase, BlockWord) and place == [view, height]:
                 for proposer, word in tally.by.items():
                     if by in (None, proposer):
                         block: Block = word.value
                         return block
+        for false in self._false.values():
+            if isinstance(false, BlockWord) and false[:2] == (view, height) and by == false.by:
+                return cast("Block", false.value)
         raise _UnknownError
 
     def _certificate(self, phase: Any, view: int, height: int) -> Certificate:
         """Return a received certificate, or complete one with the Byzantine validators' votes."""
         heard, electorate = self._core.heard, self._core.electorate
-        if not view:
-            return Certificate(phase, 0, 0, electorate.genesis.id)
         tally = heard.said(phase, view, height)
+        if not (view or tally.weight):  # Some protocols vote in view 0.
+            return Certificate(phase, 0, 0, electorate.genesis.id)
         if tally.certificate is not None:
             return cast("Certificate", tally.certificate)
         for value in tally.weights:

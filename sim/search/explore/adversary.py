@@ -42,8 +42,10 @@ from sim.search.explore.tactics import (
     Tactic,
     TwinsTactic,
 )
+from sim.search.explore.two_quorums import TwoQuorums
 
 _MOST_STEPS = 60
+_TWO_QUORUMS, _BESIDE_IT = 0.3, (Falsehoods, Restarts)
 _MOST_TIMERS = 60
 """The longest attack, in multiples of the protocol's first timer."""
 
@@ -203,6 +205,10 @@ class Adversary:
         if not (network.chained or is_bounded or TwinsTactic in kinds) and die.random() < 0.6:
             kinds = [Anchors, *(e for e in kinds if e is Falsehoods and die.random() < 0.4)]
             self._haste, self._views = 0, max(self._views, 2)
+        is_free = network.chained and not is_bounded and TwinsTactic not in kinds
+        if is_free and die.random() < (_TWO_QUORUMS if self._height == 0 else _TWO_QUORUMS / 2):
+            kinds = [TwoQuorums, *(e for e in kinds if e in _BESIDE_IT and die.random() < 0.4)]
+            self._haste, self._views = 1, 6
         powers = _powers(network, self._liars)
         self._tactics = [kind(die, self._history, powers) for kind in kinds]
 

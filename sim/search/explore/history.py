@@ -138,8 +138,10 @@ class History:
             self._support(slot, value).voters.append(me)
             if value not in self.blocks and isinstance(message, Word):
                 # A script rule made this block, so no validator's own rules proposed it.
-                held = self.nodes[me].core.blocks.held.get(value)
-                self.blocks |= {value: held.block} if held else {}
+                held = self.nodes[me].core.blocks.held
+                while value in held and value not in self.blocks and held[value].block.height:
+                    self.blocks[value] = held[value].block
+                    value = held[value].block.parent
 
     def _support(self, slot: Slot, block: bytes) -> Support:
         known = self.support.get((slot, block))

@@ -149,7 +149,7 @@ def searched_alone(protocol: dict[str, Any], seed: int, cpu_s: float) -> Covered
     """
     began_s = time.process_time()
     asked = {"seed": seed, "paced": False, "faults": None, "epoch_blocks": None}
-    request = _request(protocol, (), None, strategies=STRATEGIES, **asked)
+    request = _request(protocol, None, None, strategies=STRATEGIES, **asked)
     network = request.network(request.sizes[0])
     if (broke := network.outcome(network.execution(()))) and is_real(network, (), broke):
         return Covered(finding=FoundViolation(broke, (), EXHAUSTIVE, network.size))

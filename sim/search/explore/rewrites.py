@@ -11,11 +11,19 @@ from random import Random
 from types import NoneType, UnionType
 from typing import Any, get_args, get_origin
 
-from sim.protocol.words import YES, Word
-from sim.search.explore.falsehoods import Falsehoods
+from sim.protocol.words import YES, Certificate, Word
+from sim.search.explore.falsehoods import Falsehoods, blank
 from sim.search.explore.history import PROPOSAL, REPORT, VOTE, History, Said, Slot
 from sim.search.explore.schedule import Step
-from sim.search.explore.script_rules import block_name, certificate_name, drop, name_of, replace
+from sim.search.explore.script_rules import (
+    block_name,
+    certificate_name,
+    drop,
+    name_of,
+    place_name,
+    replace,
+    send,
+)
 from sim.search.explore.tactics import AdversaryPowers
 
 
@@ -32,6 +40,14 @@ class Takeover(Falsehoods):
         super().__init__(die, history, powers)
         self._conceals, self._invents, self._withholds, self._agrees = 1, 0, 0, True
         self._parent = history.blocks[final].parent if final in history.blocks else b""
+        self._final = final
+        votes = [each.voters for each in history.support.values() if each.block == final]
+        self._witnesses = {*self.honest}.intersection(*votes[-1:])
+        proposal = history.proposals.get(final)
+        self._slot = proposal.slot if proposal and self.chance(0.75) else None
+        """The slot of the final block, if the liars also propose where their rules do not."""
+        self._forged: Said | None = None
+        """The report with which a liar has last sent such a proposal."""
 
     def steps(self) -> Iterator[Step]:
         for said in self.history.opened:
@@ -39,25 +55,65 @@ class Takeover(Falsehoods):
                 yield drop(said.round, said.slot, [said.by], None)
         yield from super().steps()
 
+    def _agree(self, said: Said) -> Iterator[Step]:
+        """Vote only for rivals, so that the rest cannot commit the final block too."""
+        if not self.history.extends(said.value, self._final):
+            yield from super()._agree(said)
+        elif said.by in self.powers.liars:
+            yield drop(said.round, said.slot, [said.by], None)
+
     def _lie(self, said: Said) -> Iterator[Step]:
         history, word = self.history, said.message
         if said.role == PROPOSAL:
-            votes = [each.slot for each in history.certified if each.block == self._parent]
-            proof = [*map(certificate_name, votes)]
+            proof = self._certificates_of_parent()
             proof += [name_of(history, each) for each in word.proof if isinstance(each, Word)]
             proof += [self._certificate()] * self.chance(0.3)
-            value = block_name(history, self._parent, "new block on")
-            yield replace(said.round, said.slot, said.by, None, value, tuple(proof))
+            yield replace(said.round, said.slot, said.by, None, self._rival(said), tuple(proof))
             yield from self._keep_votes_back(said, None)
-        elif said.role != VOTE and any(
-            s.by == said.by and s.role == PROPOSAL for s in history.fresh
-        ):
-            value = name_of(history, word.value) if word.value != YES else "same"
-            if value != "same" and self.chance(0.8):
-                value = self.false_value(word.holds, word.value, said.slot)
-            yield replace(said.round, said.slot, said.by, None, value)
+            return
+        proposes = any(each.by == said.by and each.role == PROPOSAL for each in history.fresh)
+        is_alone = len(history.said[said.slot]) == 1 and word.holds is not bytes
+        if said.role == REPORT and (proposes or (is_alone and self.chance(0.7))):
+            yield replace(said.round, said.slot, said.by, None, self._justification(said))
         else:
             yield from super()._lie(said)
+        if said.role == REPORT and self._slot and not proposes:
+            value = block_name(history, self._parent, "new block on")
+            yield send(said.round, self._slot._replace(view=said.slot.view), said.by, None, value)
+            self._forged = said
+
+    def _certificates_of_parent(self) -> list[str]:
+        return [certificate_name(e.slot) for e in self.history.certified if e.block == self._parent]
+
+    def _rival(self, proposal: Said) -> str:
+        """Name a new block beside the final one, or on top of one that nobody has voted for."""
+        forged = self._forged
+        if forged and forged.by == proposal.by and not proposal.slot.height and self.chance(0.5):
+            return f"new block on {place_name(forged.slot._replace(height=0), forged.by)}"
+        return block_name(self.history, self._parent, "new block on")
+
+    def _justification(self, said: Said) -> Any:
+        """Return the contents of a leader's report: true, false, or silent on the final block."""
+        word, draw = said.message, self.die.random()
+        if word.value == YES or draw < 0.1:
+            return "same"
+        if draw < 0.4:
+            return self.false_value(word.holds, word.value, said.slot)
+        return self._denial(word.holds, word.value, said.slot)
+
+    def _denial(self, holds: Any, true: Any, slot: Slot) -> Any:
+        """Go back to the state before the final block, and leave its witnesses out of lists."""
+        kinds = get_args(holds)
+        if isinstance(true, Certificate) and (earlier := self._certificates_of_parent()):
+            return self.die.choice(earlier)
+        if type(true) is not tuple or get_origin(holds) is not tuple:
+            return blank(holds, true)
+        if kinds[-1] is not Ellipsis:
+            return tuple(self._denial(*each, slot) for each in zip(kinds, true, strict=True))
+        rest = tuple(each for each in true if getattr(each, "by", -1) not in self._witnesses)
+        options = true, rest, rest, (rest * len(true))[: len(true)]
+        chosen = name_of(self.history, self.die.choice(options))
+        return chosen if self.chance(0.7) else self._false_list(kinds[0], true, slot)
 
 
 class FalseReports(Falsehoods):

@@ -83,9 +83,11 @@ def block_name(history: History, block_id: bytes, form: str = "block of") -> str
     said, block = history.proposals.get(block_id), history.blocks.get(block_id)
     if said is not None:
         return f"{form} {place_name(said.slot, said.by)}"
-    if block is None or form != "block of":
+    if block is None:
         return "genesis" if form == "block of" else "new block on genesis"
     # The block is one that a script rule has made.
+    if form != "block of":
+        return f"{form} {place_name(Slot('', block.view, block.epoch), block.proposer)}"
     for said in history.proposals.values():
         if said.slot.view == block.view and twin_of(said.value).id == block_id:
             return f"twin of {place_name(said.slot, said.by)}"

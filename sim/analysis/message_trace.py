@@ -97,13 +97,13 @@ def scene(replayed: Run, stretch: Stretch) -> Scene:
     order = {kind: rank for rank, kind in enumerate(Kind.__args__)}  # type: ignore[attr-defined]
     found.sort(key=lambda h: (h.time_ns, order[h.kind], h.node, h.epoch, h.view, h.note))
     validators = rows.frame("validators").select(pl.col("validator").max()).item()
+    scenario = RunData.of(replayed, stretch.point, stretch.replicate).scenario
     if validators is None:  # a protocol without a ledger
-        validators = rows.frame("epochs")["members"][0] - 1
+        validators = scenario.validators.count - 1
     meets = (pl.col("ended_ns") >= stretch.from_ns) & (pl.col("sent_ns") <= stretch.to_ns)
     messages = rows.frame("messages").filter(meets)
     has_begun = pl.col("time_ns") <= stretch.to_ns
     attacks = rows.frame("faults").filter(has_begun, pl.col("node") != NOBODY, source="adversary")
-    scenario = RunData.of(replayed, stretch.point, stretch.replicate).scenario
     return Scene(
         stretch,
         int(validators) + 1,

@@ -256,8 +256,12 @@ def _quorum(world: Replicate, epoch: EpochParameters) -> int:
     if not is_own(world.scenario.protocol.kind):
         return epoch.quorum
     replicas = [core for core in map(core_of, world.nodes) if isinstance(core, Replica)]
-    used = [tally.quorum for core in replicas for tally in core.heard.slots.values()]
-    return min([epoch.quorum, *(core.rules.quorum for core in replicas), *filter(None, used)])
+    used = [core.rules.quorum for core in replicas if core.heard.current.height > epoch.root_height]
+    for core in replicas:
+        for (_, _, height), tally in core.heard.slots.items():
+            if core.electorate.at(height).height == epoch.root_height + 1:
+                used.append(tally.quorum)
+    return min([epoch.quorum, *filter(None, used)])
 
 
 def _is_final(world: Replicate, epoch: EpochParameters, losses: _Losses) -> bool:

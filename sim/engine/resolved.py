@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from sim.engine.agents.parameters import network_tables
@@ -52,7 +52,9 @@ class ResolvedScenario:
     chained: bool
     """Whether each block has one parent."""
     first: EpochParameters
-    """The parameters of the first epoch. Only the main protocol has further epochs."""
+    """The parameters of the first epoch."""
+    later: tuple[EpochParameters, ...]
+    """The epochs that `validators.changes` begins. Each follows the block of its `root_height`."""
     census: Census
     core: Callable[[int], Core]
     """Returns a new protocol state machine for a validator."""
@@ -89,7 +91,7 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
     past = past_of(scenario, chance.replicate)
     if past is not None:
         genesis = [account.stake for account in past.accounts][: len(genesis)]
-    ledger, chained = None, True
+    ledger, chained, later = None, True, list[EpochParameters]()
     core: Callable[[int], Core]
     if isinstance(scenario.protocol, protocols.Creto):
         ledger = ledger_of(scenario, genesis, len(regions), past, chance)
@@ -99,6 +101,8 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
         core = replica = _replicas(scenario, genesis, chance)
         sample = replica(0)
         first, chained = sample.electorate.pinned, sample.chained
+        for number, each in enumerate(sample.electorate.later, 1):
+            later.append(replace(each.pinned, epoch=number, root_height=each.height - 1))
     census = Census(regions, genesis, first.weights.weights, chance, scenario.validators.labels)
     nodes = _nodes(scenario, core, [tables.index(region) for region in regions])
     for node in nodes:
@@ -118,6 +122,7 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
         ledger=ledger,
         chained=chained,
         first=first,
+        later=tuple(later),
         census=census,
         core=core,
         nodes=nodes,
@@ -134,7 +139,8 @@ def _replicas(scenario: Scenario, genesis: list[int], chance: Chance) -> Callabl
     loaded = scenario.agents is not None or scenario.clients is not None
     beacon, parameters = leader_seed(chance), consensus_parameters(scenario)
     model = FaultModel.declared(rules, settings, scenario.consensus.timer_base_ns)
-    electorate = Electorate(genesis, beacon, parameters.leader, model, loaded=loaded)
+    later = scenario.validators.later_sets(genesis)
+    electorate = Electorate(genesis, beacon, parameters.leader, model, loaded=loaded, changes=later)
     if scenario.lockstep is not None:
         electorate.order = scenario.lockstep.leaders or ()
     return lambda me: Replica(me, parameters, electorate, rules, settings)

@@ -51,6 +51,7 @@ def only_simulated(scenario: Scenario) -> list[str]:
     """Return the keys of a scenario that a deployed validator cannot honour."""
     stated = {key: getattr(scenario, key) for key in _ABSENT}
     stated["validators.candidates"] = scenario.validators.candidates
+    stated["validators.changes"] = scenario.validators.changes
     stated |= {f"clients.{key}": getattr(scenario.clients, key, None) for key in SIMULATED_CLIENTS}
     stated["network.rules"] = scenario.network.rules
     stated["consensus.dissemination"] = scenario.consensus.dissemination.kind != "star"
@@ -73,7 +74,7 @@ def deployable(scenario: Scenario) -> Scenario:
     return replace(
         scenario,
         **_ABSENT,
-        validators=replace(scenario.validators, candidates=None),
+        validators=replace(scenario.validators, candidates=None, changes=None),
         clients=scenario.clients and replace(scenario.clients, **unset),
         network=replace(scenario.network, rules=()),
         consensus=replace(scenario.consensus, dissemination=Star()),

@@ -73,6 +73,7 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
     """Yield each key of a scenario that real processes cannot honour, with the reason."""
     stated = {key: getattr(scenario, key) for key in _ONLY_SIMULATED.split()}
     stated["validators.candidates"] = scenario.validators.candidates
+    stated["validators.changes"] = scenario.validators.changes
     for key in SIMULATED_CLIENTS:
         stated[f"clients.{key}"] = getattr(scenario.clients, key, None)
     for key in filter(stated.get, stated):

@@ -166,7 +166,7 @@ def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer) -> 
     """Describe how the honest messages of one phase and view miss their quorum, if they do."""
     phase, view, height = type(words[0]), words[0].view, words[0].height
     sample = next(iter(cores.values()))
-    needed, weigh = sample.heard.quorum(phase), sample.electorate.weight
+    needed, weigh = sample.heard.quorum(phase, height), sample.electorate.at(height).weight
     tallies = [core.heard.said(phase, view, height) for core in cores.values()]
     is_vote = phase.holds is bytes and words[0].value != YES
     received = max(tally.weight for tally in tallies)
@@ -186,7 +186,7 @@ def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer) -> 
     text += " and ".join(parts)
     if max(map(weigh, voters.values())) >= needed > received:
         return f"{text}, but {NOT_RECEIVED} {received:,}"
-    silent = set(cores) - {word.by for word in words}
+    silent = {me for me in cores if weigh([me])} - {word.by for word in words}
     return f"{text}, but nothing from {_listed(silent)}" if silent else text
 
 

@@ -47,6 +47,10 @@ class Rules:
     """Whether each block has one parent. If not, `commit` orders all ancestors of a block."""
     synchronous_clocks: ClassVar[bool] = False
     """Whether liveness needs synchronised clocks. `explore` then expects no commit after a jump."""
+    reconfigurable: ClassVar[bool] = False
+    """Whether the validators and their stakes may change. Each message must then have the height of
+    its block, and counts with the weights of that height. `n`, `f`, `quorum`, `weight` and `leader`
+    are those of the height after `final`."""
     timers_grow: ClassVar[bool] = False
     """Whether its timers grow until they outlast the delays of messages. `explore` then expects
     commits even if honest messages take longer than the first timer."""
@@ -81,13 +85,13 @@ class Rules:
         """The number of validators."""
         # Rules that use n or f may wait for any weight, not only a quorum.
         self._heard.eager = True
-        return self._heard.electorate.size
+        return self._heard.current.count
 
     @property
     def f(self) -> int:
         """The maximum faulty weight. With equal stakes, each validator weighs 1."""
         self._heard.eager = True
-        return self._heard.electorate.faults
+        return self._heard.current.faults
 
     def start(self) -> None:
         """Create the protocol's state and enter the first view. A restart does not call this."""

@@ -125,7 +125,8 @@ def may_disagree(world: Replicate) -> bool:
         numerator, denominator = LEVELS[level]
         held = sum(w for i, w in enumerate(weights.weights) if not accountable >> i & 1)
         if world.ledger is None:
-            return held > weights.total - parameters.quorum
-        if held * denominator >= (2 * numerator - denominator) * weights.total:
+            if held > weights.total - parameters.quorum:
+                return True
+        elif held * denominator >= (2 * numerator - denominator) * weights.total:
             return True
     return False

@@ -64,3 +64,22 @@ class PassesOverUndecided(Mysticeti):
                 return
             self.commit(decision.id if decision else None)
             self.slot = (view, at + 1) if at + 1 < len(self.leaders_of(view)) else (view + 1, 0)
+
+
+class StaleQuorum(Tendermint):
+    """Keeps the quorum of the first validator set for ever."""
+
+    def __init__(self, replica):
+        super().__init__(replica)
+        self.first_quorum = self.quorum
+
+    def quorum_of(self, phase):
+        return self.first_quorum
+
+    def upon(self):
+        self.quorum = self.first_quorum
+        super().upon()
+
+
+class WithoutHeights(Simplex):
+    reconfigurable = True

@@ -158,7 +158,9 @@ class RunCourse:
             return weights, np.full(len(times_ns), np.nan)
         places = np.searchsorted(known["started_ns"].to_numpy(), times_ns, side="right") - 1
         epochs = known[places.clip(0)]
-        # Only the main protocol records accounts. Other protocols keep their weights from genesis.
+        for epoch, (_, own) in enumerate(self.scenario.validators.later_sets(genesis), 1):
+            weights[epochs["epoch"].to_numpy() == epoch] = np.array(own) / float(sum(own))
+        # Only the main protocol records accounts.
         wanted = pl.col("epoch").is_in(epochs["epoch"].to_list())
         accounts = few(self.recorded.table("validators").filter(wanted)).sort("validator")
         for epoch, own in accounts.group_by("epoch").agg("weight").iter_rows():

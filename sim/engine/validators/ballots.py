@@ -198,7 +198,7 @@ def _room(core: object, ballot: object) -> tuple[int, tuple[int, ...]]:
     The room is 0 or less if any of them may.
     """
     if type(core) is Replica and isinstance(ballot, Ballot) and not core.halted:
-        return core.heard.room_for(ballot), core.electorate.weights
+        return core.heard.room_for(ballot), core.electorate.at(ballot.height).weights
     if type(core) is Validator and isinstance(ballot, TimeoutMessage):
         return core.room_for(ballot.timeout)
     return 0, ()

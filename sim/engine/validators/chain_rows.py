@@ -2,14 +2,15 @@
 
 An observation that many validators make becomes one row. A block is kept only until it is final or
 orphaned, so memory is bounded by the blocks in flight. Protocols other than the main one
-(baselines) have no ledger, so they have one epoch and only weights. This module only records; the
-monitors check invariants.
+(baselines) have no ledger, so they have only weights, and one epoch for each validator set. This
+module only records; the monitors check invariants.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from sim.engine.row_stream import RowStream
@@ -106,6 +107,7 @@ class ChainRows:
         pauses: PauseRows,
         *,
         chained: bool = True,
+        later: Sequence[EpochParameters] = (),
     ) -> None:
         self.sizes = sizes
         self.pauses = pauses
@@ -116,6 +118,7 @@ class ChainRows:
         self._honest = honest
         self._ledger = ledger
         self._fixed = first if ledger is None else None
+        self._later = tuple(later)
         self.first_proposals: list[Callable[[Block, int], None]] = []
         """Called with each block, and the time, when it is first proposed."""
         self.first_commits: list[Callable[[Block, int], None]] = []
@@ -215,7 +218,13 @@ class ChainRows:
         return [(each.block, each.proposed_ns, each.committed_ns) for each in self._blocks.values()]
 
     def epoch_of(self, epoch: int) -> EpochParameters | None:
-        """Return the parameters of an epoch, or None if no validator has entered it."""
+        """Return the parameters of an epoch, or None if no validator has entered it.
+
+        Without a ledger, the field `epoch` of a message or a block holds its height.
+        """
+        for each in reversed(self._later):
+            if each.root_height < epoch:
+                return each
         return self._fixed or self._epochs.get(epoch)
 
     def epochs(self) -> tuple[EpochParameters, ...]:
@@ -232,7 +241,7 @@ class ChainRows:
     ) -> Certified | None:
         """Return an observation for a `Rules` certificate, if it is the first of its block."""
         _, view, height, value, signers, _ = certificate
-        record, pinned = self._record_of(value), self._fixed
+        record, pinned = self._record_of(value), self.epoch_of(height)
         if record is None or record.certified_ns >= 0 or record.block.view != view or not pinned:
             return None
         weight = sum([pinned.weights.weights[who] for who in members(signers)])
@@ -318,6 +327,9 @@ class ChainRows:
             self._split = True
         if self._ledger is not None:
             self._applied(block, self._ledger, now_ns)
+        for each in self._later:
+            if each.root_height == block.height:
+                self.epoch(replace(each, root=block.id), now_ns)
         if not self._split:
             self._write_below(block.height - _SETTLED_AFTER)
 

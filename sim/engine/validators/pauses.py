@@ -183,7 +183,7 @@ def _leaders(core: Validator | Replica) -> list[int]:
     # An experiment may wrap a validator of the main protocol.
     if not isinstance(core, Replica):
         return [core.leader(core.view), core.leader(core.view + 1)]
-    rules, leader = core.rules, core.electorate.leader
+    rules, leader = core.rules, core.heard.current.leader
     if not rules.chained or not type(rules).__module__.startswith("sim.protocol."):
         return []
     if isinstance(rules, HotStuff):

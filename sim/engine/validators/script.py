@@ -297,7 +297,7 @@ class _Knowledge:
         for value in tally.weights:
             votes = {by: word.signature for by, word in tally.by.items() if word.value == value}
             votes |= dict.fromkeys(self._byzantine, MARK)
-            if electorate.weight(votes) >= heard.quorum(phase):
+            if electorate.at(height).weight(votes) >= heard.quorum(phase, height):
                 signatures = tuple(votes[by] for by in sorted(votes))
                 signers = sum(1 << by for by in votes)
                 return Certificate(phase, view, height, value, signers, signatures)

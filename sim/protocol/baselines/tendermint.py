@@ -24,6 +24,7 @@ class Precommit(Ballot):
 class Tendermint(Rules):
     symmetric = True
     timers_grow = True
+    reconfigurable = True
     commit_wait_ns: int = 0
     """Pause before the first round of a height: CometBFT's `timeout_commit`, not in the paper."""
 

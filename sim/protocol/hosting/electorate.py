@@ -1,6 +1,7 @@
 """The validator set of a protocol written as `Rules`: weights, fault bound, leaders and genesis.
 
-These values are the same for all validators and do not depend on the protocol's progress.
+These values are the same for all validators. If the set changes, each set is in force from a height
+that all validators know in advance.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ class Electorate:
 
     The weights are the `stakes` divided by their greatest common divisor. `beacon` seeds the leader
     schedule and the common coin. `loaded` says whether any transactions are submitted.
+    `changes` has the later sets, each as its first height and its stakes, in ascending order.
     """
 
     def __init__(
@@ -41,6 +43,7 @@ class Electorate:
         model: FaultModel | None = None,
         *,
         loaded: bool = False,
+        changes: Sequence[tuple[int, Sequence[int]]] = (),
     ) -> None:
         unit, model = gcd(*stakes), model or FaultModel()
         self.weights = tuple(stake // unit for stake in stakes)
@@ -66,16 +69,38 @@ class Electorate:
         self._signatures: dict[int, tuple[bytes, ...]] = {}
         table, root = WeightTable(self.weights, self.total), self.genesis.id
         self.pinned = EpochParameters(0, root, 0, table, 0, self.quorum, self.faults, root)
+        self.height = 1
+        """The first height at which this set is in force."""
+        self.count = self.size
+        """The number of validators. If the set changes, those without stake do not count."""
+        self._first = self
+        self.later = tuple([Electorate(each, beacon, leaders, model) for _, each in changes])
+        for each, (height, _) in zip(self.later, changes, strict=True):
+            each.height, each._first = height, self
+        for each in (self, *self.later) if changes else ():
+            each.count = each.size - each.weights.count(0)
+
+    def at(self, height: int) -> Electorate:
+        """Return the set that is in force at a height. Call this on the first set."""
+        found = self
+        for each in self.later:
+            if each.height > height:
+                break
+            found = each
+        return found
 
     def leader(self, turn: int) -> ValidatorId:
         """Return the leader of a turn, such as a view: drawn by weight, or by rotation."""
         known = self._turns.get(turn)
         if known is None:
-            if self.order:
-                return self.order[turn % len(self.order)]
+            order = self._first.order
+            if self.count < self.size:
+                order = tuple([who for who in order if self.weights[who]])
+            if order:
+                return order[turn % len(order)]
             if len(self._turns) >= _KEPT:
                 self._turns.clear()
-            place = turn % self.size if self._leaders == "round_robin" else turn
+            place = turn % self.count if self._leaders == "round_robin" else turn
             known = self._turns[turn] = leader(self.pinned, place, self._leaders)
         return known
 

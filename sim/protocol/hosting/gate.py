@@ -41,8 +41,8 @@ class Contents:
                     self._word(part, heard.electorate)
 
     def _certificate(self, certificate: Certificate, heard: Tallies) -> None:
-        weight = heard.electorate.weight_of(certificate.signers)
-        if weight >= heard.quorum(certificate.phase):
+        weight = heard.electorate.at(certificate.height).weight_of(certificate.signers)
+        if weight >= heard.quorum(certificate.phase, certificate.height):
             tally = Tally(shared=True)
             tally.certify(certificate, weight)
             self.certificates.append((certificate, certificate[:3], tally))
@@ -57,7 +57,7 @@ class Contents:
         view, height, block, by, _, signature = word
         tally = Tally(shared=True)
         tally.by[by] = word
-        tally.counted = tally.weight = electorate.weights[by]
+        tally.counted = tally.weight = electorate.at(height).weights[by]
         self.proposals.append((word, (type(word), view, height), tally))
         if word.counts_as is not None:
             self.words.append(word.counts_as(view, height, block.id, by, (), signature))

@@ -125,7 +125,33 @@ class Replica:
         self.rules = protocol(self)
         for name, value in settings.items():
             setattr(self.rules, name, value)
-        self.heard.quorum_of = self.rules.quorum_of
+        self.heard.quorum_of = self._quorum_of
+
+    def _quorum_of(self, phase: Phase, voters: Electorate) -> int:
+        """Ask the rules for the quorum of a phase, as if `voters` were the current set."""
+        current = self.heard.current
+        self._follow(voters)
+        quorum = self.rules.quorum_of(phase)
+        self._follow(current)
+        return quorum
+
+    def _follow(self, voters: Electorate) -> None:
+        """Let the rules see another validator set."""
+        if voters is not self.heard.current:
+            self.heard.current, rules = voters, self.rules
+            rules.quorum, rules.leader, rules.weight = voters.quorum, voters.leader, voters.weight
+
+    def _settle(self, block: Block) -> None:
+        self.rules.final = block
+        self.heard.settle(block)
+        if self.electorate.later:
+            self._follow(self.electorate.at(block.height + 1))
+
+    def _is_outsider(self, height: int) -> bool:
+        """Return whether this validator has no vote at a height of a changing validator set."""
+        if not height:
+            raise ValueError("the validator set changes, so each message needs its block's height")
+        return not self.electorate.at(height).weights[self.me]
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
         """Process one event at local time `now_ns` and return the effects, in order."""
@@ -183,7 +209,7 @@ class Replica:
             for (phase, view, _), tally in list(self.heard.slots.items())[-4:]
         ]
         place = f"validator {self.me} is in view {self.view}"
-        quorum = f"f is {self.electorate.faults:,} of {self.electorate.total:,}"
+        quorum = f"f is {self.heard.current.faults:,} of {self.heard.current.total:,}"
         return f"{place} and has received {', '.join(heard) or 'nothing'}; {quorum}"
 
     def _apply(self) -> None:
@@ -224,6 +250,8 @@ class Replica:
         if slot in self.mine or self.heard.age(view, height) > KEPT_BEHIND:
             # Never sign twice in a slot. Old slots have been pruned, so they count as used.
             return False
+        if self.electorate.later and self._is_outsider(height):
+            return False
         if type(view) is not int or type(height) is not int:
             raise TypeError("view and height must be integers: say(Phase, view, value, height)")
         if type(value) is not phase.holds or type(value) is not bytes:
@@ -245,8 +273,11 @@ class Replica:
         """Return whether this validator has already signed a message for this phase, view and
         height.
 
-        The result is also True for views so old that their record has been pruned.
+        The result is also True for views so old that their record has been pruned, and at heights
+        at which it is not in the validator set.
         """
+        if self.electorate.later and self._is_outsider(height):
+            return True
         return (phase, view, height) in self.mine or self.heard.age(view, height) > KEPT_BEHIND
 
     def repeat(self, phase: Phase, view: int, height: int = 0) -> None:
@@ -396,8 +427,7 @@ class Replica:
         for each in path:
             self.committed += 1
             self._out.append(self.electorate.committed(each, self.committed))
-        self.rules.final = block
-        self.heard.settle(block)
+        self._settle(block)
         self._stalls, self._moved = 0, True
         return True
 
@@ -451,7 +481,7 @@ class Replica:
         return False
 
     def _source(self) -> StoreSource:
-        return StoreSource(self.blocks, self.electorate.pinned, self.committed)
+        return StoreSource(self.blocks, self.heard.current.pinned, self.committed)
 
     def _offer_snapshot(self, height: int) -> bool:
         """Offer the sender a snapshot if the block after `height` is pruned; return if it was."""
@@ -465,9 +495,9 @@ class Replica:
             return False
         state: StoreState = fetched.state
         self.blocks.skip_to(state, now_ns)
-        block = self.rules.final = self.blocks.tip.block
+        block = self.blocks.tip.block
         self.committed, self._stalls = state.commits, 0
-        self.heard.settle(block)
+        self._settle(block)
         self._asked.clear()
         self._awaited.clear()
         out.append(SnapshotInstalled(block.id, 0, state.commits, block.id, 0, fetched.size_bytes))

@@ -100,10 +100,12 @@ class Tallies:
     def __init__(self, electorate: Electorate, *, chained: bool) -> None:
         self.slots: dict[Slot, Tally] = {}
         self.final = electorate.genesis
-        self.quorum_of: Callable[[Phase], int]
+        self.quorum_of: Callable[[Phase, Electorate], int]
         self.electorate = electorate
+        self.current = electorate
+        """The validator set of the height after the final block."""
         self.chained = chained
-        self._quorums: dict[Phase, int] = {}
+        self._quorums: dict[tuple[Phase, int], int] = {}
         self._high: dict[Phase, Certificate] = {}
         self._recent: dict[Phase, list[Certificate]] = {}
         """Certificates from the final block on, for the phases passed to `certificates`."""
@@ -169,10 +171,11 @@ class Tallies:
             return 0
         views = [s[1] for s in self.slots if s[0] is phase and s[1] > above and s[2] == height]
         there: list[ValidatorId] = []
+        voters = self.electorate.at(height)
         for view in sorted(views, reverse=True):
             tally = self.slots[phase, view, height]
             there += tally.by
-            if max(tally.weight, self.electorate.weight(there)) > self.electorate.faults:
+            if max(tally.weight, voters.weight(there)) > voters.faults:
                 return int(view)
         return 0
 
@@ -193,11 +196,12 @@ class Tallies:
         for recent in self._recent.values():
             recent[:] = [c for c in recent if self.age(c.view, c.height) <= 0]
 
-    def quorum(self, phase: Phase) -> int:
-        """Return the weight that a certificate of this phase needs."""
-        known = self._quorums.get(phase)
+    def quorum(self, phase: Phase, height: int = 0) -> int:
+        """Return the weight that a certificate of this phase and height needs."""
+        voters = self.electorate.at(height)
+        known = self._quorums.get((phase, voters.height))
         if known is None:
-            known = self._quorums[phase] = self.quorum_of(phase)
+            known = self._quorums[phase, voters.height] = self.quorum_of(phase, voters)
         return known
 
     def share(self, slot: Slot, tally: Tally) -> bool:
@@ -230,7 +234,8 @@ class Tallies:
         elif tally.shared:
             tally = self.slots[slot] = tally.copy()
         tally._by[by] = word
-        weight = self.electorate.weights[by]
+        voters = self.electorate.at(fields[1]) if self.electorate.later else self.electorate
+        weight = voters.weights[by]
         tally.counted = counted = tally.counted + weight
         if counted > tally.weight:
             tally.weight = counted
@@ -238,12 +243,12 @@ class Tallies:
             # Only values that are bytes form certificates. The rules evaluate the others.
             return True
         if not tally.quorum:
-            tally.quorum, tally.eager = self.quorum(phase), not isinstance(word, Ballot)
+            tally.quorum, tally.eager = self.quorum(phase, fields[1]), not isinstance(word, Ballot)
         if tally.certificate is not None and value in tally.certificates:
             # The value is already certified, perhaps by a received certificate that includes this
             # signer. Recount instead of adding, so that it is not counted twice.
             same = [who for who, said in tally.by.items() if said.value == value]
-            tally.weights[value] = max(self.electorate.weight(same), tally.weights[value])
+            tally.weights[value] = max(voters.weight(same), tally.weights[value])
         else:
             tally.weights[value] = agreed = tally.weights.get(value, 0) + weight
             if counted < tally.quorum:
@@ -254,7 +259,7 @@ class Tallies:
             formed.append(made := self._assembled(word, tally))
             tally.certify(made, agreed)
             self._rank(made)
-        if not (self.eager or tally.eager) and tally.quorum >= self.electorate.quorum:
+        if not (self.eager or tally.eager) and tally.quorum >= voters.quorum:
             tally.close()
         return True
 
@@ -278,7 +283,7 @@ class Tallies:
         """Count ballots of one open slot that stay within `room_for`, as `add` would each one."""
         first: tuple[Any, ...] = ballots[0]
         tally = self.slots[type(first), first[0], first[1]]
-        by, weights, of = tally._by, tally.weights, self.electorate.weights
+        by, weights, of = tally._by, tally.weights, self.electorate.at(first[1]).weights
         value, agreed = first[2], 0
         for ballot in ballots:
             fields: tuple[Any, ...] = ballot

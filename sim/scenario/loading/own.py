@@ -140,6 +140,8 @@ def _wrong_declarations(protocol: type[Rules]) -> Iterator[str]:
         yield f"`{name}.crash_resilience` must be an integer, such as 2 for n >= 3f + 2c + 1"
     if not isinstance(protocol.byzantine, bool | None):
         yield f"`{name}.byzantine` must be True or False"
+    if protocol.reconfigurable and not protocol.chained:
+        yield f"`{name}.reconfigurable` needs a chain: the blocks of a DAG have no common height"
     leaders = protocol.honest_leaders
     if leaders is not None and (type(leaders) is not int or not 1 <= leaders <= 30):
         yield f"`{name}.honest_leaders` must be an integer from 1 to 30"

@@ -13,6 +13,7 @@ from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.triggers import ByProbability, ByViews
 from sim.faults.kinds import AmnesiaCrash, FailingDisk, FullDisk, SlowDisk
 from sim.faults.rollout import Rollout
+from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.rulebook import Finding, needs
 from sim.scenario.sections.chain import Consensus, LedgerSettings, Quorum, Validators, Weights
 from sim.scenario.sections.checks import Level
@@ -22,6 +23,7 @@ from sim.scenario.sections.protocols import (
     Normal,
     Protocol,
     StreamletSettings,
+    rules_of,
 )
 from sim.settings.fields import yaml_key
 from sim.settings.quantities import DURATION
@@ -52,7 +54,7 @@ _BY_THE_CLOCK: Mapping[str, str] = {
 _VALIDATORS: Mapping[str, str] = {
     "initial_reputation_ppm": "no reputation",
     "initial_uptime_ppm": "no uptime",
-    "candidates": "a fixed membership",
+    "candidates": "no registration of validators",
 }
 
 
@@ -119,6 +121,38 @@ def _no_ledger(
     ):
         if section != default:
             yield (path,), _only(kind, has)
+
+
+@needs("protocol", "validators")
+def _changes(protocol: Protocol, validators: Validators) -> Iterator[Finding]:
+    if not validators.changes:
+        return
+    path, seen = ("validators", "changes"), set[tuple[int, int]]()
+    if isinstance(protocol, Creto):
+        yield path, "the main protocol changes its validators by `operations`"
+    elif not _is_reconfigurable(protocol):
+        message = (
+            "this protocol does not say which validators decide a block after a change: use "
+            "`tendermint`, or a protocol of your own that declares `reconfigurable = True`"
+        )
+        yield path, message
+    for index, change in enumerate(validators.changes):
+        if change.validator >= validators.count:
+            yield (*path, index, "validator"), f"expected 0 to {validators.count - 1}"
+        elif (change.height, change.validator) in seen:
+            yield (*path, index), "an earlier change has the same height and validator"
+        seen.add((change.height, change.validator))
+    if all(change.validator < validators.count for change in validators.changes):
+        for height, stakes in validators.later_sets(genesis_stakes(validators)):
+            if (members := len(stakes) - stakes.count(0)) < 4:
+                yield path, f"leaves {members} validators with stake at height {height}: keep 4"
+
+
+def _is_reconfigurable(protocol: Protocol) -> bool:
+    try:
+        return rules_of(protocol)[0].reconfigurable
+    except (Exception, SystemExit):
+        return True  # Loading the protocol reports this error at its line.
 
 
 @needs("protocol", maybe=("faults", "adversaries"))

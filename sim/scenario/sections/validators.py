@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import field
 from typing import Annotated, Literal, TypeAlias
 
@@ -152,6 +153,19 @@ class Candidates:
 
 
 @settings
+class StakeChange:
+    """A validator's new stake, which is in force from a height of the chain on."""
+
+    height: Annotated[int, Count(2, 10**9)]
+    """The first height whose block is decided with the new stake."""
+    validator: Annotated[int, Count(0, MAX_VALIDATORS)]
+    """Number of the validator."""
+    stake: Stake
+    """Its stake. With 0 it leaves the set, and only follows the chain. A validator that joins later
+    has a stake of 0 at genesis."""
+
+
+@settings
 class Validators(TableFile):
     """Validators at genesis, given by `count` or listed in a `file`.
 
@@ -187,6 +201,9 @@ class Validators(TableFile):
     time."""
     candidates: Candidates | None = None
     """Validators that may join later. Default: none."""
+    changes: tuple[StakeChange, ...] | None = None
+    """Changes of the validator set and of stakes, for `tendermint` and for your own protocols that
+    declare `reconfigurable`. The main protocol has `operations` instead. Default: none."""
     machine: Annotated[MachineChoice, ByPlace()] | None = None
     """The machine type of all validators, such as `aws:m6i.4xlarge`, or a type for each region or
     provider. Its sustained bandwidth replaces `network.bandwidth`, and its physical cores are
@@ -220,6 +237,14 @@ class Validators(TableFile):
     def labels(self) -> LabelColumns:
         """For each label of the file, the value of every genesis validator."""
         return {} if self.roster is None else self.roster.labels
+
+    def later_sets(self, genesis: Sequence[int]) -> list[tuple[int, tuple[int, ...]]]:
+        """Return each height at which the stakes change, with the stakes of all validators."""
+        stakes, sets = list(genesis), {}
+        for change in sorted(self.changes or (), key=lambda change: change.height):
+            stakes[change.validator] = change.stake
+            sets[change.height] = tuple(stakes)
+        return list(sets.items())
 
     def regions(self) -> list[str]:
         """Return the region of every identity: genesis validators first, then candidates."""

@@ -336,7 +336,7 @@ class Counterexample:
         plain["record"] = {
             "window": {"from": "0 s", "to": time(self.last + 1), "detail": "messages"}
         }
-        if self.network.has_rules:
+        if self.network.has_rules and not self.network.shape.changes:
             # The seed decides the order of leaders, and the script needs that order in any file.
             plain["lockstep"]["leaders"] = self.network.rotation()
         if self.broke in (CONFLICT, CONTRADICTION, ERROR):

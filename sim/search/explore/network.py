@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
 from decimal import Decimal
+from itertools import pairwise
 from typing import Any
 
 from sim.engine.resolved import resolve
@@ -40,7 +41,7 @@ from sim.search.explore.schedule import (
 from sim.search.explore.schedule import Step as Step
 from sim.search.explore.schedule import longer as longer
 from sim.search.explore.shapes import Shape
-from sim.search.explore.stakes import Weights, may_be_faulty
+from sim.search.explore.stakes import Changes, Weights, may_be_faulty
 from sim.search.explore.watched import ERROR, LIVELOCK, STANDSTILL, Chain, WatchedNode
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
@@ -93,20 +94,21 @@ class SmallNetwork:
         epoch_blocks: int | None = None,
         weights: Weights = (),
         has_long_timers: bool = False,
+        changes: Changes = (),
     ) -> None:
         self.protocol, self.size, self.seed, self.weights = protocol, size, seed, weights
         self.round_ns, self.last_fault = 100_000_000, 1
         self.timer_rounds = self._base_rounds = TIMER_ROUNDS
         """The length of the protocol's first timer."""
-        self.monitors, self.shape = monitors, Shape(size, weights, has_long_timers)
+        self.monitors, self.shape = monitors, Shape(size, weights, has_long_timers, changes)
+        self._sets = (weights or (1,) * size, *dict(changes).values())
         self.most_lag = 0
         """The rounds by which an honest message may be late after the heal."""
         self._consensus: dict[str, Any] = {"leader": "round_robin"}
         self._validators: dict[str, Any] = {"count": size, "placement": ["aws:us-gov-west-1"]}
         self._sections: dict[str, Any] = {}
         if weights:
-            unit = max(1, _LEAST_STAKE // min(weights))
-            self._validators["stake"] = {"kind": "listed", "amounts": [unit * w for w in weights]}
+            self._validators |= _stake_keys(weights, changes)
         if monitors and protocol["kind"] == "creto":
             self._consensus["epoch_blocks"] = views + HOLD_ROUNDS
             if size < 7:  # The cap then makes all weights equal, whatever the stakes.
@@ -145,11 +147,10 @@ class SmallNetwork:
 
     def _read_declarations(self, rules: Any, views: int) -> None:
         """Note what the protocol says of itself, and what a run without faults shows."""
-        weights = self.weights or (1,) * self.size
         self.rules: Any = rules
         """One validator's rules, for their declarations, or None for the main protocol."""
         self.has_rules = rules is not None
-        self.tolerated, self.fallible = may_be_faulty(weights, self.model)
+        self.tolerated, self.fallible = may_be_faulty(self._sets[0], self.model, *self._sets[1:])
         """Any `tolerated` of the `fallible` validators together are within the fault model."""
         self.needs_clocks: bool = getattr(rules, "synchronous_clocks", False)
         self.symmetric: bool = getattr(rules, "symmetric", False)
@@ -166,9 +167,9 @@ class SmallNetwork:
 
     def may_crash(self, candidates: Iterable[int]) -> list[int]:
         """Return the first of some validators that may crash besides the f faulty ones."""
-        weights, found = self.weights or (1,) * self.size, list[int]()
+        found, most = list[int](), self.model.crashes
         for me in candidates:
-            if sum(weights[each] for each in (*found, me)) <= self.model.crashes(sum(weights)):
+            if all(sum(w[each] for each in (*found, me)) <= most(sum(w)) for w in self._sets):
                 found.append(me)
         return found
 
@@ -225,7 +226,8 @@ class SmallNetwork:
 
     def rotation(self) -> list[int]:
         """Return the order in which the validators of a protocol written as `Rules` lead."""
-        return [self.rules.leader(turn) for turn in range(self.size)]
+        order = [self.rules.leader(turn) for turn in range(self.size)]
+        return [*dict.fromkeys([*order, *range(self.size)])] if self.shape.changes else order
 
     def led_by(self, order: Sequence[int]) -> SmallNetwork:
         """Return a copy of such a network, whose executions have other leaders."""
@@ -424,6 +426,19 @@ def _spanning(step: Step, last: int, healed: int) -> ScriptRule:
     if rule.round is not None or (step.round, last) == (1, healed - 1):
         return rule
     return replace(rule, round=Numbers((), step.round, last))
+
+
+def _stake_keys(weights: Weights, changes: Changes) -> dict[str, Any]:
+    """Return the keys of a scenario's section `validators` for some stakes and their changes."""
+    unit = max(1, _LEAST_STAKE // min(filter(None, weights)))
+    keys: dict[str, Any] = {"stake": {"kind": "listed", "amounts": [unit * w for w in weights]}}
+    for (_, old), (height, new) in pairwise(((1, weights), *changes)):
+        keys.setdefault("changes", []).extend(
+            {"height": height, "validator": me, "stake": unit * weight}
+            for me, weight in enumerate(new)
+            if weight != old[me]
+        )
+    return keys
 
 
 def _ticks(time_ns: int) -> int:

@@ -231,9 +231,10 @@ class OngoingAttack:
         if not history.has_rules:
             return int(core.leader(slot.view + behaviour.turns))
         # How the rules count turns is unknown, so go on from the last proposer in the rotation.
-        order = [core.electorate.leader(turn) for turn in range(history.size)]
+        voters = core.electorate.at(slot.height)
+        order = [voters.leader(turn) for turn in range(voters.count)]
         for (height, view), proposer in reversed(history.views.items()):
-            if proposer is not None:
+            if proposer in order:
                 since = slot.view - view if height == slot.height else 1
-                return int(order[(order.index(proposer) + since + behaviour.turns) % history.size])
-        return int(order[behaviour.turns % history.size])
+                return int(order[(order.index(proposer) + since + behaviour.turns) % len(order)])
+        return int(order[behaviour.turns % len(order)])

@@ -26,6 +26,7 @@ from sim.search.explore.shapes import (
     MINOR,
     SIZES,
     Shape,
+    changing_shapes,
     own_shape,
     share_of,
     sizes_of,
@@ -185,6 +186,9 @@ def _request(
         # The main protocol caps weights, which makes them all but equal in so small a network.
         if network.has_rules:
             shares[Shape(sizes[0], lopsided(sizes[0], model.resilience))] = MINOR
+        if getattr(network.rules, "reconfigurable", False):
+            changing = changing_shapes(sizes_of(model)[0], model)
+            shares |= {each: 1.5 * MINOR for each in changing if nodes in (None, each.size)}
         if scenario is not None and nodes in (None, scenario.validators.count):
             own = own_shape(scenario, model, has_rules=network.has_rules)
             shares |= {own: MAIN} if own else {}

@@ -41,7 +41,6 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 NO_PROOF = "This is no proof: known forks of real protocols take 3 to 8 faults"
-_LEFT_OUT = "There were no transactions, and the validator set never changed."
 _SCHEDULES = {"strategy": pl.String, "validators": pl.Int64, "schedules": pl.Int64}
 _EVENTS = {"round": pl.Int64, "is_fault": pl.Boolean, "event": pl.String}
 _NAMES = {
@@ -202,8 +201,11 @@ class Explored(Answer):
                 f"{NO_PROOF}, timed by the protocol's events, and often false view changes. "
                 "A search with a budget and no other option looks for those."
             )
-        lines += [self._delays(), *self._leaders(), *self._rules(), self._stakes(), _LEFT_OUT]
-        return [*lines, no_proof]
+        lines += [self._delays(), *self._leaders(), *self._rules(), self._stakes()]
+        changed = "never changed"
+        if reconfigured := sum(each.reconfigured for each in self.lanes):
+            changed = f"changed in {plural(reconfigured, 'schedule')}"
+        return [*lines, f"There were no transactions, and the validator set {changed}.", no_proof]
 
     def _delays(self) -> str:
         if not (slowed := sum(each.slowed for each in self.lanes)):

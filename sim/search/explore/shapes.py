@@ -7,7 +7,15 @@ from typing import NamedTuple
 
 from sim.protocol.rules import FaultModel
 from sim.scenario.model import Scenario
-from sim.search.explore.stakes import Weights, has_sole_quorum, ratio_text, weights_of
+from sim.search.explore.stakes import (
+    Changes,
+    Weights,
+    changes_of,
+    has_sole_quorum,
+    lopsided,
+    ratio_text,
+    weights_of,
+)
 from sim.search.protocols import scenario_of
 from sim.settings.fields import to_plain
 
@@ -28,10 +36,12 @@ class Shape(NamedTuple):
     weights: Weights = ()
     has_long_timers: bool = False
     """Whether the timers have room for messages that take more than one round."""
+    changes: Changes = ()
 
     def __str__(self) -> str:
         stakes = f" with the stakes {ratio_text(self.weights)}" if self.weights else ""
-        return f"{self.size} validators{stakes}"
+        later = (f", {ratio_text(each)} from height {height}" for height, each in self.changes)
+        return f"{self.size} validators{stakes}{''.join(later)}"
 
 
 def sizes_of(model: FaultModel) -> tuple[int, ...]:
@@ -56,12 +66,30 @@ def share_of(size: int, sizes: Sequence[int], model: FaultModel) -> float:
     return _OF_TWO_FAULTS if model.tolerated(size) == 2 else _OF_MORE_FAULTS
 
 
+def changing_shapes(least: int, model: FaultModel) -> list[Shape]:
+    """Return networks that begin with `least` validators, and whose sets then change.
+
+    In one, a validator is replaced, then one joins, the stakes shift, and one leaves. In the other,
+    the set grows until it tolerates another fault, and then most of its first members leave.
+    """
+    first, last = (1,) * least + (0,), (0,) + (1,) * least
+    sets = last, (1,) * (least + 1), lopsided(least + 1, model.resilience), first
+    shapes = [Shape(least + 1, first, changes=(*enumerate(sets, 2),))]
+    members, others = (1,) * least, (0,) * model.resilience
+    size = least + model.resilience
+    shapes += [Shape(size, members + others, changes=((2, (1,) * size), (4, others + members)))]
+    return [each for each in shapes if each.size in SIZES]
+
+
 def own_shape(scenario: Scenario, model: FaultModel, *, has_rules: bool) -> Shape | None:
     """Return the network of a scenario's validators, or None if it cannot be searched."""
     size, weights = scenario.validators.count, weights_of(scenario) if has_rules else ()
     if size not in SIZES:
         return None
-    return Shape(size) if weights and has_sole_quorum(weights, model) else Shape(size, weights)
+    changes = changes_of(scenario)
+    if any(has_sole_quorum(each, model) for each in (weights, *dict(changes).values()) if each):
+        return Shape(size)
+    return Shape(size, weights or (1,) * size * bool(changes), changes=changes)
 
 
 def unused_keys(scenario: Scenario, own: Shape | None, sizes: Sequence[int]) -> tuple[str, ...]:
@@ -69,6 +97,8 @@ def unused_keys(scenario: Scenario, own: Shape | None, sizes: Sequence[int]) -> 
     given, usual = to_plain(scenario), to_plain(scenario_of("creto"))
     used = [*_HEADINGS, "duration"]
     used += ["validators.stake"] * bool((own and own.weights) or not weights_of(scenario))
+    heights = {each.height for each in scenario.validators.changes or ()}
+    used += ["validators.changes"] * bool(own and len(own.changes) == len(heights))
     for name in _SECTIONS:
         for plain in (given, usual):
             plain |= {f"{name}.{key}": value for key, value in plain.pop(name).items()}

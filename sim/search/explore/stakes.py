@@ -13,6 +13,9 @@ from sim.world.chance import Chance
 
 Weights: TypeAlias = tuple[int, ...]
 """The stake of each validator, in the largest common unit. It is empty if all are equal."""
+Changes: TypeAlias = tuple[tuple[int, Weights], ...]
+"""The later validator sets, each with its first height. A validator outside a set has stake 0."""
+_CHANGES_KEPT = 3
 
 
 def lopsided(size: int, resilience: int) -> Weights:
@@ -27,9 +30,19 @@ def lopsided(size: int, resilience: int) -> Weights:
 
 def weights_of(scenario: Scenario) -> Weights:
     """Return the stakes of a scenario's first replicate."""
-    amounts = stakes(scenario.validators, Chance(scenario.seed, 0))
+    weights = _reduced(stakes(scenario.validators, Chance(scenario.seed, 0)))
+    return weights if len({*weights}) > 1 else ()
+
+
+def changes_of(scenario: Scenario) -> Changes:
+    """Return the first few later sets of a scenario, at heights that a search reaches."""
+    sets = scenario.validators.later_sets(stakes(scenario.validators, Chance(scenario.seed, 0)))
+    return tuple((2 * at, _reduced(each)) for at, (_, each) in enumerate(sets[:_CHANGES_KEPT], 1))
+
+
+def _reduced(amounts: Sequence[int]) -> Weights:
     unit = gcd(*amounts)
-    return tuple(amount // unit for amount in amounts) if len({*amounts}) > 1 else ()
+    return tuple(amount // unit for amount in amounts)
 
 
 def has_sole_quorum(weights: Weights, model: FaultModel) -> bool:
@@ -41,14 +54,25 @@ def has_sole_quorum(weights: Weights, model: FaultModel) -> bool:
     return max(weights) >= total - model.tolerated(total) - model.crashes(total)
 
 
-def may_be_faulty(weights: Sequence[int], model: FaultModel) -> tuple[int, list[int]]:
-    """Return the most validators that may be faulty at once, and those of which any so many may."""
-    faults = model.tolerated(sum(weights))
-    lightest = sorted(range(len(weights)), key=weights.__getitem__)
-    rising = sorted(weights)
-    most = max(count for count in range(len(rising) - 1) if sum(rising[:count]) <= faults)
-    ends = range(most, len(rising) + 1)
-    return most, sorted(lightest[: max(e for e in ends if sum(rising[e - most : e]) <= faults)])
+def may_be_faulty(
+    weights: Sequence[int], model: FaultModel, *later: Sequence[int]
+) -> tuple[int, list[int]]:
+    """Return the most validators that may be faulty at once, and those of which any so many may.
+
+    They stay within the fault model under the `later` weights too.
+    """
+    for most in range(len(weights) - 2, 0, -1):
+        fallible = set.intersection(*(_lightest(each, most, model) for each in (weights, *later)))
+        if len(fallible) >= most:
+            return most, sorted(fallible)
+    return 0, list(range(len(weights)))
+
+
+def _lightest(weights: Sequence[int], most: int, model: FaultModel) -> set[int]:
+    """Return the lightest validators, as far as any `most` of them weigh at most f together."""
+    lightest, rising = sorted(range(len(weights)), key=weights.__getitem__), sorted(weights)
+    faults, ends = model.tolerated(sum(weights)), range(most, len(weights) + 1)
+    return {*lightest[: max((e for e in ends if sum(rising[e - most : e]) <= faults), default=0)]}
 
 
 def ratio_text(weights: Weights) -> str:

@@ -37,7 +37,7 @@ from sim.search.explore.schedule import (
 )
 from sim.search.explore.search import Exploration, Explorer, can_copy, random_schedule
 from sim.search.explore.shapes import Shape
-from sim.search.explore.stakes import Weights
+from sim.search.explore.stakes import Changes, Weights
 from sim.search.explore.watched import LIVELOCK
 from sim.world.chance import Chance
 
@@ -99,6 +99,7 @@ class FoundViolation(NamedTuple):
     is_shortened: bool = False
     weights: Weights = ()
     has_long_timers: bool = False
+    changes: Changes = ()
 
     @property
     def shape(self) -> Shape:
@@ -116,6 +117,8 @@ class Covered:
     weighted: Counter[Weights] = field(default_factory=Counter)
     """The number of those schedules that had unequal stakes."""
     ongoing_attacks: int = 0
+    reconfigured: int = 0
+    """The number of schedules in which the validator set changed."""
     slowed: int = 0
     """The number of schedules in which honest messages were late after the heal."""
     with_crashes: int = 0
@@ -216,7 +219,9 @@ class Worker:
         schedule = tuple(sorted(execution.schedule, key=lambda step: step.round))
         covered.schedules[strategy, size] += 1
         covered.faults[strategy] += fault_count(schedule)
-        if weights:
+        if shape.changes:
+            covered.reconfigured += len(execution.chain) >= shape.changes[0][0] - 1
+        elif weights:
             covered.weighted[weights] += 1
         covered.ongoing_attacks += execution.ongoing is not None
         covered.slowed += any(step.kind == SLOW for step in schedule)

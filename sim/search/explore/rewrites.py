@@ -13,7 +13,7 @@ from typing import Any, get_args, get_origin
 
 from sim.protocol.words import YES, Certificate, Word
 from sim.search.explore.falsehoods import Falsehoods, blank
-from sim.search.explore.history import PROPOSAL, REPORT, VOTE, History, Said, Slot
+from sim.search.explore.history import PROPOSAL, REPORT, History, Said, Slot
 from sim.search.explore.schedule import Step
 from sim.search.explore.script_rules import (
     block_name,

@@ -13,6 +13,7 @@ from sim.protocol.baselines.hotstuff import HotStuff
 from sim.search.explore import mutants as scoring
 from sim.search.explore.mutator import Mutator, own_kind
 from sim.search.explore.workers import Covered, FoundViolation
+from sim.search.protocols import parts_of
 from sim.settings.own import OwnKind, load
 
 PROTOCOL = """\
@@ -70,6 +71,7 @@ def test_every_mutant_loads_and_keeps_the_lines_of_the_original(protocol):
     original = {file: text.splitlines() for file, text in mutator.sources()}
     made = mutator.mutants()
     assert len({m.sources for m in made} - {mutator.sources()}) == len(made) > 20
+    assert parts_of({"kind": own_kind(mutator.sources(), protocol.__name__)}), "the copy is valid"
     for mutant in made:
         loaded = load(own_kind(mutant.sources, protocol.__name__))
         assert not {*loaded.__mro__} & {*protocol.__mro__[:1], *Bullshark.__bases__}

@@ -14,7 +14,7 @@ from sim.attacks.base import ValidatorAttack
 from sim.faults.base import ValidatorFault
 from sim.protocol.invariant import Invariant
 from sim.protocol.rules import AuthorError, Rules
-from sim.protocol.words import phases_of
+from sim.protocol.words import Certificate, phases_of
 from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
 from sim.settings.input_files import InputPath, renamed
@@ -187,7 +187,8 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
                     spoken_at.add(phase)
             case ast.Name(id=name) | ast.Attribute(attr=name) if node not in spoken_at:
                 read.add(name)
-    for name in [each.__name__ for each in phases_of(protocol)]:
+    # A message that holds a certificate delivers it, whether or not a rule reads the message.
+    for name in [each.__name__ for each in phases_of(protocol) if each.holds is not Certificate]:
         if name in said and name in classes and name not in read:
             yield (
                 *said[name],

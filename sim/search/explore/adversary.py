@@ -14,6 +14,7 @@ from sim.search.explore.anchors import Anchors
 from sim.search.explore.collusion import Collusion
 from sim.search.explore.execution import Execution
 from sim.search.explore.falsehoods import Falsehoods, Habits
+from sim.search.explore.forged_blocks import PrivateChain, SecondProposal
 from sim.search.explore.history import VOTE, History
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.ongoing_attack import BehaviourPool
@@ -209,6 +210,9 @@ class Adversary:
         if is_free and die.random() < (_TWO_QUORUMS if self._height == 0 else _TWO_QUORUMS / 2):
             kinds = [TwoQuorums, *(e for e in kinds if e in _BESIDE_IT and die.random() < 0.4)]
             self._haste, self._views = 1, 6
+        elif is_free and self._liars and network.has_rules and die.random() < 0.1:
+            kinds = [SecondProposal if network.forgets and die.random() < 0.7 else PrivateChain]
+            self._views = network.size + 1
         powers = _powers(network, self._liars)
         self._tactics = [kind(die, self._history, powers) for kind in kinds]
 

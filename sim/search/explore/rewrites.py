@@ -20,7 +20,6 @@ from sim.search.explore.script_rules import (
     certificate_name,
     drop,
     name_of,
-    place_name,
     replace,
     send,
 )
@@ -46,8 +45,6 @@ class Takeover(Falsehoods):
         proposal = history.proposals.get(final)
         self._slot = proposal.slot if proposal and self.chance(0.75) else None
         """The slot of the final block, if the liars also propose where their rules do not."""
-        self._forged: Said | None = None
-        """The report with which a liar has last sent such a proposal."""
 
     def steps(self) -> Iterator[Step]:
         for said in self.history.opened:
@@ -64,11 +61,12 @@ class Takeover(Falsehoods):
 
     def _lie(self, said: Said) -> Iterator[Step]:
         history, word = self.history, said.message
+        rival = block_name(history, self._parent, "new block on")
         if said.role == PROPOSAL:
             proof = self._certificates_of_parent()
             proof += [name_of(history, each) for each in word.proof if isinstance(each, Word)]
             proof += [self._certificate()] * self.chance(0.3)
-            yield replace(said.round, said.slot, said.by, None, self._rival(said), tuple(proof))
+            yield replace(said.round, said.slot, said.by, None, rival, tuple(proof))
             yield from self._keep_votes_back(said, None)
             return
         proposes = any(each.by == said.by and each.role == PROPOSAL for each in history.fresh)
@@ -78,19 +76,10 @@ class Takeover(Falsehoods):
         else:
             yield from super()._lie(said)
         if said.role == REPORT and self._slot and not proposes:
-            value = block_name(history, self._parent, "new block on")
-            yield send(said.round, self._slot._replace(view=said.slot.view), said.by, None, value)
-            self._forged = said
+            yield send(said.round, self._slot._replace(view=said.slot.view), said.by, None, rival)
 
     def _certificates_of_parent(self) -> list[str]:
         return [certificate_name(e.slot) for e in self.history.certified if e.block == self._parent]
-
-    def _rival(self, proposal: Said) -> str:
-        """Name a new block beside the final one, or on top of one that nobody has voted for."""
-        forged = self._forged
-        if forged and forged.by == proposal.by and not proposal.slot.height and self.chance(0.5):
-            return f"new block on {place_name(forged.slot._replace(height=0), forged.by)}"
-        return block_name(self.history, self._parent, "new block on")
 
     def _justification(self, said: Said) -> Any:
         """Return the contents of a leader's report: true, false, or silent on the final block."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cached_property
 from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -16,10 +17,13 @@ from sim.monitor.stall import NOT_RECEIVED, explain_stall
 from sim.plots.simple import note
 from sim.plots.style import save_figure
 from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
-from sim.protocol.words import NIL, YES, Word
+from sim.protocol.words import YES, Word
 from sim.record.folder.runs import Run, open_run
 from sim.scenario.loading.own import seen_from
+from sim.search.explore.block_tree import BlockNames, block_tree
+from sim.search.explore.dag_account import dag_tables
 from sim.search.explore.diagram import diagram
+from sim.search.explore.forgotten import watch_restarts
 from sim.search.explore.history import History
 from sim.search.explore.judging import from_the_start
 from sim.search.explore.network import BREACH, SmallNetwork
@@ -132,7 +136,8 @@ class Counterexample:
     def __init__(self, network: SmallNetwork, schedule: Schedule) -> None:
         self.network, self.schedule = network, schedule
         self._drawn: Figure | None = None
-        self._names: dict[bytes, str] = {}
+        self._first_sent: dict[bytes, int] = {}
+        """The round in which each block was first sent."""
         self._acts: dict[int, list[tuple[str, list[int]]]] = {}
         """For each round, what was signed and by whom, in the order of each validator."""
         self._commits: dict[tuple[int, str], list[int]] = {}
@@ -141,27 +146,45 @@ class Counterexample:
         """For each round and validator, the labels of the blocks that it proposed and committed."""
         self._described: set[tuple[int, str]] = set()
         self._execution = execution = network.execution(schedule)
-        execution.witness, execution.history = self._see, History(execution.nodes)
+        self._nodes, self._history = dict(execution.nodes), History(execution.nodes)
+        execution.witness, execution.history = self._see, self._history
+        core = execution.nodes[0].core
+        genesis = core.electorate.genesis if network.has_rules else core.ledger.genesis_block
+        self._name = BlockNames(genesis.id, self._history, chained=network.chained)
+        forgotten: list[tuple[int, int, str]] = []
+        for node in self._nodes.values() if network.has_rules else ():
+            watch_restarts(node, self._name, forgotten)
         self.broke, last = network.outcome(execution), execution.number
         self.breaches = () if self.broke else probe(network.monitored(schedule)).breaches
         if self.breaches:
             self.broke, last = BREACH, min(last, 1 + self.breaches[0].time_ns // network.round_ns)
         healed = network.heal_of(schedule)
         self.last = healed + _AFTER_THE_HEAL[self.broke] if self.broke in _AFTER_THE_HEAL else last
-        lines = []
+        self.lines = self._lines(healed, forgotten)
+
+    def _lines(
+        self, healed: int, forgotten: list[tuple[int, int, str]]
+    ) -> list[tuple[int, bool, str]]:
+        schedule, execution, lines = self.schedule, self._execution, []
         if any(step.kind not in ("down", "restart", "early", STABLE) for step in schedule):
             has_liars = any(node.liar for node in execution.nodes.values())
             ends = ", and Byzantine behaviour ends" if has_liars and not execution.ongoing else ""
             lines.append((healed, True, f"all links work again{ends}"))
-        names = {block_name(execution.history, block): name for block, name in self._names.items()}
+        names = {block_name(self._history, block): name for block, name in self._name.names.items()}
         names = {key: name for key, name in names.items() if key.startswith(("block", "twin"))}
         lines += [
             (s.round, True, fault_text(s, schedule, names)) for s in schedule if s.kind != STABLE
         ]
-        for at, acts in self._acts.items():
+        losses: dict[tuple[int, str], list[int]] = {}
+        for at, me, text in forgotten:
+            losses.setdefault((at, text), []).append(me)
+        lines += [(at, False, f"{listed(who)}: {text}") for (at, text), who in losses.items()]
+        # The drawings of a DAG show its blocks better than a list of messages does.
+        is_drawn = not self.network.chained and self.broke == CONFLICT
+        for at, acts in () if is_drawn else self._acts.items():
             lines += [(at, False, f"{listed(who)}: {act}") for act, who in acts]
         lines += [(at, False, f"{listed(who)}: {act}") for (at, act), who in self._commits.items()]
-        self.lines = sorted((x for x in lines if x[0] <= self.last), key=lambda line: line[0])
+        return sorted((x for x in lines if x[0] <= self.last), key=lambda line: line[0])
 
     def headline(self) -> str:
         if not fault_count(self.schedule):
@@ -188,8 +211,8 @@ class Counterexample:
 
     def _cycle(self) -> str:
         """Return a sentence on the views that recur at the end, or "" if none do."""
-        history, views = self._execution.history, dict[tuple[int, int], set[Any]]()
-        for (phase, view, height), senders in history.said.items() if history else ():
+        history, views = self._history, dict[tuple[int, int], set[Any]]()
+        for (phase, view, height), senders in history.said.items():
             signed = {(phase, said.by, said.role) for said in senders.values()}
             views.setdefault((height, view), set()).update(signed)
         # The last views are incomplete.
@@ -210,8 +233,17 @@ class Counterexample:
             before = number
         return TextTable(["round", "validators: event"], rows, 2, self.conclusion())
 
+    @cached_property
+    def drawings(self) -> list[TextTable]:
+        """The tree of a chain's blocks if it has branches, or the DAGs of two that disagree."""
+        if not self.network.chained:
+            is_fork = self.broke == CONFLICT
+            return dag_tables(self.network, self.schedule, self._name) if is_fork else []
+        shown = [block for block, at in self._first_sent.items() if at <= self.last]
+        return [*filter(None, [block_tree(self._name, shown, self._history, self._nodes)])]
+
     def __str__(self) -> str:
-        return "\n".join(self.table().text())
+        return "\n".join(line for each in (self.table(), *self.drawings) for line in each.text())
 
     @property
     def story(self) -> Schedule:
@@ -219,16 +251,16 @@ class Counterexample:
         return self.schedule
 
     def _see(self, number: int, node: WatchedNode, sent: list[Letter]) -> None:
-        me, history = node.core.me, self._execution.history
-        assert history is not None
+        me, history = node.core.me, self._history
         # `fresh` has the latest message first, and includes those that a script rule has dropped.
         signed = [] if node.liar else [each.message for each in history.fresh if each.by == me]
         messages = [*reversed(signed), *(each for _, each in sent)]
         for block in filter(None, map(proposed_block, messages)):
-            if block.id not in self._names:
-                name = self._names[block.id] = f"B{len(self._names) + 1}"
-                parent = self._names.get(block.parent) if self.network.chained else None
-                label = f"{name} on {parent}" if parent else name
+            self._name.add(block)
+            if block.id not in self._first_sent and block.id != self._name.genesis:
+                self._first_sent[block.id], name = number, self._name(block.id)
+                has_parent = self.network.chained and block.parent != self._name.genesis
+                label = f"{name} on {self._name(block.parent)}" if has_parent else name
                 self._proposed.setdefault((number, me), []).append(label)
         acts = [self._words(message) for message in messages]
         proposals = [act for act in dict.fromkeys(acts) if act.startswith("Proposal")]
@@ -259,6 +291,9 @@ class Counterexample:
         me: int = node.core.me
         chain = [(self._name(each), h) for h, each in enumerate(node.chain, 1) if each != SKIPPED]
         labels = {f"{name} is final at height {h}": f"{name} final" for name, h in chain}
+        if not self.network.chained and chain:
+            name, height = chain[-1]
+            labels = {f"has ordered {plural(height, 'block')}, up to {name}": f"{name} final"}
         if node.broke == CONFLICT:
             first, rival = map(self._name, node.rivals)
             act = f"has committed {first}, and now has to commit the conflicting {rival}"
@@ -268,22 +303,19 @@ class Counterexample:
             self._commits.setdefault((number, act), []).append(me)
             self._final.setdefault((number, me), []).append(labels[act])
 
-    def _name(self, block: bytes) -> str:
-        if self._execution.history is not None and block in self._execution.history.blocks:
-            self._names.setdefault(block, f"B{len(self._names) + 1}")
-        return self._names.get(block, "nil" if block == NIL else "a block that was never sent")
-
     def _words(self, message: Any) -> str:
         """Describe a message. Requests and their responses give an empty text."""
         phase = type(message).__name__.removesuffix("Message")
         if block := proposed_block(message):
-            name, parent = self._names[block.id], self._names.get(block.parent, "genesis")
-            return f"{phase} of {name} on {parent} in view {getattr(message, 'view', block.view)}"
+            subject = f" of {self._name(block.id)}" if self.network.chained else ""
+            if subject and block.id != self._name.genesis:
+                subject += f" on {self._name(block.parent)}"
+            return f"{phase}{subject} in view {getattr(message, 'view', block.view)}"
         if isinstance(message, VoteMessage):
             return f"{phase} for {self._name(message.vote.block)} in view {message.vote.view}"
         if isinstance(message, TimeoutMessage):
             return f"{phase} in view {message.timeout.view}"
-        if not isinstance(message, Word):
+        if not isinstance(message, Word) or not self.network.chained:
             return ""
         named = isinstance(message.value, bytes) and message.value != YES
         subject = f" for {self._name(message.value)}" if named else ""

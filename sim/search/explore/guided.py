@@ -69,7 +69,9 @@ class TimedSearch:
     def afresh(self) -> tuple[Execution, str]:
         """Play a new schedule. Return it, and its violation or ""."""
         die = self._die
-        start = 1 if die.random() < 0.5 else die.randint(1, self.network.last_fault)
+        # An attack from the first round on seldom lets the chain reach a change of validators.
+        is_early = not self.network.shape.changes and die.random() < 0.5
+        start = 1 if is_early else die.randint(1, self.network.last_fault)
         return self._play(Start(start, opening(die, self.network)), die.choice((1, 2, 2, 3, 4, 7)))
 
     def guided(self) -> tuple[Execution, str]:

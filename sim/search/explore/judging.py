@@ -11,7 +11,17 @@ from sim.scenario.sections.script import FALSIFYING, ScriptRule
 from sim.search.explore.history import History
 from sim.search.explore.leaders import needs_rotation
 from sim.search.explore.network import BREACH, STILL_TIMERS, SmallNetwork
-from sim.search.explore.schedule import LIFT, ONGOING, RULE, STABLE, Schedule, Step, liars_of
+from sim.search.explore.schedule import (
+    CUTS,
+    LIFT,
+    ONGOING,
+    RULE,
+    SLOW,
+    STABLE,
+    Schedule,
+    Step,
+    liars_of,
+)
 from sim.search.explore.watched import LIVELOCK, STANDSTILL
 from sim.search.probe import probe
 
@@ -127,12 +137,14 @@ def _first_rounds(network: SmallNetwork, schedule: Schedule) -> Callable[[Script
 
 
 def _simpler(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield versions of a schedule that heal earlier, lose late messages, or attack less."""
+    """Yield versions of a schedule that heal earlier, have fewer liars, or attack less."""
     healed = next((step.round for step in schedule if step.kind == STABLE), 0)
     for earlier in dict.fromkeys((2, healed // 2, healed - 8, healed - 3, healed - 1)):
         if 2 <= earlier < healed:
             last = [step._replace(round=earlier) for step in schedule if step.round == healed]
             yield (*(step for step in schedule if step.round < earlier), *last)
+    for liar in liars_of(schedule):
+        yield tuple(_without(schedule, liar))
     for at, step in enumerate(schedule):
         if step.kind == RULE and step.detail.does == "delay":
             lost = step._replace(detail=replace(step.detail, does="drop", rounds=None))
@@ -140,6 +152,16 @@ def _simpler(schedule: Schedule) -> Iterator[Schedule]:
         for behaviour in step.detail if step.kind == ONGOING else ():
             fewer = step._replace(detail=tuple(each for each in step.detail if each != behaviour))
             yield (*schedule[:at], fewer, *schedule[at + 1 :])
+
+
+def _without(schedule: Schedule, liar: int) -> Iterator[Step]:
+    """Yield the steps of a schedule in which one of the Byzantine validators is honest."""
+    for step in schedule:
+        if step.kind in (RULE, LIFT) and liar in (step.detail.source or ()):
+            if others := tuple(me for me in step.detail.source if me != liar):
+                yield step._replace(detail=replace(step.detail, source=others))
+        elif step.nodes[:1] != (liar,) or step.kind in (*CUTS, SLOW, "restart", "early"):
+            yield step
 
 
 def _is_allowed(network: SmallNetwork, schedule: Schedule) -> bool:

@@ -44,6 +44,7 @@ from sim.search.explore.workers import (
     ExploreTask,
     Worker,
     go_on,
+    in_simplest_network,
 )
 from sim.search.progress_file import ProgressFile, budget_of
 from sim.search.protocols import ProtocolLike, is_scenario, parts_of, scenario_of, short_name
@@ -58,7 +59,7 @@ __all__ = ["Explored", "explore"]
 _RANGES = {"nodes": SIZES, "faults": range(21), "views": range(1, 13), "epoch_blocks": range(3, 12)}
 _BEFORE_EXHAUSTING, _EXHAUSTING = 0.1, 0.2
 """The share of the time before the exhaustive search begins, and its share of all cores' time."""
-_SHORTENING_S = 30
+_SHORTENING_S = 45
 
 
 def explore(
@@ -188,7 +189,7 @@ def _request(
             shares[Shape(sizes[0], lopsided(sizes[0], model.resilience))] = MINOR
         if getattr(network.rules, "reconfigurable", False):
             changing = changing_shapes(sizes_of(model)[0], model)
-            shares |= {each: 1.5 * MINOR for each in changing if nodes in (None, each.size)}
+            shares |= {each: 2 * MINOR for each in changing if nodes in (None, each.size)}
         if scenario is not None and nodes in (None, scenario.validators.count):
             own = own_shape(scenario, model, has_rules=network.has_rules)
             shares |= {own: MAIN} if own else {}
@@ -318,14 +319,17 @@ class _Search:
         finder, end_s = self._finder(), time.process_time() + seconds
         if finder is None or (finding := finder.finding) is None:
             return None
-        network = self._request.network(finding.shape, finding.views)
-        schedule = finding.schedule
+        is_due = seconds and not finding.is_shortened
 
-        def stop() -> bool:
-            return self._is_stopped() or time.process_time() > end_s
+        def stop(spare_s: float = 0) -> bool:
+            return self._is_stopped() or time.process_time() + spare_s > end_s
 
-        if seconds and not finding.is_shortened:
+        if is_due:
             self._work.status("found a violation; shortening its schedule")
+            finding = in_simplest_network(self._request, finding, lambda: stop(2 * seconds / 3))
+            finder.finding = finding
+        network, schedule = self._request.network(finding.shape, finding.views), finding.schedule
+        if is_due:
             schedule = shortened(network, schedule, finding.broke, stop)
             if not self._is_stopped():
                 finder.finding = finding._replace(schedule=schedule, is_shortened=True)

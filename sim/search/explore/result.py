@@ -23,6 +23,7 @@ from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.schedule import fault_count
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
+from sim.search.explore.shapes import simpler_shapes
 from sim.search.explore.stakes import Weights, ratio_text
 from sim.search.explore.workers import (
     EXHAUSTIVE,
@@ -179,8 +180,14 @@ class Explored(Answer):
             return f"Searched for {took}{', until interrupted' if self.interrupted else ''}."
         played = plural(self.schedules, "schedule")
         strategy = f'the strategy "{_NAMES[self.strategy]}"'
-        among = self.counterexample.network.shape
-        return f"Found among {among} by {strategy}, after {played} and {took}."
+        finding = next(each.finding for each in self.lanes if each.finding)
+        among = finding.first_network or finding.shape
+        text = f"Found among {among} by {strategy}, after {played} and {took}."
+        if finding.first_network:
+            text += f" It is shown among {finding.shape}."
+        if finding.is_shortened and simpler_shapes(finding.shape, self.request.sizes[0]):
+            text += " A short search of simpler networks did not find it."
+        return text
 
     def coverage(self) -> list[str]:
         """Return lines that say what the search has covered, and what it has not."""
@@ -291,6 +298,7 @@ class Explored(Answer):
             title=self.headline(),
             lines=[("", line) for line in (*filter(None, [self.shortfall]), *lines)],
             table=found.table() if found else None,
+            more_tables=found.drawings if found else (),
             footer="\n".join(files),
         )
 

@@ -21,9 +21,9 @@ from sim.settings.fields import to_plain
 
 SIZES = range(4, 14)
 """The numbers of validators that a search can be asked for."""
-MAIN, MINOR = 9.0, 1.0
+MAIN, MINOR = 11.0, 1.0
 """The shares of the time of the networks that get most of it, and of the other ones."""
-_OF_TWO_FAULTS, _OF_MORE_FAULTS = 3.0, 0.6
+_OF_TWO_FAULTS, _OF_MORE_FAULTS = 3.5, 0.6
 _HEADINGS = ("schema", "name", "title", "question", "protocol")
 _SECTIONS = ("validators", "consensus")
 """The sections whose unused keys are listed one by one."""
@@ -77,8 +77,13 @@ def changing_shapes(least: int, model: FaultModel) -> list[Shape]:
     shapes = [Shape(least + 1, first, changes=(*enumerate(sets, 2),))]
     members, others = (1,) * least, (0,) * model.resilience
     size = least + model.resilience
-    shapes += [Shape(size, members + others, changes=((2, (1,) * size), (4, others + members)))]
+    shapes += [Shape(size, members + others, changes=((2, (1,) * size), (5, others + members)))]
     return [each for each in shapes if each.size in SIZES]
+
+
+def simpler_shapes(shape: Shape, least: int) -> list[Shape]:
+    """Return the networks with equal stakes from `least` validators up to the size of another."""
+    return [each for each in map(Shape, range(least, shape.size + 1)) if each != shape]
 
 
 def own_shape(scenario: Scenario, model: FaultModel, *, has_rules: bool) -> Shape | None:

@@ -73,8 +73,9 @@ class Partitions(Tactic):
         self._hides_blocks = self.chance(0.3)
         self._cut: tuple[str, tuple[int, ...]] = ("", ())
         self._since = history.round
-        self._halves = self.chance(0.25)
-        """Whether to begin by splitting the network in two."""
+        self._halves = self.chance(0.25 if history.size < 6 else 0.6)
+        """Whether to begin by splitting the network in two. In a large one, cutting off single
+        validators does little."""
 
     def steps(self) -> Iterator[Step]:
         cut = self._next()

@@ -10,8 +10,9 @@ import json
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from functools import lru_cache
+from math import inf
 from random import Random
 from secrets import token_hex
 from typing import Any, NamedTuple
@@ -36,7 +37,7 @@ from sim.search.explore.schedule import (
     liars_of,
 )
 from sim.search.explore.search import Exploration, Explorer, can_copy, random_schedule
-from sim.search.explore.shapes import Shape
+from sim.search.explore.shapes import Shape, simpler_shapes
 from sim.search.explore.stakes import Changes, Weights
 from sim.search.explore.watched import LIVELOCK
 from sim.world.chance import Chance
@@ -49,6 +50,8 @@ _SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
 REPORT_EVERY_S = 0.5
 """The time between two reports of a worker."""
 _COUNTERS = ("schedules", "faults", "rotation_livelocks", "weighted")
+_SHRINKING_SCHEDULES = 300
+"""The number of schedules in which simpler networks may show a violation again."""
 _GROWTH = 25
 """About how much longer the exhaustive search takes with one more fault."""
 
@@ -100,10 +103,12 @@ class FoundViolation(NamedTuple):
     weights: Weights = ()
     has_long_timers: bool = False
     changes: Changes = ()
+    first_network: str = ""
+    """The network in which the search first met the violation, if it is another."""
 
     @property
     def shape(self) -> Shape:
-        return Shape(self.size, *self[6:])
+        return Shape(self.size, self.weights, self.has_long_timers, self.changes)
 
 
 @dataclass
@@ -190,10 +195,11 @@ class Worker:
         }
         self._work = dict.fromkeys(self._shares, 0.0)
 
-    def sample(self, stop: Callable[[], bool]) -> None:
-        """Play drawn schedules until one shows a violation, or `stop` returns True."""
+    def sample(self, stop: Callable[[], bool], most: float = inf) -> None:
+        """Play at `most` so many drawn schedules, until one shows a violation or `stop` is True."""
         with rare_collections():
-            while self._work and self.covered.finding is None and not stop():
+            while self._work and self.covered.finding is None and most > 0 and not stop():
+                most -= 1
                 turn = min(self._work, key=self._work.__getitem__)
                 execution = self._play(*turn)
                 self._work[turn] += (1 + execution.work) * execution.size / self._shares[turn]
@@ -272,6 +278,22 @@ class Worker:
             covered.finding = FoundViolation(
                 found.broke, found.schedule, EXHAUSTIVE, size, EXHAUSTIVE_VIEWS, most is not None
             )
+
+
+def in_simplest_network(
+    request: ExploreRequest, finding: FoundViolation, stop: Callable[[], bool]
+) -> FoundViolation:
+    """Return the same kind of violation among fewer validators, if a short search finds one."""
+    first = finding
+    while shapes := simpler_shapes(finding.shape, request.sizes[0]):
+        shares = tuple((shape, 1.0) for shape in shapes)
+        worker = Worker(replace(request, shares=shares, strategies=(TIMED, GUIDED)), 0)
+        covered = worker.covered
+        worker.sample(stop, _SHRINKING_SCHEDULES)
+        if covered.finding is None or covered.finding.broke != first.broke:
+            break
+        finding = covered.finding._replace(strategy=first.strategy, first_network=str(first.shape))
+    return finding
 
 
 @lru_cache(maxsize=1)

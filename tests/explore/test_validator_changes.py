@@ -95,6 +95,13 @@ def test_the_search_finds_a_stale_quorum_only_if_the_set_changes(tmp_path):
     assert "agreement" in probe(to_plain(sim.load_scenario(file))).monitors
 
 
+@pytest.mark.parametrize(("name", "count"), [("StaleQuorum", 2), ("FixedTimers", 0)])
+def test_the_search_changes_the_set_only_for_a_class_that_declares_it_itself(name, count):
+    asked = {"budget": "10 ms", "strategies": ["random"], "workers": 1, "progress": False}
+    shares = sim.explore(f"{WIDE}:{name}", **asked).request.shares
+    assert sum(bool(shape.changes) for shape, _ in shares) == count
+
+
 def test_the_search_tries_the_sets_of_a_scenario():
     scenario = sim.load_scenario(plain())
     found = sim.explore(scenario, budget="10 ms", strategies=["random"], workers=1, progress=False)

@@ -69,6 +69,8 @@ class PassesOverUndecided(Mysticeti):
 class StaleQuorum(Tendermint):
     """Keeps the quorum of the first validator set for ever."""
 
+    reconfigurable = True
+
     def __init__(self, replica):
         super().__init__(replica)
         self.first_quorum = self.quorum

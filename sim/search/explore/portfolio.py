@@ -187,7 +187,8 @@ def _request(
         # The main protocol caps weights, which makes them all but equal in so small a network.
         if network.has_rules:
             shares[Shape(sizes[0], lopsided(sizes[0], model.resilience))] = MINOR
-        if getattr(network.rules, "reconfigurable", False):
+        # A subclass may add rules for a fixed set, so an inherited declaration is not enough.
+        if vars(type(network.rules)).get("reconfigurable"):
             changing = changing_shapes(sizes_of(model)[0], model)
             shares |= {each: 2 * MINOR for each in changing if nodes in (None, each.size)}
         if scenario is not None and nodes in (None, scenario.validators.count):

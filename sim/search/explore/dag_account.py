@@ -48,7 +48,7 @@ class _Recorder:
         self.node, self._now, self._depth = node, now, 0
         rules = self._rules = node.core.rules
         self.decisions, self.anchors = [_Decision(0)], list[Block]()
-        self._leaders = getattr(rules, "leaders_of", lambda _: [])
+        self._leaders: Callable[[int], list[int]] = getattr(rules, "leaders_of", lambda _: [])
         self._commit, rules.commit = rules.commit, self._committed
         step = "decide" if isinstance(rules, DagRules) else "upon"
         for name, method in inspect.getmembers(type(rules), inspect.isfunction):

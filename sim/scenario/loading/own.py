@@ -14,7 +14,7 @@ from sim.attacks.base import ValidatorAttack
 from sim.faults.base import ValidatorFault
 from sim.protocol.invariant import Invariant
 from sim.protocol.rules import AuthorError, Rules
-from sim.protocol.words import phases_of
+from sim.protocol.words import Certificate, phases_of
 from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
 from sim.settings.input_files import InputPath, renamed
@@ -134,8 +134,14 @@ def _wrong_declarations(protocol: type[Rules]) -> Iterator[str]:
     name, forgets = protocol.__name__, protocol.forgets
     if type(protocol.resilience) is not int or protocol.resilience < 1:
         yield f"`{name}.resilience` must be a positive integer, such as 3 for n >= 3f + 1"
+    if type(protocol.crash_percent) is not int or not 0 <= protocol.crash_percent < 50:
+        yield f"`{name}.crash_percent` must be an integer from 0 to 49"
+    if type(protocol.crash_resilience) is not int or protocol.crash_resilience < 0:
+        yield f"`{name}.crash_resilience` must be an integer, such as 2 for n >= 3f + 2c + 1"
     if not isinstance(protocol.byzantine, bool | None):
         yield f"`{name}.byzantine` must be True or False"
+    if protocol.reconfigurable and not protocol.chained:
+        yield f"`{name}.reconfigurable` needs a chain: the blocks of a DAG have no common height"
     leaders = protocol.honest_leaders
     if leaders is not None and (type(leaders) is not int or not 1 <= leaders <= 30):
         yield f"`{name}.honest_leaders` must be an integer from 1 to 30"
@@ -181,7 +187,8 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
                     spoken_at.add(phase)
             case ast.Name(id=name) | ast.Attribute(attr=name) if node not in spoken_at:
                 read.add(name)
-    for name in [each.__name__ for each in phases_of(protocol)]:
+    # A message that holds a certificate delivers it, whether or not a rule reads the message.
+    for name in [each.__name__ for each in phases_of(protocol) if each.holds is not Certificate]:
         if name in said and name in classes and name not in read:
             yield (
                 *said[name],

@@ -56,10 +56,15 @@ def replace(
 
 
 def send(
-    number: int, slot: Slot, by: int, to: Sequence[int] | None, value: Any, proof: Any = None
+    number: int,
+    slot: Slot,
+    by: int | Sequence[int],
+    to: Sequence[int] | None,
+    value: Any,
+    proof: Any = None,
 ) -> Step:
-    now = Numbers((number,))
-    return _step(number, slot, [by], to, does="send", round=now, value=value, proof=proof)
+    now, senders = Numbers((number,)), [by] if isinstance(by, int) else sorted(by)
+    return _step(number, slot, senders, to, does="send", round=now, value=value, proof=proof)
 
 
 # Names of contents
@@ -78,9 +83,11 @@ def block_name(history: History, block_id: bytes, form: str = "block of") -> str
     said, block = history.proposals.get(block_id), history.blocks.get(block_id)
     if said is not None:
         return f"{form} {place_name(said.slot, said.by)}"
-    if block is None or form != "block of":
+    if block is None:
         return "genesis" if form == "block of" else "new block on genesis"
     # The block is one that a script rule has made.
+    if form != "block of":
+        return f"{form} {place_name(Slot('', block.view, block.epoch), block.proposer)}"
     for said in history.proposals.values():
         if said.slot.view == block.view and twin_of(said.value).id == block_id:
             return f"twin of {place_name(said.slot, said.by)}"
@@ -140,4 +147,5 @@ def rule_text(rule: ScriptRule, names: Mapping[str, str]) -> str:
     given = {"value": rule.value, "proof": rule.proof}
     contents = [f"{key}: {_contents_text(x, names)}" for key, x in given.items() if x is not None]
     verb = "falsifies its" if rule.does == "replace" else "sends an extra"
+    by = f"each of {by}" if len(rule.source or ()) > 1 else by
     return f"{by} {verb} {subject}{to}" + (f" ({'; '.join(contents)})" if contents else "")

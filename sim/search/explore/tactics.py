@@ -32,6 +32,8 @@ class AdversaryPowers:
     """The length of the protocol's first timer."""
     most_delay: int | None
     """Under a synchrony bound, the rounds by which an honest validator's message may be late."""
+    rules: Any = None
+    """The rules of a validator that takes no part in the schedule, for their declarations."""
 
 
 class Tactic:
@@ -71,8 +73,9 @@ class Partitions(Tactic):
         self._hides_blocks = self.chance(0.3)
         self._cut: tuple[str, tuple[int, ...]] = ("", ())
         self._since = history.round
-        self._halves = self.chance(0.25)
-        """Whether to begin by splitting the network in two."""
+        self._halves = self.chance(0.25 if history.size < 6 else 0.6)
+        """Whether to begin by splitting the network in two. In a large one, cutting off single
+        validators does little."""
 
     def steps(self) -> Iterator[Step]:
         cut = self._next()

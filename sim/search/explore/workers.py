@@ -10,8 +10,9 @@ import json
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from functools import lru_cache
+from math import inf
 from random import Random
 from secrets import token_hex
 from typing import Any, NamedTuple
@@ -26,9 +27,18 @@ from sim.search.explore.guided import TimedSearch
 from sim.search.explore.judging import breach, is_real
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.ongoing_attack import Behaviour
-from sim.search.explore.schedule import ONGOING, Schedule, Step, fault_count
+from sim.search.explore.schedule import (
+    ONGOING,
+    SLOW,
+    Schedule,
+    Step,
+    fault_count,
+    faulty_of,
+    liars_of,
+)
 from sim.search.explore.search import Exploration, Explorer, can_copy, random_schedule
-from sim.search.explore.stakes import Weights
+from sim.search.explore.shapes import Shape, simpler_shapes
+from sim.search.explore.stakes import Changes, Weights
 from sim.search.explore.watched import LIVELOCK
 from sim.world.chance import Chance
 
@@ -37,12 +47,11 @@ EXHAUSTIVE_VIEWS = 3
 RANDOM_VIEWS, RANDOM_FAULTS = 6, 10
 _SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
 """How the work that the exhaustive search leaves is divided."""
-_MAIN_SIZE_SHARE = 7
-"""The smallest network, the smallest without a spare validator, and one with a scenario's own
-stakes get this many times the work of each other one."""
 REPORT_EVERY_S = 0.5
 """The time between two reports of a worker."""
 _COUNTERS = ("schedules", "faults", "rotation_livelocks", "weighted")
+_SHRINKING_SCHEDULES = 300
+"""The number of schedules in which simpler networks may show a violation again."""
 _GROWTH = 25
 """About how much longer the exhaustive search takes with one more fault."""
 
@@ -63,18 +72,23 @@ class ExploreRequest:
     views: int | None = None
     monitors: bool = False
     epoch_blocks: int | None = None
-    stakes: tuple[Weights, ...] = ()
-    """Further networks for the drawn schedules: a lopsided one, and then any of the scenario."""
+    shares: tuple[tuple[Shape, float], ...] = ()
+    """The networks of the drawn schedules, and their shares of the time. By default, the `sizes`
+    have equal shares."""
+    unused: tuple[str, ...] = ()
+    """The keys of the given scenario that the search does not follow."""
 
     @property
     def is_finite(self) -> bool:
         """Whether the search is to try all schedules of up to `faults` faults, and no others."""
         return self.faults is not None and self.strategies == (EXHAUSTIVE,)
 
-    def network(self, size: int, views: int = RANDOM_VIEWS, weights: Weights = ()) -> SmallNetwork:
-        options: dict[str, Any] = {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
-        options |= {"paced": self.paced, "weights": weights}
-        return SmallNetwork(self.protocol, size, self.views or views, self.seed, **options)
+    def network(self, shape: Shape | int, views: int = RANDOM_VIEWS) -> SmallNetwork:
+        """Return a network of a shape, or of a size with equal stakes."""
+        options = (Shape(shape) if isinstance(shape, int) else shape)._asdict()
+        options |= {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
+        options |= {"paced": self.paced, "views": self.views or views, "seed": self.seed}
+        return SmallNetwork(self.protocol, **options)
 
 
 class FoundViolation(NamedTuple):
@@ -87,6 +101,14 @@ class FoundViolation(NamedTuple):
     views: int = RANDOM_VIEWS
     is_shortened: bool = False
     weights: Weights = ()
+    has_long_timers: bool = False
+    changes: Changes = ()
+    first_network: str = ""
+    """The network in which the search first met the violation, if it is another."""
+
+    @property
+    def shape(self) -> Shape:
+        return Shape(self.size, self.weights, self.has_long_timers, self.changes)
 
 
 @dataclass
@@ -100,6 +122,12 @@ class Covered:
     weighted: Counter[Weights] = field(default_factory=Counter)
     """The number of those schedules that had unequal stakes."""
     ongoing_attacks: int = 0
+    reconfigured: int = 0
+    """The number of schedules in which the validator set changed."""
+    slowed: int = 0
+    """The number of schedules in which honest messages were late after the heal."""
+    with_crashes: int = 0
+    """The number of schedules with more than f validators that were Byzantine or had crashed."""
     states: int = 0
     false_alarms: int = 0
     rotation_livelocks: Counter[int] = field(default_factory=Counter)
@@ -152,50 +180,43 @@ class Worker:
 
     def __init__(self, request: ExploreRequest, number: int) -> None:
         self._request, self._number = request, number
-        self._searches: dict[tuple[int, Weights], TimedSearch] = {}
-        self._dice = {
-            weights: Die(Chance(request.seed, number).stream("explore"))
-            for weights in ((), *request.stakes)
-        }
+        self._searches: dict[Shape, TimedSearch] = {}
+        self._die = Die(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
         self.coverage = RuleCoverage(smallest.rules)
         self.covered = Covered(unfired=self.coverage.unfired)
         self.exploration: Exploration | None = None
         """The progress of the exhaustive search, while it runs."""
-        tight = [size for size in request.sizes if size % smallest.model.resilience == 1]
-        main = (request.sizes[0], *tight[:1])
-        networks: dict[tuple[int, Weights], int]
-        networks = {(size, ()): _MAIN_SIZE_SHARE if size in main else 1 for size in request.sizes}
-        for weights, share in zip(request.stakes, (1, _MAIN_SIZE_SHARE), strict=False):
-            networks[len(weights), weights] = share
         self._shares = {
-            (strategy, *network): share * times
+            (strategy, shape): share * times
             for strategy, share in _SHARES.items()
-            for network, times in networks.items()
+            for shape, times in request.shares or [(Shape(size), 1) for size in request.sizes]
             if strategy in request.strategies
         }
         self._work = dict.fromkeys(self._shares, 0.0)
 
-    def sample(self, stop: Callable[[], bool]) -> None:
-        """Play drawn schedules until one shows a violation, or `stop` returns True."""
+    def sample(self, stop: Callable[[], bool], most: float = inf) -> None:
+        """Play at `most` so many drawn schedules, until one shows a violation or `stop` is True."""
         with rare_collections():
-            while self._work and self.covered.finding is None and not stop():
+            while self._work and self.covered.finding is None and most > 0 and not stop():
+                most -= 1
                 turn = min(self._work, key=self._work.__getitem__)
                 execution = self._play(*turn)
                 self._work[turn] += (1 + execution.work) * execution.size / self._shares[turn]
         self.covered.unfired = self.coverage.unfired
         self.covered.states = sum(search.states for search in self._searches.values())
 
-    def _play(self, strategy: str, size: int, weights: Weights) -> Execution:
-        if (size, weights) not in self._searches:
-            die = Random(f"{self._request.seed} {self._number} {weights or size}")
-            network = self._request.network(size, weights=weights)
-            self._searches[size, weights] = TimedSearch(network, die, self.coverage)
-        search, covered = self._searches[size, weights], self.covered
+    def _play(self, strategy: str, shape: Shape) -> Execution:
+        size, weights = shape.size, shape.weights
+        if shape not in self._searches:
+            name = shape if any(shape[2:]) else weights or size
+            die = Random(f"{self._request.seed} {self._number} {name!r}")
+            self._searches[shape] = TimedSearch(self._request.network(shape), die, self.coverage)
+        search, covered = self._searches[shape], self.covered
         network = search.network
         if strategy == RANDOM:
             most = RANDOM_FAULTS if self._request.faults is None else self._request.faults
-            drawn = random_schedule(self._dice[weights], network, most)
+            drawn = random_schedule(self._die, network, most)
             execution = network.execution(drawn)
             self.coverage.watch([node.core for node in execution.nodes.values()])
             broke = network.outcome(execution) or breach(network, drawn)
@@ -204,11 +225,16 @@ class Worker:
         schedule = tuple(sorted(execution.schedule, key=lambda step: step.round))
         covered.schedules[strategy, size] += 1
         covered.faults[strategy] += fault_count(schedule)
-        if weights:
+        if shape.changes:
+            covered.reconfigured += len(execution.chain) >= shape.changes[0][0] - 1
+        elif weights:
             covered.weighted[weights] += 1
         covered.ongoing_attacks += execution.ongoing is not None
+        covered.slowed += any(step.kind == SLOW for step in schedule)
+        covered.with_crashes += len({*faulty_of(schedule), *liars_of(schedule)}) > network.tolerated
         if broke and is_real(network, schedule, broke):
-            covered.finding = FoundViolation(broke, schedule, strategy, size, weights=weights)
+            finding = broke, schedule, strategy, size, RANDOM_VIEWS, False
+            covered.finding = FoundViolation(*finding, *shape[1:])
         elif broke == LIVELOCK:
             covered.rotation_livelocks[size] += 1
         elif broke:
@@ -252,6 +278,22 @@ class Worker:
             covered.finding = FoundViolation(
                 found.broke, found.schedule, EXHAUSTIVE, size, EXHAUSTIVE_VIEWS, most is not None
             )
+
+
+def in_simplest_network(
+    request: ExploreRequest, finding: FoundViolation, stop: Callable[[], bool]
+) -> FoundViolation:
+    """Return the same kind of violation among fewer validators, if a short search finds one."""
+    first = finding
+    while shapes := simpler_shapes(finding.shape, request.sizes[0]):
+        shares = tuple((shape, 1.0) for shape in shapes)
+        worker = Worker(replace(request, shares=shares, strategies=(TIMED, GUIDED)), 0)
+        covered = worker.covered
+        worker.sample(stop, _SHRINKING_SCHEDULES)
+        if covered.finding is None or covered.finding.broke != first.broke:
+            break
+        finding = covered.finding._replace(strategy=first.strategy, first_network=str(first.shape))
+    return finding
 
 
 @lru_cache(maxsize=1)

@@ -33,7 +33,9 @@ def test_the_tree_shows_who_has_committed_each_branch():
     branches = {row[0][0]: row for row in tree.rows if row[0][0] in "├└"}
     true, false = sorted(branches.values(), key=lambda row: not row[4])
     assert (tree.rows[0][0], true[1], false[1], false[3]) == ("genesis", "1", "1", str(victim))
-    assert true[4].startswith("Vote in view 1, Finalize in view 1")
+    vote, finalize, *_ = true[4].split("; ")
+    assert (vote[:17], vote.count(",") + 1) == ("Vote in view 1 by", 5)
+    assert finalize.startswith("Finalize in view 1 by")
 
 
 def test_shortening_leaves_out_a_liar_that_is_not_needed():

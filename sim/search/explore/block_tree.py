@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from sim.analysis.card import TextTable
+from sim.protocol.multi_signature import members
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Certificate, Word
 from sim.search.explore.history import History
@@ -76,14 +77,15 @@ def block_tree(
     rows = [["genesis", "", "", "", ""]]
     for indent, block in _branches(children, names.genesis, ""):
         certified = [
-            f"{each.slot.phase} in view {each.slot.view}"
+            f"{each.slot.phase} in view {each.slot.view} by "
+            + listed(members(each.certificate.signers))
             for each in history.certified
             if each.block == block.id
         ]
         final = [me for me, node in nodes.items() if block.id in (*node.chain, *node.rivals)]
-        facts = str(block.view), str(block.proposer), listed(final), ", ".join(certified[:4])
+        facts = str(block.view), str(block.proposer), listed(final), "; ".join(certified[:4])
         rows.append([indent + names(block.id), *facts])
-    heads = ["block", "view", "proposer", "final at", "certificates"]
+    heads = ["block", "view", "proposer", "final at", "certificates and their signers"]
     return TextTable(heads, rows, len(heads), title="The tree of blocks, each below its parent:")
 
 

@@ -24,9 +24,9 @@ from sim.search.explore.watched import WatchedNode
 Place: TypeAlias = tuple[int, int]
 """The view and the proposer of a block."""
 _LEGEND = (
-    "B4.1 is the block of view 4 by validator 1. A cell lists the proposers of a block's parents",
-    "in the view before; - is a block that has not arrived, and * an anchor. An anchor is open",
-    "until the order reaches it. The calls are those that the commit rule made at that moment.",
+    "B4.1 is the block of view 4 by validator 1. A cell lists the proposers of a block's parents "
+    "in the view before; - is a block that has not arrived, and * an anchor. An anchor is open "
+    "until the order reaches it. The calls are those that the commit rule made at that moment."
 )
 
 
@@ -123,7 +123,7 @@ def dag_tables(network: SmallNetwork, schedule: Schedule, names: BlockNames) -> 
     disputed = min(map(_place, rivals), key=lambda place: _rank(pair[0], place))
     known = {_place(block) for each in recorders for block in each.anchors}
     first, second = (_table(pair[at], rivals[at], disputed, known, names) for at in (0, 1))
-    return [first, replace(second, notes=_LEGEND)]
+    return [first, replace(second, notes=[_LEGEND])]
 
 
 def _rank(recorder: _Recorder, place: Place) -> tuple[int, int]:

@@ -32,6 +32,11 @@ class Group:
     validators: tuple[int, ...]
     weight: int
 
+    @property
+    def key(self) -> object:
+        """What is equal for two groups if their loss is the same."""
+        return self.validators
+
 
 @dataclass(frozen=True, slots=True)
 class Grouping:

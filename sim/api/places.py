@@ -17,6 +17,7 @@ from sim.scenario.rules.faults import homes
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.protocols import Regional
 from sim.settings.spellings import hint
+from sim.world.network.graphs import Underlay
 from sim.world.network.latency_tables import LatencyTable
 from sim.world.network.paths import FIRST_EDITION, KINDS, LATEST_EDITION
 
@@ -67,14 +68,14 @@ def _network(scenario: Any, edition: int | None) -> tuple[NetworkSettings, Seque
         network, listed = loaded.network, [*homes(loaded.validators), *of_agents]
     if edition is not None:
         network = replace(network, delays=Regional(edition=edition))
-    if not isinstance(network.delays, Regional | LatencyTable):
+    if not isinstance(network.delays, Regional | LatencyTable | Underlay):
         raise ValueError(f"delays of the kind `{network.delays.kind}` do not depend on regions")
     return network, list(dict.fromkeys(listed))
 
 
 def _known(network: NetworkSettings, text: str) -> str:
     name = region_named(network, text)
-    if name is None:
+    if name is None or (isinstance(network.delays, Underlay) and name not in region_names(network)):
         near = hint(text, region_names(network), "`creto-sim regions` lists the regions")
         raise ValueError(f"region `{text}` is not known; {near}")
     return name

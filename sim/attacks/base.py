@@ -182,6 +182,11 @@ class ValidatorAttack:
         return False
 
     @property
+    def miscodes(self) -> bool:
+        """Whether the chunks of the attackers' blocks are inconsistent, if blocks are coded."""
+        return False
+
+    @property
     def has_struck(self) -> bool:
         """Whether the attack has begun in a running attacker and awaits no condition of its own."""
         return self.has_begun
@@ -199,6 +204,13 @@ class ValidatorAttack:
         Only weight that is declared here can make a chain count as halted rather than stalled.
         """
         return None
+
+    def relays_to(self, me: int, peers: list[int]) -> list[int]:
+        """Return those of `peers` to which attacker `me` passes on the messages of others.
+
+        This concerns coded chunks and a mesh with a `graph`.
+        """
+        return [] if self.withholds_for_good(me) == "everything" else peers
 
     def findings(self) -> Iterator[Finding]:
         """Yield each error in the settings, as the path of the key and a message."""

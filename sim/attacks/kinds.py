@@ -27,6 +27,7 @@ Attack: TypeAlias = Annotated[
     silence.Silent
     | silence.Withhold
     | silence.SelectiveSend
+    | silence.BadChunks
     | leading.Equivocate
     | voting.DoubleVote
     | twins.Twins

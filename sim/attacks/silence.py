@@ -133,3 +133,27 @@ class SelectiveSend(ValidatorAttack):
         others = self.coalition.shuffled(self.coalition.others(), epoch << 32 | view)
         reached = others[: len(others) * self.reach_ppm // 1_000_000]
         return [member for member in self.coalition.members if member != me] + reached
+
+
+@dataclass(kw_only=True)
+class BadChunks(ValidatorAttack):
+    """Attackers withhold the chunks that they should relay, or code their own blocks wrongly.
+
+    It needs `consensus.dissemination: {kind: coded}`. Withheld chunks cost nothing while enough
+    others arrive, and otherwise a repair. Every receiver refuses an inconsistent block with the
+    reason `bad_coding`, so its view times out. No attacker is convicted, and safety is never
+    affected.
+    """
+
+    kind: Literal["bad_chunks"]
+    decides = ("chunks",)
+    how: Literal["withheld", "inconsistent"] = "withheld"
+    """With `withheld`, attackers relay no chunk and answer no request for a repair. With
+    `inconsistent`, their own chunks have valid proofs, but are not the code of a block."""
+
+    @property
+    def miscodes(self) -> bool:
+        return self.how == "inconsistent"
+
+    def relays_to(self, me: int, peers: list[int]) -> list[int]:
+        return peers if self.miscodes else []

@@ -208,11 +208,14 @@ def _connected(world: Replicate, losses: _Losses) -> set[int]:
     Messages may be relayed, so a group is a strongly connected component of the open links.
     """
     present = [node.id for node in world.nodes if node.id not in losses.absent]
-    if not any(rule.verdict in (DROP, CORRUPT) for rule in losses.link_rules):
+    overlay = world.transport.overlay
+    if overlay is None and not any(rule.verdict in (DROP, CORRUPT) for rule in losses.link_rules):
         return {sum(1 << node for node in present)}
     links, movable = LinkRules(losses.link_rules, world.regions), losses.movable
 
     def is_open(a: int, b: int) -> bool:
+        if a != b and overlay is not None and not overlay.graph.has_edge(a, b):
+            return False
         return a == b or a in movable or b in movable or not stopped(links.judge(a, b, 0, 0))
 
     reach = {a: sum(1 << b for b in present if is_open(a, b)) for a in present}

@@ -31,7 +31,7 @@ from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.library import shipped
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.sections.chain import Star
+from sim.scenario.sections.dissemination import Star
 from sim.search.errors import Unworkable
 
 TOLERANCE = 0.25

@@ -20,6 +20,7 @@ from sim.analysis.concentration import AREA, PROVIDER, REGION, VALIDATOR, Group,
 from sim.analysis.formatting import rounded, time_text
 from sim.engine.resolved import resolve
 from sim.engine.validators.protocol_parameters import level_by_stability
+from sim.experiments.graph_losses import CutOff, cut_groupings
 from sim.protocol.adaptive_quorum import TOP_LEVEL, quorum_weight
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult
@@ -68,8 +69,8 @@ class Resilience(Answer):
     quorum_weight: int
     largest: int
     """The number of groups of each grouping whose loss is simulated."""
-    measured: Mapping[tuple[int, ...], Measured]
-    """The results of each simulated loss, by the validators that were lost."""
+    measured: Mapping[object, Measured]
+    """The results of each simulated loss, by the `key` of the group that was lost."""
     path: Path | None = None
     """The folder of the answer, which is also that of the study if losses were simulated."""
 
@@ -88,14 +89,16 @@ class Resilience(Answer):
             raise Unworkable(str(error)) from None
         if empty := [each.by for each in found if not each.groups]:
             raise Unworkable(f"the file of validators gives no {empty[0]} by which to group them")
+        found += () if by else cut_groupings(scenario, census, quorum)
         return cls(scenario, tuple(found), sum(census.weights), quorum, largest, {})
 
-    def losses(self) -> dict[tuple[int, ...], list[dict[str, Any]]]:
-        """Return the `faults` of each loss to simulate, by its validators. The first has none."""
-        faults: dict[tuple[int, ...], list[dict[str, Any]]] = {(): []}
+    def losses(self) -> dict[object, list[dict[str, Any]]]:
+        """Return the `faults` of each loss to simulate, by its `key`. The first has none."""
+        faults: dict[object, list[dict[str, Any]]] = {(): []}
         for grouping in self.groupings:
             for group in self._largest(grouping):
-                faults.setdefault(group.validators, [{**_fault(grouping, group), "at": "0 s"}])
+                own = group.faults if isinstance(group, CutOff) else [_fault(grouping, group)]
+                faults.setdefault(group.key, [{**fault, "at": "0 s"} for fault in own])
         return faults
 
     def with_results(self, results: Sequence[ReplicateResult], path: Path) -> Resilience:
@@ -110,13 +113,23 @@ class Resilience(Answer):
         """Return the fewest groups whose loss halts the chain, such as `fewest("hoster")`."""
         for grouping in self.groupings:
             if grouping.by == by:
-                return [group.name for group in grouping.halting]
+                cut = grouping.groups[0]
+                return (
+                    [*cut.members]
+                    if isinstance(cut, CutOff)
+                    else [g.name for g in grouping.halting]
+                )
         known = ", ".join(grouping.by for grouping in self.groupings)
         raise ValueError(f"the validators were not grouped by `{by}`, but by {known}")
 
     def values(self) -> dict[str, Any]:
-        """Return the fewest groups whose loss halts the chain, for each grouping."""
-        return {"fewest": {each.by: self.fewest(each.by) for each in self.groupings}}
+        """Return the fewest groups whose loss halts the chain, for each grouping.
+
+        For the cuts of a graph, `at_least` is the size below which there is proven to be none.
+        """
+        values: dict[str, Any] = {"fewest": {g.by: self.fewest(g.by) for g in self.groupings}}
+        cuts = {g.by: c.at_least for g in self.groupings if isinstance(c := g.groups[0], CutOff)}
+        return values | ({"at_least": cuts} if cuts else {})
 
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return one row for each group, after a first row without any loss.
@@ -129,7 +142,7 @@ class Resilience(Answer):
         rows = []
         for grouping, rank, group in self._groups():
             is_shown = grouping is None or rank < len(self._largest(grouping))
-            found = self.measured.get(group.validators) if is_shown else None
+            found = self.measured.get(group.key) if is_shown else None
             values = (None,) * 4 if found is None else found[:4]
             scales = (duration_s, duration_s, SECOND_NS, SECOND_NS)
             rows.append(
@@ -188,7 +201,7 @@ class Resilience(Answer):
 
     def _outcome(self, group: Group) -> str:
         """Return a short label for the effect of a group's loss on the chain."""
-        found, quorum = self.measured.get(group.validators), self.scenario.quorum
+        found, quorum = self.measured.get(group.key), self.scenario.quorum
         if found is not None and found.has_halted:
             return "halts"
         if group.weight > self._spare:
@@ -218,6 +231,12 @@ class Resilience(Answer):
 
     def _answer(self, grouping: Grouping) -> str:
         halting, count = grouping.halting, len(grouping.groups)
+        if isinstance(cut := grouping.groups[0], CutOff):
+            size, more = len(cut.members), len(cut.members) - _NAMED
+            text = f"{size:,}, " + ("the smallest cut" if size <= cut.at_least else "or fewer")
+            text += f" but at least {cut.at_least:,}" if 1 < cut.at_least < size else ""
+            text += f": {'; '.join(cut.members[:_NAMED])}" if size else ": the graph is split"
+            return text + (f"; and {more:,} more" if more > 0 else "")
         if halting:
             text = (
                 f"{len(halting):,} of {count:,}, with {self._share(sum(g.weight for g in halting))}"
@@ -247,7 +266,7 @@ class Resilience(Answer):
 
     def _cells(self, group: Group) -> list[str]:
         cells = [self._outcome(group), f"{len(group.validators):,}", self._share(group.weight)]
-        found = self.measured.get(group.validators)
+        found = self.measured.get(group.key)
         if found is None:
             return cells
         counts = (count for count in (found.blocks, found.transactions) if count is not None)
@@ -287,6 +306,8 @@ class Resilience(Answer):
                 f"The file gives no place to {plural(len(dealt), 'validator')}, so the groups by "
                 "place rest on `validators.unplaced`, which deals out regions in turn."
             )
+        if any(isinstance(each.groups[0], CutOff) for each in self.groupings):
+            yield "For a cut, nodes and weight are those outside the heaviest part that is left."
         if "may halt" in outcomes:
             yield (
                 "may halt: the adaptive quorum rises when votes are missing, and at its highest "

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from sim.live.node import HOST
 from sim.live.plan import SIMULATED_CLIENTS, LiveError
 from sim.scenario.model import Scenario
-from sim.scenario.sections.chain import Star
+from sim.scenario.sections.dissemination import Star
 from sim.scenario.sections.recording import Record
 from sim.settings.fields import to_plain
 from sim.settings.input_files import InputPath

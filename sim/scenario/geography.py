@@ -1,7 +1,8 @@
-"""The regions that a scenario may name, and the delays between them.
+"""The regions that a scenario may name, the delays between them, and the graph of peers.
 
-A region is built in, defined in `network.regions`, a place of the table of latencies, or a point
-that its name locates. Functions here raise TableErrors for a bad table unless they say otherwise.
+A region is built in, defined in `network.regions`, a place of the table of latencies, a node of the
+underlying network, or a point that its name locates. Functions here raise TableErrors for a bad
+table or graph unless they say otherwise.
 """
 
 from __future__ import annotations
@@ -15,8 +16,11 @@ from functools import cache
 import numpy as np
 
 from sim.scenario.sections.chain import Coordinates, NetworkSettings
+from sim.scenario.sections.dissemination import Dissemination, Mesh
 from sim.scenario.sections.protocols import Constant, Normal, Regional
+from sim.scenario.sections.validators import Validators
 from sim.settings.table_files import TableErrors, folded, remembered
+from sim.world.network.graphs import LinkGraph, Underlay, peer_graph, read_graph, shortest_paths
 from sim.world.network.latency_tables import (
     LatencyTable,
     filled_paths,
@@ -31,6 +35,9 @@ from sim.world.network.tables import NetworkTables, tables_of, uniform_tables
 
 def region_names(network: NetworkSettings) -> tuple[str, ...]:
     """Return the table's places, the scenario's own regions and the built-in ones. Never raises."""
+    if isinstance(network.delays, Underlay):
+        with suppress(TableErrors):
+            return tuple(read_graph(network.delays))
     return tuple(dict.fromkeys((*_table_places(network), *network.regions, *known_regions())))
 
 
@@ -42,6 +49,13 @@ def region_named(network: NetworkSettings, text: str) -> str | None:
     """
     if text in network.regions or text in known_regions() or point_of(text):
         return text
+    if isinstance(network.delays, Underlay):
+        try:
+            nodes = read_graph(network.delays)
+        except TableErrors:
+            return text
+        spelled = (name for name in nodes if folded(name) == folded(place_name(text)))
+        return text if text in nodes else next(spelled, None)
     if isinstance(network.delays, LatencyTable):
         try:
             table = read_latencies(network.delays)
@@ -67,7 +81,7 @@ def region_at(network: NetworkSettings | _Links, name: str) -> Region | None:
 
 def paths_between(network: NetworkSettings, names: Sequence[str]) -> PlaceMatrix:
     """Return the RTTs between regions, if they depend on the regions. Do not change the result."""
-    assert isinstance(network.delays, Regional | LatencyTable)
+    assert isinstance(network.delays, Regional | LatencyTable | Underlay)
     return _paths(_Links(network.delays, network.regions, tuple(names)))
 
 
@@ -80,6 +94,13 @@ def network_tables(network: NetworkSettings, names: Sequence[str]) -> NetworkTab
         mean_ns, deviation_ns = delays.mean_ns, delays.deviation_ns
         return uniform_tables(names, delay_ns=mean_ns, deviation_ns=deviation_ns, loss_ppb=loss_ppb)
     return tables_of(names, paths_between(network, names), loss_ppb)
+
+
+def peers_of(how: Dissemination, validators: Validators) -> LinkGraph | None:
+    """Return the graph of peers by the validators' numbers, or None if the scenario has none."""
+    if not isinstance(how, Mesh) or how.graph is None:
+        return None
+    return peer_graph(how.graph, len(validators.regions()), validators.labels.get("name", ()))
 
 
 def mean_round_trip_ns(network: NetworkSettings, homes: Sequence[str]) -> float:
@@ -107,7 +128,7 @@ def links_by_kind(network: NetworkSettings, homes: Sequence[str]) -> dict[str, f
 class _Links:
     """The settings on which the paths between some regions depend."""
 
-    delays: Regional | LatencyTable
+    delays: Regional | LatencyTable | Underlay
     regions: Mapping[str, Coordinates]
     names: tuple[str, ...]
 
@@ -116,6 +137,8 @@ class _Links:
 def _paths(links: _Links) -> PlaceMatrix:
     if isinstance(links.delays, Regional):
         return built_in([region_at(links, name) for name in links.names], links.delays.edition)
+    if isinstance(links.delays, Underlay):
+        return shortest_paths(read_graph(links.delays), links.names)
     table = read_latencies(links.delays)
     places = {name: region_at(links, name) for name in (*links.names, *table.names)}
     return filled_paths(table, links.names, places)

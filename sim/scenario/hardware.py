@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from itertools import zip_longest
@@ -10,9 +11,11 @@ from sim.protocol.units import PPM
 from sim.scenario.files.roster import RosterEntry
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
+from sim.settings.table_files import TableErrors
 from sim.world.agents.settings import Agents, EntryGateway
 from sim.world.cloud.machines import EVERYWHERE, Machine, machine_named, machine_types
 from sim.world.cloud.settings import entry_at
+from sim.world.network.graphs import Underlay, read_graph
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,15 +36,19 @@ def hardware_of(network: NetworkSettings, validators: Validators) -> tuple[Hardw
     entries = () if validators.roster is None else validators.roster.entries
     by_place, types = dict(validators.machine or ()), validators.machine_types
     named = cache(lambda name: machine_named(name, machine_types(types)))
-    found = []
+    found, hosts = [], dict[str, dict[str, int]]()
+    if isinstance(network.delays, Underlay):
+        with suppress(TableErrors):  # A rule reports them.
+            hosts = dict(read_graph(network.delays).nodes.data())
     for region, entry in zip_longest(validators.regions(), entries):
         name = (entry and entry.machine) or entry_at(by_place, region) or by_place.get(EVERYWHERE)
-        found.append(_hardware(network, validators, entry, named(name) if name else None))
+        usual = hosts.get(region, {}).get("host_bits_per_s", network.bandwidth_bits_per_s)
+        found.append(_hardware(usual, validators, entry, named(name) if name else None))
     return tuple(found)
 
 
 def _hardware(
-    network: NetworkSettings,
+    usual_bits_per_s: int,
     validators: Validators,
     entry: RosterEntry | None,
     machine: Machine | None,
@@ -51,7 +58,7 @@ def _hardware(
     if machine is not None:
         bits_per_s, cores = bits_per_s or machine.bandwidth_bits_per_s, cores or machine.cores
     consensus, agents = _workers(validators, cores)
-    bits_per_s = bits_per_s or network.bandwidth_bits_per_s
+    bits_per_s = bits_per_s or usual_bits_per_s
     if (factors := validators.hardware_factors) is not None:
         bits_per_s = bits_per_s * factors.bandwidth_micro // PPM
         consensus, agents = consensus * factors.consensus_workers, agents * factors.agent_workers

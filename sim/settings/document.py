@@ -151,18 +151,20 @@ _TRAPS: tuple[tuple[re.Pattern[str], bool, str], ...] = tuple(
 )
 
 
-def read_document(text: str, file: str, errors: list[ScenarioError]) -> YamlNode | None:
+def read_document(
+    text: str, file: str, errors: list[ScenarioError], scale: int = 1
+) -> YamlNode | None:
     """Return the only document in `text`, or None if a syntax error prevents reading it.
 
     Errors are appended to `errors`, and a refused value stays in the tree as REFUSED. If the text
     cannot be read as it is, it is read again with the special spaces and quotes of web pages
-    replaced by plain ones.
+    replaced by plain ones. `scale` multiplies the limits on its size.
     """
-    if len(text) > MAX_CHARACTERS:
-        errors.append(ScenarioError(file, 1, 1, f"longer than {MAX_CHARACTERS} characters"))
+    if len(text) > (most := scale * MAX_CHARACTERS):
+        errors.append(ScenarioError(file, 1, 1, f"longer than {most} characters"))
         return None
     prepared = _prepared(text, file, errors)
-    return None if prepared is None else _read(prepared, file, 1, 0, errors)
+    return None if prepared is None else _read(prepared, file, 1, 0, errors, scale)
 
 
 def read_value(text: str, rank: int, offset: int, errors: list[ScenarioError]) -> YamlNode | None:
@@ -179,15 +181,15 @@ def _is_left_out(event: Any) -> bool:
 
 
 def _read(
-    text: str, file: str, line: int, offset: int, errors: list[ScenarioError]
+    text: str, file: str, line: int, offset: int, errors: list[ScenarioError], scale: int = 1
 ) -> YamlNode | None:
     found: list[ScenarioError] = []
-    root = _Reader(file, line, offset, found).read(text)
+    root = _Reader(file, line, offset, found).read(text, scale)
     if found or (root is not None and _has_ragged_keys(root)):
         plain, dropped = plainer(text)
         if plain != text:
             found.clear()
-            root = _Reader(file, line, offset, found, dropped).read(plain)
+            root = _Reader(file, line, offset, found, dropped).read(plain, scale)
     errors += found
     return root
 
@@ -280,10 +282,11 @@ class _Reader:
         self.nodes = self.characters = 0
         self.anchors: dict[str, YamlNode] = {}
 
-    def read(self, text: str) -> YamlNode | None:
+    def read(self, text: str, scale: int) -> YamlNode | None:
         from ruamel.yaml import YAML
         from ruamel.yaml.error import MarkedYAMLError, YAMLError
 
+        self.most_nodes, self.most_characters = scale * MAX_NODES, scale * MAX_CHARACTERS
         events = YAML(typ="safe", pure=True).parse(text)
         try:
             return self._document(events)
@@ -345,10 +348,10 @@ class _Reader:
         self.characters += len(content) if isinstance(content, str) else 0
         if depth > MAX_DEPTH:
             limit = f"nested more than {MAX_DEPTH} levels deep"
-        elif self.nodes > MAX_NODES:
-            limit = f"more than {MAX_NODES} values, with aliases expanded"
-        elif self.characters > MAX_CHARACTERS:
-            limit = f"longer than {MAX_CHARACTERS} characters, with aliases expanded"
+        elif self.nodes > self.most_nodes:
+            limit = f"more than {self.most_nodes} values, with aliases expanded"
+        elif self.characters > self.most_characters:
+            limit = f"longer than {self.most_characters} characters, with aliases expanded"
         else:
             return
         self.errors.append(place.error(limit))

@@ -111,8 +111,26 @@ def frame_input(frame: Any) -> InputPath | None:
         text = cells.to_csv(index=not is_numbered, lineterminator="\n")
     else:
         return None
-    content = text.encode()
-    path = InputPath(f"frame-{hashlib.sha256(content).hexdigest()[:12]}.csv")
+    return _generated("frame-{}.csv", text.encode())
+
+
+def graph_input(graph: Any) -> InputPath | None:
+    """Return a NetworkX graph as a GraphML file named for its content; None for anything else."""
+    if not hasattr(graph, "is_multigraph"):
+        return None
+    import networkx as nx
+
+    def texts(attributes: dict[Any, Any]) -> dict[str, str]:
+        return {str(key): _as_text(it) for key, it in attributes.items() if it is not None}
+
+    plain: Any = nx.MultiDiGraph() if graph.is_directed() else nx.MultiGraph()
+    plain.add_nodes_from((node, texts(own)) for node, own in graph.nodes.data())
+    plain.add_edges_from((a, b, texts(own)) for a, b, own in graph.edges.data())
+    return _generated("graph-{}.graphml", "\n".join(nx.generate_graphml(plain)).encode())
+
+
+def _generated(name: str, content: bytes) -> InputPath:
+    path = InputPath(name.format(hashlib.sha256(content).hexdigest()[:12]))
     path.origin = Path(path).absolute()
     if len(content) > MAX_BYTES:
         path.problem = f"larger than {MAX_BYTES >> 20} MiB"

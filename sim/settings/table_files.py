@@ -710,7 +710,7 @@ def folded(name: str) -> str:
 
 
 def _contents(source: Any) -> Iterator[bytes | None]:
-    if isinstance(source, TableFile) and source.file:
+    if getattr(source, "file", None):
         yield as_input(source.file).content
     if is_dataclass(source):
         for item in fields(source):

@@ -20,7 +20,7 @@ from sim.settings.document import (
 )
 from sim.settings.errors import Path, ScenarioError, ScenarioErrors
 from sim.settings.fields import is_settings, to_plain
-from sim.settings.input_files import frame_input
+from sim.settings.input_files import frame_input, graph_input
 from sim.settings.own_cells import kind_of
 from sim.settings.quantities import Share
 
@@ -30,10 +30,10 @@ def tree_of(
 ) -> YamlNode:
     """Return the tree of dicts, lists and scalars, with every node at `place`.
 
-    Tuples, ranges, NumPy values, paths, timedeltas, data frames, settings objects and classes are
-    accepted too. None in a dict is YAML's null. A value that no file could hold is reported in
-    `errors` under `path`. Raises ScenarioErrors beyond the limits on depth and size that files
-    have, and for a class whose source cannot be collected.
+    Tuples, ranges, NumPy values, paths, timedeltas, data frames, graphs, settings objects and
+    classes are accepted too. None in a dict is YAML's null. A value that no file could hold is
+    reported in `errors` under `path`. Raises ScenarioErrors beyond the limits on depth and size
+    that files have, and for a class whose source cannot be collected.
     """
     count = 0
 
@@ -47,6 +47,8 @@ def tree_of(
             value = _named(value, place, path)
         elif (file := frame_input(value)) is not None:
             value = file
+        elif (file := graph_input(value)) is not None:
+            value = file if path[-1:] == ("file",) else {"file": file}
         elif is_settings(type(value)):
             value = to_plain(value)
         elif hasattr(value, "tolist"):

@@ -268,6 +268,12 @@ CASES["hide_certificate"] = Case(
     control=[owned("silent", 2)],
     world={"consensus": {"leader": "round_robin", "epoch_blocks": 1000}},
 )
+CASES["bad_chunks"] = Case(
+    [owned("bad_chunks", 3, how="inconsistent")],
+    lambda ran: ran.dropped().get("bad_coding", 0),
+    lambda a, c: a > c == 0,
+    world={"duration": "1 s", "consensus": {"dissemination": {"kind": "coded", "chunks": 6}}},
+)
 CASES["invented_history"] = Case(
     [owned("invented_history", 0, 1)],
     lambda ran: (ran.reasons("rejected").get("below_quorum", 0), conflicts(ran)),
@@ -317,8 +323,11 @@ CASES["any_message"] = Case(
 
 
 def one_of_the_others() -> Settings:
-    """Return a short world with the attacks on other protocols than the main one."""
-    return {**HOTSTUFF, "duration": "1 s", "adversaries": [owned("forking", 1)]}
+    """Return a short world with the attacks that need another protocol or coded blocks."""
+    code = {"kind": "coded", "chunks": 4, "redundancy": 1, "repair_after": "20 ms"}
+    attacks = [owned("forking", 1), owned("bad_chunks", 2)]
+    consensus = HOTSTUFF["consensus"] | {"dissemination": code}
+    return {**HOTSTUFF, "duration": "1 s", "consensus": consensus, "adversaries": attacks}
 
 
 def one_of_each() -> Settings:

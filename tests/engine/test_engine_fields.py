@@ -228,7 +228,9 @@ def everywhere() -> list[dict[str, Any]]:
 
 def with_options() -> list[dict[str, Any]]:
     """Return worlds with tunnels, machines, design options and a file of validators."""
+    mesh = {"kind": "mesh", "graph": {"generator": "small_world", "degree": 2}}
     return [
+        {"duration": "1 s", "consensus": {"dissemination": mesh}},
         {
             "duration": "1 s",
             "consensus": {"fair_queueing": {}, "shut_out": "1 s"},
@@ -455,8 +457,17 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         beside = "sim.scenario.sections.protocols"
     elif kind.__name__.startswith("Own"):
         beside = "sim.settings.own"
-    elif kind.__name__ in ("NetworkSettings", "Coordinates", "Regional", "Constant", "Normal"):
+    elif kind.__name__ in (
+        "NetworkSettings",
+        "Coordinates",
+        "Regional",
+        "Constant",
+        "Normal",
+        "Mesh",
+    ):
         beside = "sim.scenario.geography"
+    elif kind.__name__ == "Coded":
+        beside = kind.__module__
     elif kind.__name__ == "Numbers":
         beside = "sim.scenario.sections.script"
     elif kind.__name__ == "Clients":
@@ -487,7 +498,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
 
 
 def excused(kind: type[Any], name: str) -> bool:
-    if kind.__name__.endswith(("Table", "TableFile", "Incidents")):
+    if kind.__name__.endswith(("Table", "TableFile", "Incidents", "GraphFile", "Underlay")):
         return True  # Tables are read when the scenario is loaded; see the tests of their readers.
     return name == "kind" or name in NOT_THE_ENGINE_S.get(kind.__name__, ())
 

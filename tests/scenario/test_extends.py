@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from sim.scenario.loading.load import ScenarioErrors, load_scenario
-from sim.scenario.sections.chain import Star, Tree
+from sim.scenario.sections.dissemination import Star, Tree
 from sim.settings.fields import Placement
 
 CHILD = """\

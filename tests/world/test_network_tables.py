@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 from itertools import pairwise, permutations
 
-import networkx as nx
 import numpy as np
 import pytest
 from hypothesis import given, settings
@@ -123,12 +123,12 @@ def test_no_packet_outruns_light_in_fibre(tables: NetworkTables) -> None:
 
 
 def test_only_one_pair_of_the_table_loses_its_tail_to_physics(tables: NetworkTables) -> None:
-    graph = regions.region_graph(MATRIX_REGIONS)
+    trips = {pair: regions.round_trip(*pair) for pair in itertools.combinations(MATRIX_REGIONS, 2)}
     cut = [
         (a, b)
-        for a, b, edge in graph.edges(data=True)
+        for (a, b), trip in trips.items()
         if tables.spread_ns[tables.index(a), tables.index(b)]
-        < (edge["rtt_p99_ns"] - edge["rtt_p50_ns"]) // 2
+        < (trip.rtt_p99_ns - trip.rtt_p50_ns) // 2
     ]
     assert [sorted(pair) for pair in cut] == [["aws:eu-central-1", "aws:us-east-1"]]
 
@@ -213,19 +213,17 @@ def test_the_world_fit_is_too_low_between_japan_and_europe() -> None:
 
 
 def test_regions_outside_the_table_are_fitted_and_say_so() -> None:
-    graph = regions.region_graph(["gcp:us-east4", "aws:eu-west-1", "aws:ap-south-1"])
-    assert isinstance(graph, nx.Graph)
-    edge = graph.edges["gcp:us-east4", "aws:eu-west-1"]
+    edge = regions.round_trip("gcp:us-east4", "aws:eu-west-1")
     distance = regions.distance_km(
         regions.known_regions()["gcp:us-east4"], regions.known_regions()["aws:eu-west-1"]
     )
     assert 5_400 < distance < 5_500
-    assert edge["kind"] == "fitted"
-    assert edge["error_ns"] == 5_000_000
-    assert edge["rtt_p50_ns"] == 5_800_000 + 15_540 * round(distance)
-    far = graph.edges["gcp:us-east4", "aws:ap-south-1"]
-    assert far["error_ns"] == 19_000_000
-    assert far["rtt_p99_ns"] == far["rtt_p50_ns"] * 1051 // 1000
+    assert edge.kind == "fitted"
+    assert edge.error_ns == 5_000_000
+    assert edge.rtt_p50_ns == 5_800_000 + 15_540 * round(distance)
+    far = regions.round_trip("gcp:us-east4", "aws:ap-south-1")
+    assert far.error_ns == 19_000_000
+    assert far.rtt_p99_ns == far.rtt_p50_ns * 1051 // 1000
 
 
 def test_zones_have_their_own_figures() -> None:

@@ -30,7 +30,7 @@ _SILENT = ("silent", "sleeper", "level_then_silence", "adaptive_corruption")
 _MAY_WITHHOLD = ("withhold", "selective_send", "censor", "failing_disk", "clock_skew", ANY)
 _SPOIL_VIEWS = (
     *("withhold", "selective_send", "equivocate", "sleeper", "hide_certificate", "forking"),
-    *("forge_certificate", "flood_blocks", "twins", "failing_disk", ANY),
+    *("forge_certificate", "flood_blocks", "twins", "failing_disk", "bad_chunks", ANY),
 )
 _FLOODS = ("invalid_signature_flood", "peer_flood", "flood_blocks", "timeout_spam", ANY)
 _MORE_LOAD = ("agent_spam", "overload_burst")

@@ -89,6 +89,20 @@ class AttackedCore:
         """Return whether one of the attacks is active, regardless of its trigger."""
         return any(timed.is_on(self._me, now_ns) for timed in self._attacks)
 
+    def miscodes(self, now_ns: int) -> bool:
+        """Return whether the validator sends chunks that are not the code of one block."""
+        return any(attack.miscodes for attack in self._acting_at(now_ns))
+
+    def relays_to(self, peers: list[int], now_ns: int) -> list[int]:
+        """Return those of some peers to which the validator passes on what others have sent."""
+        for attack in self._acting_at(now_ns):
+            peers = attack.relays_to(self._me, peers)
+        return peers
+
+    def _acting_at(self, now_ns: int) -> list[ValidatorAttack]:
+        acting = [self._attacks[rank] for rank in self._acting]
+        return [timed.attack for timed in acting if timed.is_on(self._me, now_ns)]
+
     def handle(self, event: Event, now_ns: int) -> list[Any]:
         """Pass `event` to the active attacks, and then to the validator unless one consumes it."""
         if isinstance(event, Restarted):

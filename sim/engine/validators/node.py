@@ -39,6 +39,10 @@ class CoreUnderAttack(Core, Protocol):
 
     def is_attacking(self, now_ns: int) -> bool: ...
 
+    def miscodes(self, now_ns: int) -> bool: ...
+
+    def relays_to(self, peers: list[int], now_ns: int) -> list[int]: ...
+
 
 class ArmedTimer:
     """A validator's latest timer of one kind. `wake_ns` is the time of its valid queue entry."""
@@ -107,6 +111,10 @@ class Node:
         self.attacked: CoreUnderAttack | None = None
         self.copies: list[Validator] = []
         """Further state machines with this identity, which an adversary runs."""
+
+    def relays_to(self, peers: list[int], now_ns: int) -> list[int]:
+        """Return those of some peers to which it passes on what others have sent."""
+        return peers if self.attacked is None else self.attacked.relays_to(peers, now_ns)
 
     def take_over(self, attacked: CoreUnderAttack) -> None:
         """Replace the validator's state machine by one that is wrapped in attacks."""

@@ -70,7 +70,7 @@ class ConsensusTraffic:
         self._rows = rows
         self._names = regions
         self.regions = len(regions)
-        self._flows: dict[type, Flow] = {}
+        self._flows: dict[object, Flow] = {}
         self._batches: list[Flow] = []
         self._lost: dict[tuple[str, str, str, int], list[int]] = {}
         """Messages and bytes by lane, kind, reason and pair of regions."""
@@ -97,14 +97,18 @@ class ConsensusTraffic:
             )
         return found
 
+    def named_flow(self, kind: str) -> Flow:
+        """Return the counters for a kind of message that only the transport knows."""
+        return self._flows.setdefault(kind, Flow(kind, self.regions * self.regions))
+
     def batch_flow(self, kind: str) -> Flow:
         """Return new counters for one kind of copies of clients' batches."""
         self._batches.append(Flow(kind, self.regions * self.regions))
         return self._batches[-1]
 
-    def lost(self, reason: str, message: Message, pair: int, size_bytes: int) -> None:
+    def lost(self, reason: str, flow: Flow, pair: int, size_bytes: int) -> None:
         """Count one message that was lost."""
-        self._count_lost(("consensus", self.flow(message).name, reason, pair), size_bytes)
+        self._count_lost(("consensus", flow.name, reason, pair), size_bytes)
 
     def lost_batch(self, reason: str, flow: Flow, pair: int, size_bytes: int) -> None:
         """Count one copy of a batch that was lost."""

@@ -31,12 +31,9 @@ class Subject:
 class BroadcastRelay:
     """How one broadcast spreads beyond its origin: by a tree, or by gossip."""
 
-    __slots__ = ("children", "fanout", "message", "origin")
+    __slots__ = ("children", "fanout", "message")
 
-    def __init__(
-        self, origin: int, message: int, children: dict[int, list[int]] | None, fanout: int
-    ) -> None:
-        self.origin = origin
+    def __init__(self, message: int, children: dict[int, list[int]] | None, fanout: int) -> None:
         self.message = message
         self.children = children
         """The nodes to which each node forwards it; None for gossip, where peers are random."""
@@ -57,6 +54,7 @@ class Transmission:
         "flow",
         "form",
         "message",
+        "part",
         "proven",
         "refusal",
         "relay",
@@ -65,6 +63,7 @@ class Transmission:
         "size_bytes",
         "subject",
         "verified",
+        "way",
         "work_ns",
     )
 
@@ -85,6 +84,10 @@ class Transmission:
         self.work_ns = work_ns
         self.flow = flow
         self.relay: BroadcastRelay | None = None
+        self.part: Any = None
+        """The `CodedPart` of the message that it carries, or None if it carries the whole."""
+        self.way: Any = None
+        """In a graph of peers, the `Flooding` of a broadcast, or the one validator it is for."""
         self.refusal: str | None = None
         """The limit that the message exceeds, if any."""
         self.verified = True
@@ -100,9 +103,16 @@ class Transmission:
 
     def corrupted(self) -> Transmission:
         """Return the transmission as it arrives after corruption, with invalid signatures."""
+        twin = self.copy()
+        twin.verified, twin.risk = False, 0
+        return twin
+
+    def copy(self) -> Transmission:
+        """Return an equal transmission that no receiver has seen."""
         load = Load(0, self.certificates)
         twin = Transmission(
-            self.sender, self.message, self.size_bytes, load, self.work_ns, self.flow
+            self.sender, self.message, self.size_bytes, load, self.work_ns, self.flow, self.risk
         )
-        twin.verified, twin.refusal, twin.relay = False, self.refusal, self.relay
+        twin.refusal, twin.relay = self.refusal, self.relay
+        twin.part, twin.way = self.part, self.way
         return twin

@@ -11,14 +11,15 @@ keep each copy's time and turn, so the order of all events is the same as withou
 
 A receiver first applies the limits of `sim.protocol.limits`. It reads no further than the length of
 a message that is too large, so only that much is transmitted. Relays of a tree or of gossip then
-forward a message before they verify it.
+forward a message before they verify it. `coding` decides what happens to the chunks of a block, and
+`overlay` which way a message takes through a graph of peers.
 
 A core is a validator's protocol state machine. A copy is one message on its way to one receiver.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -28,14 +29,15 @@ from sim.engine.event_queue import QueuedEvent
 from sim.engine.loop import Loop
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.ballots import Pile, Subjects, pile_for
+from sim.engine.validators.coding import Coding
 from sim.engine.validators.draws import FEW, LOSS_BITS, LOSS_MASK, SenderDraws
 from sim.engine.validators.fair_queues import FairQueues
 from sim.engine.validators.node import Node
+from sim.engine.validators.overlay import NO_ROUTE, Flooding, Overlay
 from sim.engine.validators.pacing import Pacing
 from sim.engine.validators.traffic import ConsensusTraffic, Flow
 from sim.engine.validators.transmission import BroadcastRelay, Transmission
 from sim.engine.validators.verification_cost import NO_LOAD, Load, load_of
-from sim.monitor.base import kind_of
 from sim.monitor.peers import PeerBounds
 from sim.protocol.limits import OVER_SHARE, TOO_LARGE, Limits
 from sim.protocol.messages import (
@@ -49,7 +51,7 @@ from sim.protocol.messages import (
 from sim.protocol.peer_defences import SHUT_OUT, ShutOuts
 from sim.protocol.units import PPM
 from sim.protocol.words import Again, BlockWord, Word
-from sim.scenario.sections.chain import Dissemination, Mesh, Star, Tree
+from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh, Star, Tree
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel
 from sim.world.network.dissemination import gossip_peers, star_order, tree
@@ -194,7 +196,7 @@ class Volley(QueuedEvent):
 
 
 NOWHERE = -1
-"""Stands for the epoch or view of a message that has none."""
+"""Stands for the epoch or view of a message that has none, and for a next hop that is missing."""
 
 
 class MessageTrace:
@@ -231,7 +233,7 @@ class MessageTrace:
             source=source,
             destination=copy.receiver.id,
             origin=copy.transmission.sender,
-            kind=kind_of(type(message)),
+            kind=copy.transmission.flow.name,
             epoch=epoch,
             view=view,
             size_bytes=copy.transmission.size_bytes,
@@ -300,6 +302,7 @@ class Transport:
     Messages that reach a core go to `receiver`. `revocable` says that validators may crash, so
     unsent copies must be tracked. `aggregate_ns` is the cost per signer of verifying a certificate
     that is one aggregate signature. `bounds` is the monitor that checks the effect of `limits`.
+    Relays of chunks may be drawn by `stakes`.
     """
 
     def __init__(
@@ -317,6 +320,7 @@ class Transport:
         revocable: bool,
         limits: Limits,
         bounds: PeerBounds,
+        stakes: Sequence[int] = (),
         aggregate_ns: int | None = None,
     ) -> None:
         self.queue = env.queue
@@ -328,7 +332,9 @@ class Transport:
         self.links = links
         self._dissemination = dissemination
         self._mesh: PeerGraph | None = None
-        if isinstance(dissemination, Mesh):
+        self.overlay: Overlay | None = None
+        """Carries all messages if the scenario has a graph of peers."""
+        if isinstance(dissemination, Mesh) and dissemination.fanout is not None:
             pauses = dissemination.poll_ns, dissemination.flush_ns
             key = chance.key("validators/mesh")
             self._mesh = PeerGraph(len(nodes), dissemination.fanout, pauses, key)
@@ -372,6 +378,11 @@ class Transport:
         self._replies = Pacing(self.queue, limits, [1] * len(nodes), self._resume_reply)
         self._fair = [FairQueues(self, node, limits) for node in nodes if limits.stakeless_ppm]
         self._shut_outs = [ShutOuts(limits.shut_out_ns) for _ in nodes if limits.shut_out_ns]
+        self.signature_bytes = limits.sizes.signature
+        self._coding: Coding | None = None
+        if isinstance(dissemination, Coded):
+            weights = [*stakes, *[0] * (len(nodes) - len(stakes))]
+            self._coding = Coding(self, dissemination, weights, chance.key("validators/relays"))
 
     # -- leaving ------------------------------------------------------------------------------
 
@@ -394,14 +405,17 @@ class Transport:
         load = load_of(message) if refusal is None else NO_LOAD
         costs = self.costs
         work = load.loose * costs.verify_ns + costs.decode_ns(size_bytes)
-        flow = self.traffic.flow(message)
-        risk_ppb = self._worst_loss * -(-size_bytes // _PACKET_BYTES)
-        risk = -(-(risk_ppb << LOSS_BITS) // 1_000_000_000)
+        flow, risk = self.traffic.flow(message), self.risk(size_bytes)
         if refusal is None and is_statement(message):
             self._statements[type(message)] = (work, flow, risk)
         sent = Transmission(sender, message, size_bytes, load, work, flow, risk)
         sent.refusal = refusal
         return sent
+
+    def risk(self, size_bytes: int) -> int:
+        """Return the `Transmission.risk` of a message of this size."""
+        risk_ppb = self._worst_loss * -(-size_bytes // _PACKET_BYTES)
+        return -(-(risk_ppb << LOSS_BITS) // 1_000_000_000)
 
     def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
         """Hand `node` its own message once it is signed: nothing is sent, nothing verified."""
@@ -423,7 +437,10 @@ class Transport:
         if isinstance(message, Again) and size_bytes > self._limits.of(Again):
             message = self._limits.shortened(message)
             size_bytes = wire_size_bytes(message, self._limits.sizes)
-        sent = self._transmission(source.id, message, size_bytes)
+        self.reply(source, to, self._transmission(source.id, message, size_bytes), ready_ns)
+
+    def reply(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
+        """Send one copy within the share of the uplink that its receiver may use."""
         reply = (source, source.life, to, sent, ready_ns)
         if self._replies.ready_ns(source.id, to) <= self.queue.now_ns:
             self._resume_reply(reply)
@@ -434,7 +451,7 @@ class Transport:
         """Count a reply or a forwarded copy that is never sent."""
         pair = source.region * self._region_count + self.nodes[to].region
         sent.flow.offer(pair, 0)
-        self.traffic.lost(reason, sent.message, pair, 0)
+        self.traffic.lost(reason, sent.flow, pair, 0)
         if reason == OVER_SHARE and self._fair:
             self._receiver.suspect(source, to if sent.relay is None else sent.sender, reason)
 
@@ -454,7 +471,17 @@ class Transport:
             self._bounds.works(node.id, peer, now, "uplink", 1, work)
 
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
-        self.depart(source, to, sent, source.uplink.send(ready_ns, sent.size_bytes, to))
+        if self.overlay is not None:
+            sent.way, to = to, self._next_hop(self.overlay, source, sent, to)
+        if to != NOWHERE:
+            self.depart(source, to, sent, source.uplink.send(ready_ns, sent.size_bytes, to))
+
+    def _next_hop(self, overlay: Overlay, node: Node, sent: Transmission, to: int) -> int:
+        """Return the next validator on the way to `to`. If it is NOWHERE, the message is lost."""
+        hop = overlay.next_hop(node, to)
+        if hop is None:
+            self.withhold(node, to, sent, NO_ROUTE)
+        return NOWHERE if hop is None else hop
 
     def depart(self, source: Node, to: int, sent: Transmission, departed: int) -> None:
         """Put a copy on the network, whose last bit leaves the uplink at `departed`."""
@@ -467,6 +494,8 @@ class Transport:
             bits, delay = self._draws[source.id].copy(to, here, there, source.sequence, self._ruled)
         else:
             bits, delay = 0, self.tables.delay_at_ns(here, there, 0)
+        if self.overlay is not None:
+            delay = self.overlay.delay_ns(source, to, delay)
         self._launch(source, sent, to, departed, delay, bits)
 
     def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
@@ -474,15 +503,21 @@ class Transport:
         source.sequence += 1
         number = source.id << 32 | source.sequence
         how, sent = self._dissemination, self._transmission(source.id, message, size_bytes)
-        if isinstance(how, (Star, Mesh)) or not isinstance(message, _SPREAD):
+        if self.overlay is not None:
+            self.overlay.flood(source, sent, ready_ns)
+            return
+        if self._coding is not None and isinstance(message, _SPREAD) and sent.refusal is None:
+            self._coding.spread(source, sent, number, ready_ns)
+            return
+        if isinstance(how, (Star, Mesh, Coded)) or not isinstance(message, _SPREAD):
             self._send_to_all(source, sent, number, ready_ns)
             return
         if isinstance(how, Tree):
             children = tree(self._members, source.id, how.fanout, self._order_key, number)
-            sent.relay = BroadcastRelay(source.id, number, children, how.fanout)
+            sent.relay = BroadcastRelay(number, children, how.fanout)
             targets = children[source.id]
         else:
-            sent.relay = BroadcastRelay(source.id, number, None, how.fanout)
+            sent.relay = BroadcastRelay(number, None, how.fanout)
             source.relayed.add(number)
             targets = gossip_peers(self._members, source.id, how.fanout, self._order_key, number)
         self.fan_out(source, sent, targets, ready_ns)
@@ -657,7 +692,7 @@ class Transport:
             return
         if self.trace is not None:
             self.trace.ended(event, self.queue.now_ns, "dropped", reason)
-        self.traffic.lost(reason, sent.message, event.pair, sent.size_bytes)
+        self.traffic.lost(reason, sent.flow, event.pair, sent.size_bytes)
         if reason == OVER_SHARE and self._fair:
             self._receiver.suspect(event.receiver, sent.sender, reason)
 
@@ -676,6 +711,16 @@ class Transport:
             event.receiver, event.pair = self.nodes[to], pair
             event.transmission, event.stage = sent, stage
         event.life = life
+        return event
+
+    def rebuilt(self, node: Node, whole: Transmission, sent_ns: int) -> QueuedCopy:
+        """Return the copy of a message that `node` makes from its chunks. It has no bytes."""
+        source = self.nodes[whole.sender]
+        pair = source.region * self._region_count + node.region
+        whole.flow.offer(pair, 0)
+        event = QueuedCopy(self, node, pair, whole, RECEIVED)
+        if self.trace is not None:
+            self.trace.sent(event, source, sent_ns, sent_ns)
         return event
 
     def arrive(self, event: QueuedCopy) -> None:
@@ -722,6 +767,8 @@ class Transport:
         if sent.relay is not None and node.relayed.has(sent.relay.message):
             self.lose(event, "duplicate")
             return
+        if self.overlay is not None and not self._is_wanted(self.overlay, event):
+            return
         if self.is_shut_out(node, sent):
             self.lose(event, SHUT_OUT)
             return
@@ -730,20 +777,50 @@ class Transport:
                 self.lose(event, OVER_SHARE)
             return
         fresh = self._fresh_ns(node, sent) if sent.certificates else 0
+        if sent.part is not None and self._coding is not None:
+            further = self._coding.further_ns(node, sent.part)
+            if further is None:
+                self.lose(event, "duplicate")
+                return
+            fresh = further
         work, slowdown = sent.work_ns + fresh, node.cpu.slowdown_ppm
         if slowdown != PPM:
             work = work * slowdown // PPM
         shares.charge(node.id, sender, now, work)
         if sent.subject is None and self.nodes[sender].attacked is not None:
             self._bounds.works(node.id, sender, now, "cpu", node.cpu.workers, work)
-            if sent.refusal is None:
+            if sent.refusal is None and sent.part is None:
                 self._bounds.handles(node.id, now, "verifies", sent.message, sent.size_bytes)
         if sent.relay is not None and sent.refusal is None:
             self._relay(node, sent, sent.relay)
+        if self.overlay is not None and sent.refusal is None and sent.verified:
+            self.overlay.spread(node, sent)
         if self._fair:
             self._fair[node.id].cpu.submit(sender, sent, sent.work_ns + fresh, event)
         else:
             self.check(event, fresh)
+
+    def _is_wanted(self, overlay: Overlay, event: QueuedCopy) -> bool:
+        """Return whether a hop brings its receiver a new message. If not, drop it or pass it on."""
+        node, sent = event.receiver, event.transmission
+        if isinstance(sent.way, Flooding):
+            if node.id not in sent.way.reached:
+                return True
+            self.lose(event, "duplicate")
+        elif sent.way == node.id:
+            return True
+        else:
+            self._count_delivery(event)
+            if (hop := self._next_hop(overlay, node, sent, sent.way)) != NOWHERE:
+                self.forward(node, sent, node.relays_to([hop], self.queue.now_ns))
+        return False
+
+    def _count_delivery(self, event: QueuedCopy) -> None:
+        sent = event.transmission
+        sent.flow.deliver(event.pair, sent.size_bytes)
+        if self.trace is not None:
+            outcome = "delivered" if sent.verified else "corrupted"
+            self.trace.ended(event, self.queue.now_ns, outcome)
 
     def check(self, event: QueuedCopy, more_ns: int) -> None:
         """Refuse or verify a message, in `more_ns` more CPU time than its `work_ns`."""
@@ -777,7 +854,7 @@ class Transport:
         """Decode and verify a message. `fresh_ns` is the cost of its new certificates."""
         node, sent, queue = event.receiver, event.transmission, self.queue
         cpu, work = node.cpu, sent.work_ns + fresh_ns
-        if fresh_ns and self._aggregate_ns is None:
+        if fresh_ns and self._aggregate_ns is None and sent.part is None:
             done = cpu.serve_split(queue.now_ns, work)
         else:
             done = cpu.serve(queue.now_ns, work)
@@ -821,7 +898,7 @@ class Transport:
                 self.review_ballots(node)
 
     def _relay(self, node: Node, sent: Transmission, relay: BroadcastRelay) -> None:
-        """Forward a new broadcast along its tree or by gossip, within its origin's share."""
+        """Forward a new broadcast along its tree or by gossip."""
         node.relayed.add(relay.message)
         if relay.children is not None:
             targets = relay.children.get(node.id, [])
@@ -829,14 +906,18 @@ class Transport:
             targets = gossip_peers(
                 self._members, node.id, relay.fanout, self._order_key, relay.message
             )
+        self.forward(node, sent, targets)
+
+    def forward(self, node: Node, sent: Transmission, targets: list[int]) -> None:
+        """Pass on another validator's message, within that origin's share of the uplink."""
         now = self.queue.now_ns
-        if targets and self._replies.ready_ns(node.id, relay.origin) <= now:
-            self._charge_uplink(node, relay.origin, len(targets) * sent.size_bytes)
+        if targets and self._replies.ready_ns(node.id, sent.sender) <= now:
+            self._charge_uplink(node, sent.sender, len(targets) * sent.size_bytes)
             if not self._fair:
                 self.fan_out(node, sent, targets, now)
                 return
             for to in targets:
-                self._fair[node.id].uplink.submit(relay.origin, sent, sent.size_bytes, (to, now))
+                self._fair[node.id].uplink.submit(sent.sender, sent, sent.size_bytes, (to, now))
 
     def hand_over(self, event: QueuedCopy) -> None:
         """Hand a message to its receiver's state machine, now that it is verified."""
@@ -846,11 +927,11 @@ class Transport:
             return
         if sent.certificates and sent.verified:
             self.remember(node, sent.certificates)
-        sent.flow.deliver(event.pair, sent.size_bytes)
-        if self.trace is not None:
-            outcome = "delivered" if sent.verified else "corrupted"
-            self.trace.ended(event, self.queue.now_ns, outcome)
-        self._receiver.deliver(node, sent)
+        self._count_delivery(event)
+        if sent.part is None:
+            self._receiver.deliver(node, sent)
+        elif self._coding is not None and sent.verified:
+            self._coding.take(node, sent, sent.part)
 
     def remember(self, node: Node, certificates: tuple[tuple[bytes, int], ...]) -> None:
         """Note certificates that `node` has verified or made: it will not verify them again."""
@@ -870,4 +951,4 @@ class Transport:
 
 _ONE = Load(1)
 _SPREAD = (Proposal, TimeoutCertificateMessage, BlockWord)
-"""The kinds that spread by tree or gossip. Small messages always go directly."""
+"""The kinds that spread by tree, gossip or chunks. Small messages always go directly."""

@@ -1,8 +1,9 @@
-"""Completes the section `validators` from its file: their number, regions and stakes."""
+"""Completes the section `validators` from its file or from graphs: number, regions and stakes."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import fields, replace
 from functools import cache, partial
 from typing import Any
@@ -11,11 +12,19 @@ from sim.scenario.files.roster import Roster, RosterEntry, RosterPlacement
 from sim.scenario.files.validator_file import read_roster
 from sim.scenario.geography import region_named
 from sim.scenario.sections.chain import NetworkSettings
-from sim.scenario.sections.validators import GOVERNMENT_REGIONS, ListedStake, Validators
+from sim.scenario.sections.validators import (
+    GOVERNMENT_REGIONS,
+    EqualStake,
+    GraphPlacement,
+    GraphStake,
+    ListedStake,
+    Validators,
+)
 from sim.settings.errors import Finding, Key
 from sim.settings.fields import to_plain
 from sim.settings.reading import MISSING
-from sim.settings.table_files import MAX_ERRORS, TableFile, table_findings
+from sim.settings.table_files import MAX_ERRORS, TableErrors, TableFile, table_findings
+from sim.world.network.graphs import GraphFile, Underlay, read_graph
 from sim.world.network.latency_tables import place_name
 from sim.world.network.regions import known_regions, point_name
 
@@ -45,9 +54,30 @@ def complete_validators(plain: Mapping[str, Any], valid: dict[str, Any]) -> list
                 validators, read_roster(source), valid["network"]
             )
             findings += unknown
+    elif validators is not None:
+        with suppress(TableErrors):  # A rule reports them.
+            valid["validators"] = _from_graphs(validators, valid)
     if findings:
         valid.pop("validators", None)
     return findings
+
+
+def _from_graphs(validators: Validators, valid: Mapping[str, Any]) -> Validators:
+    """Return the section with the places and stakes of graphs, where it has only the defaults."""
+    delays = valid["network"].delays if "network" in valid else None
+    if isinstance(delays, Underlay) and validators.placement == GOVERNMENT_REGIONS:
+        nodes = read_graph(delays).nodes
+        hosts = [name for name, own in nodes.items() if "host_bits_per_s" in own] or list(nodes)
+        used = min(validators.count, len(hosts))
+        places = tuple(hosts[rank * len(hosts) // used] for rank in range(used))
+        validators = replace(validators, placement=GraphPlacement(places))
+    source = getattr(valid["consensus"].dissemination, "graph", None) if "consensus" in valid else 0
+    if isinstance(source, GraphFile) and validators.stake == EqualStake():
+        stakes = [own.get("stake", 0) for own in read_graph(source).nodes.values()]
+        if any(stakes) and len(stakes) == len(validators.regions()):
+            amounts = tuple(stakes[: validators.count])
+            validators = replace(validators, stake=GraphStake(kind="listed", amounts=amounts))
+    return validators
 
 
 def _key_findings(stated: Collection[str]) -> Iterator[Finding]:

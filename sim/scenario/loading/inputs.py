@@ -41,6 +41,7 @@ INPUT_KEYS = (
     ("network", "delays", "file"),
     ("network", "delays", "tail", "file"),
     ("network", "delays", "places", "file"),
+    ("consensus", "dissemination", "graph", "file"),
     ("validators", "file"),
     ("validators", "machine_types", "file"),
 )

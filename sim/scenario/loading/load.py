@@ -300,7 +300,8 @@ def _validators_regions(sections: Mapping[str, YamlNode]) -> Sequence[str]:
     stated = plain.get("validators")
     if not isinstance(stated, dict):
         return ()
-    if "file" in stated:
+    delays = network.get("delays") if isinstance(network := plain.get("network"), dict) else None
+    if "file" in stated or (isinstance(delays, dict) and delays.get("kind") == "graph"):
         valid = read_fields(Scenario, plain)[0]
         complete_validators(plain, valid)
         regions = valid["validators"].placement.regions if "validators" in valid else ()

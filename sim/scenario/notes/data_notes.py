@@ -12,15 +12,16 @@ import numpy as np
 
 from sim.faults.kinds import Incidents
 from sim.scenario.files.incidents import IncidentSetting, read_incidents
-from sim.scenario.geography import links_by_kind, paths_between
+from sim.scenario.geography import links_by_kind, paths_between, peers_of
 from sim.scenario.model import Scenario
 from sim.scenario.rules.faults import homes
 from sim.scenario.rules.rulebook import inside
-from sim.scenario.sections.chain import Mesh
+from sim.scenario.sections.dissemination import Mesh
 from sim.scenario.sections.protocols import Regional
 from sim.settings.load_tables import LoadTable, load_text, read_load
 from sim.settings.quantities import plural
 from sim.world.cloud.machines import read_types
+from sim.world.network.graphs import GraphFile, Underlay, read_graph
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 from sim.world.network.paths import KINDS, LATEST_EDITION, NEARBY_KM, PlaceMatrix
 
@@ -45,6 +46,7 @@ def data_notes(scenario: Scenario) -> list[str]:
         notes = [f"latency: {note}" for note in _latency_table(scenario, delays)]
     else:
         notes = list(_fitted_links(scenario))
+    notes += _graphs(scenario)
     if types := scenario.validators.machine_types:
         notes += [f"machine types: {note}" for note in read_types(types)[1]]
     flows = inside((), scenario.agents.workload) if scenario.agents else ()
@@ -86,6 +88,33 @@ def latency_warnings(scenario: Scenario) -> list[str]:
             "the coordinates"
         )
     return [f"network.delays: {text}" for text in found]
+
+
+def _graphs(scenario: Scenario) -> Iterator[str]:
+    validators, how = scenario.validators, scenario.consensus.dissemination
+    if isinstance(delays := scenario.network.delays, Underlay):
+        nodes, used = len(read_graph(delays)), len(set(validators.regions()))
+        text = f"underlying network: validators are at {used:,} of {plural(nodes, 'node')}"
+        yield text + _unused(delays, ("delay_ns", "bits_per_s", "loss_ppb", "host_bits_per_s"))
+    if (peers := peers_of(how, validators)) is None:
+        return
+    import networkx as nx
+
+    degrees, parts = [len(peers[n]) for n in peers], nx.number_weakly_connected_components(peers)
+    text = f"peers: {plural(peers.size() // 2, 'edge')}, {min(degrees)} to {max(degrees)} at a node"
+    text += f"; the graph falls into {parts:,} parts" if parts > 1 else ""
+    if isinstance(source := getattr(how, "graph", None), GraphFile):
+        timed = sum("delay_ns" in own for _, _, own in peers.edges.data()) // 2
+        stake = ["stake"] * (validators.roster is None and "stake" in validators.computed_keys)
+        text += f"; {timed:,} have a latency; validator 0 is `{peers.nodes[0]['name']}`"
+        text += "; stakes are those of the nodes" if stake else ""
+        text += _unused(source, ("delay_ns", "bits_per_s", *stake))
+    yield text
+
+
+def _unused(source: GraphFile, roles: tuple[str, ...]) -> str:
+    names = [name for name, role in read_graph(source).graph["roles"].items() if role not in roles]
+    return f"; attributes not used: {', '.join(names[:10])}" if names else ""
 
 
 def _paths_in_use(scenario: Scenario) -> PlaceMatrix:
@@ -147,7 +176,8 @@ def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     if counts["fitted"]:
         share = links_by_kind(scenario.network, homes(scenario.validators)).get("fitted", 0)
         yield f"{_percent(share)} of the links between validators are fitted from distance"
-    if table.bits_per_s is not None and isinstance(scenario.consensus.dissemination, Mesh):
+    how = scenario.consensus.dissemination
+    if table.bits_per_s is not None and isinstance(how, Mesh) and how.graph is None:
         yield "the table's bandwidths do not limit broadcasts over a mesh"
     if table.bits_per_s is not None and agents is not None:
         yield "the table's bandwidths do not limit agents' traffic, just as `flow_limit` does not"

@@ -16,12 +16,12 @@ import numpy as np
 
 from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
-from sim.scenario.geography import mean_round_trip_ns
+from sim.scenario.geography import mean_round_trip_ns, peers_of
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import mean_rate_per_s, offered, online_share
 from sim.scenario.sections import protocols
-from sim.scenario.sections.chain import Star
+from sim.scenario.sections.dissemination import Coded, Star
 from sim.settings.load_tables import NS_NHZ
 from sim.world.agents.directory_settings import AgentNodes, OneHop
 from sim.world.crypto import schemes
@@ -83,6 +83,8 @@ through certificates."""
 _TIMEOUT_S, _VOTE_S, _DAG_S = 12e-6, 3e-6, 120e-6
 """The same for one pair of validators: in a view that times out, in a round of all-to-all votes,
 and in one round trip of a DAG protocol."""
+_HOP_S = 5e-6
+"""The same for a copy of a chunk, and for a hop in a mesh with a graph."""
 _BATCH_S, _BATCHES_PER_S = 50e-6, 1_000
 """CPU seconds for a batch of clients' transactions, and the most batches that a second has."""
 _CHECKED = 1.8
@@ -139,7 +141,12 @@ def view_s(scenario: Scenario) -> float:
     hardware = hardware_of(network, scenario.validators)
     typical = sorted(hardware, key=lambda each: each.bandwidth_bits_per_s)[n // 2]
     quorum, lane = 0.67 * n, typical.bandwidth_bits_per_s * network.consensus_share_ppm / 1e6
-    copies = quorum if isinstance(spread, Star) else spread.fanout * log(n, spread.fanout)
+    copies = quorum
+    if isinstance(spread, Coded):
+        # The leader sends all chunks, and then each relay its own to a share of the validators.
+        copies = (spread.chunks + n * spread.needed / min(n, spread.chunks)) / spread.needed
+    elif not isinstance(spread, Star) and spread.fanout:
+        copies = spread.fanout * log(n, spread.fanout)
     # A view carries the leader's signature, the vote that answers it, and the certificate.
     bare = sizes.aggregated or scenario.protocol.kind in ("pbft", "tendermint", "mysticeti")
     signatures = 2 + (0 if bare else quorum)
@@ -167,6 +174,10 @@ def estimate(scenario: Scenario) -> Estimate:
     if is_dag:
         checked = _CHECKED if scenario.clients and scenario.clients.costs else 1
         pairs_s, slower = views * n * n * _DAG_S * checked, _INTERPRETED_DAG
+    if isinstance(spread := consensus.dissemination, Coded):
+        single_s += views * (n if is_dag else 1) * spread.chunks * n * _HOP_S
+    elif (peers := peers_of(spread, scenario.validators)) is not None:
+        single_s += (views * (n if is_dag else 1) + rounds * n) * peers.size() * _HOP_S
     if scenario.clients is not None:
         transactions = scenario.clients.profile().integral(scenario.duration_ns) / NS_NHZ
         cpu_s += min(transactions, seconds * _BATCHES_PER_S) * _BATCH_S

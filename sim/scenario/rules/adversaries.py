@@ -166,6 +166,13 @@ def _selections_choose_somebody(
             yield (*path, key), f"chooses nobody: {reason}"
 
 
+@needs("adversaries", "consensus")
+def _there_are_chunks(adversaries: Any, consensus: Consensus) -> Iterator[Finding]:
+    for path, adversary in each("adversaries", adversaries):
+        if adversary.kind == "bad_chunks" and consensus.dissemination.kind != "coded":
+            yield (*path, "kind"), "needs `consensus.dissemination: {kind: coded}`"
+
+
 @needs("adversaries")
 def _triggers_can_fire(adversaries: Any) -> Iterator[Finding]:
     for path, adversary in each("adversaries", adversaries):

@@ -1,4 +1,4 @@
-"""Checks of the regions in use: each pair has a delay, and the agent model can count them."""
+"""Checks of the network: each pair of regions has a delay, and each validator a node in a mesh."""
 
 from __future__ import annotations
 
@@ -7,17 +7,19 @@ from typing import Any
 
 import numpy as np
 
-from sim.scenario.geography import paths_between, region_at, region_named
+from sim.scenario.geography import paths_between, region_at, region_named, region_names
 from sim.scenario.rules.faults import homes
 from sim.scenario.rules.rulebook import Finding, inside, needs
-from sim.scenario.sections.chain import NetworkSettings, Validators
+from sim.scenario.sections.chain import Consensus, NetworkSettings, Validators
+from sim.scenario.sections.dissemination import Mesh
 from sim.settings.quantities import plural
 from sim.settings.table_files import table_findings
 from sim.world.agents.settings import Diurnal
+from sim.world.network.graphs import GeneratedGraph, GraphFile, Underlay, read_graph
 from sim.world.network.latency_tables import LatencyTable, read_latencies, read_places
 from sim.world.network.paths import KINDS
 
-_DELAYS = ("network", "delays")
+_DELAYS, _MESH = ("network", "delays"), ("consensus", "dissemination")
 
 
 def _table_errors(network: NetworkSettings) -> Iterator[Finding]:
@@ -25,6 +27,8 @@ def _table_errors(network: NetworkSettings) -> Iterator[Finding]:
         yield from table_findings(_DELAYS, read_latencies, delays)
         if delays.places is not None:
             yield from table_findings((*_DELAYS, "places"), read_places, delays.places)
+    elif isinstance(delays, Underlay):
+        yield from table_findings(_DELAYS, read_graph, delays)
 
 
 needs("network")(_table_errors)
@@ -34,15 +38,23 @@ needs("network")(_table_errors)
 def _pairs_have_delays(
     network: NetworkSettings, validators: Validators, agents: Any
 ) -> Iterator[Finding]:
-    if not isinstance(network.delays, LatencyTable) or any(_table_errors(network)):
+    if not isinstance(network.delays, LatencyTable | Underlay) or any(_table_errors(network)):
         return
     names = list(dict.fromkeys([*homes(validators), *(agents.placement.regions if agents else ())]))
     if not names or any(region_named(network, name) != name for name in names):
         return
+    if isinstance(network.delays, Underlay):
+        nodes = region_names(network)
+        if strays := [name for name in names if name not in nodes]:
+            advice = f"place validators and agents at its nodes, such as `{nodes[0]}`"
+            yield (*_DELAYS, "file"), f"the graph has no node `{strays[0]}`; {advice}"
+            return
     kinds = paths_between(network, names).kind
     gaps = kinds == KINDS.index("unknown")
     advice = "add it to the table, or give both places coordinates in `places` or `network.regions`"
-    if network.delays.missing == "refuse":
+    if isinstance(network.delays, Underlay):
+        advice = "the graph needs a path in each direction"
+    elif network.delays.missing == "refuse":
         gaps = (kinds > KINDS.index("mirrored")) & ~np.eye(len(names), dtype=np.bool_)
         advice = "add it to the table, or remove `missing: refuse`"
     pairs = np.argwhere(np.triu(gaps | gaps.T))
@@ -55,3 +67,30 @@ def _pairs_have_delays(
             for name in agents.placement.regions:
                 if region_at(network, name) is None:
                     yield (*path, "clock"), f"`{name}` has no coordinates, and so no local time"
+
+
+@needs("consensus", "validators")
+def _mesh_has_a_graph(consensus: Consensus, validators: Validators) -> Iterator[Finding]:
+    if not isinstance(mesh := consensus.dissemination, Mesh):
+        return
+    graph, place, count = mesh.graph, (*_MESH, "graph"), len(validators.regions())
+    if (mesh.fanout is None) == (graph is None):
+        yield _MESH, "a mesh needs either `fanout` or `graph`"
+    if graph is not None and consensus.fair_queueing is not None:
+        yield ("consensus", "fair_queueing"), "is not modelled for a mesh with a `graph`"
+    if isinstance(graph, GraphFile):
+        errors = list(table_findings(place, read_graph, graph))
+        yield from errors
+        if not errors and (nodes := len(read_graph(graph))) != count:
+            yield (
+                (*place, "file"),
+                f"has {nodes:,} nodes for {count:,} validators; a graph of peers needs one for "
+                "each, and a graph of the underlying network belongs in `network.delays`",
+            )
+    elif isinstance(graph, GeneratedGraph):
+        if graph.degree >= count:
+            yield (*place, "degree"), f"is not below the number of validators, {count}"
+        elif graph.degree % 2 and (count % 2 or graph.generator != "regular"):
+            yield (*place, "degree"), "must be even, except in a regular graph of an even size"
+        if graph.rewired_ppm is not None and graph.generator != "small_world":
+            yield (*place, "rewired"), "has no effect, except for `small_world`"

@@ -134,7 +134,7 @@ def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding
         if isinstance(protocol, Creto):
             continue
         shipped = isinstance(adversary, ValidatorAttack) and not isinstance(adversary, OwnAttack)
-        if shipped and kind not in (*ON_WORDS, "forking"):
+        if shipped and kind not in (*ON_WORDS, "forking", "bad_chunks"):
             yield (
                 (*path, "kind"),
                 f"not available for `{protocol.kind}`, which supports: {', '.join(ON_WORDS)}",

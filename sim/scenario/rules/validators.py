@@ -61,7 +61,8 @@ def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> It
     least = ledger.min_stake if protocol.kind == "creto" else 1  # No other protocol has a ledger.
     able = sum(stake >= least for stake in genesis_stakes(validators))
     if able < LEAST_VALIDATORS and not (validators.file and able == validators.count):
-        advice = "; add `ledger: {min_stake: 1}` to admit them all" if validators.file else ""
+        is_read = validators.file or "stake" in validators.computed_keys
+        advice = "; add `ledger: {min_stake: 1}` to admit them all" if is_read else ""
         yield (
             ("validators", "file" if validators.file else "stake"),
             f"{able} validators hold the minimum stake of {least}; "
@@ -139,6 +140,8 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
             ("validators", "process"),
             "cannot charge CPU time for the relays of a `mesh`: use `gossip`",
         )
+    if validators.process is not None and consensus.dissemination.kind == "coded":
+        yield ("validators", "process"), "is not modelled for `coded` dissemination"
     if consensus.fork_margin_ppm is not None and consensus.on_safety_violation != "reconcile":
         yield ("consensus", "fork_margin"), "has no effect without `on_safety_violation: reconcile`"
     if consensus.fair_queueing is not None and validators.process is not None:
@@ -159,7 +162,7 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
             f"an epoch needs `late_vote_leaders` + 3 blocks, {consensus.late_vote_leaders + 3}, "
             "for its attendance to count",
         )
-    fanout = getattr(consensus.dissemination, "fanout", 0)
+    fanout = getattr(consensus.dissemination, "fanout", None) or 0
     if fanout >= validators.count:
         yield (
             ("consensus", "dissemination", "fanout"),

@@ -14,6 +14,7 @@ from typing import Annotated, Literal, TypeAlias
 
 from sim.faults.kinds import Rule
 from sim.protocol.pacemaker import LONGEST_TIMER, ConsensusParameters
+from sim.scenario.sections.dissemination import Dissemination, Star
 from sim.scenario.sections.protocols import REGIONAL, Delays
 from sim.scenario.sections.state_sync import StateSyncSettings
 from sim.scenario.sections.validators import DEALT_STAKES as DEALT_STAKES
@@ -28,7 +29,6 @@ from sim.scenario.sections.validators import Workers as Workers
 from sim.scenario.sections.validators import ZipfStake as ZipfStake
 from sim.settings.distributions import Instant
 from sim.settings.fields import (
-    ByKind,
     Count,
     Flag,
     Text,
@@ -91,50 +91,6 @@ class NetworkSettings:
     delays: Delays = REGIONAL
     """How the delay of a message between two nodes is modelled. The last mile between an agent and
     its gateway is `agents.access`."""
-
-
-@settings
-class Star:
-    """The leader sends each message to all validators itself."""
-
-    kind: Literal["star"] = "star"
-
-
-@settings
-class Tree:
-    """Messages travel along a tree, drawn anew for each message."""
-
-    kind: Literal["tree"]
-    fanout: Annotated[int, Count(2, 1_000)]
-    """Number of children of each validator."""
-
-
-@settings
-class Gossip:
-    """Each validator forwards a message once, to peers drawn anew for each message."""
-
-    kind: Literal["gossip"]
-    fanout: Annotated[int, Count(2, 1_000)]
-    """Number of peers to which each validator forwards."""
-
-
-@settings
-class Mesh:
-    """Every broadcast, votes too, floods a fixed random graph of peers. Only the first copy to
-    reach a validator is simulated and counted. Link rules act on each hop."""
-
-    kind: Literal["mesh"]
-    fanout: Annotated[int, Count(2, 1_000)]
-    """Number of peers to which each validator connects. About as many others connect to it."""
-    poll_ns: Annotated[int, duration("0 s", "1 min")] = 0
-    """How often a validator checks which messages a peer lacks (CometBFT's
-    `peer_gossip_sleep_duration`). At each hop a message waits for a random part of it."""
-    flush_ns: Annotated[int, duration("0 s", "1 min")] = 0
-    """How often a busy connection is flushed (CometBFT's `flush_throttle_timeout`). At each hop a
-    message waits for a random part of it."""
-
-
-Dissemination: TypeAlias = Annotated[Star | Tree | Gossip | Mesh, ByKind()]
 
 
 @settings

@@ -12,6 +12,7 @@ from sim.protocol.rules import Rules
 from sim.settings.fields import ByKind, Count, Flag, duration, rate, settings, size
 from sim.settings.load_tables import LoadProfile, LoadTable, read_load
 from sim.settings.own import ClassName, ClassSettings, load, settings_of
+from sim.world.network.graphs import Underlay
 from sim.world.network.latency_tables import LatencyTable
 from sim.world.network.paths import FIRST_EDITION, LATEST_EDITION
 
@@ -301,4 +302,4 @@ class Normal:
     negative."""
 
 
-Delays: TypeAlias = Annotated[Regional | LatencyTable | Constant | Normal, ByKind()]
+Delays: TypeAlias = Annotated[Regional | LatencyTable | Underlay | Constant | Normal, ByKind()]

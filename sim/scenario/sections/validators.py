@@ -78,6 +78,18 @@ class ListedStake:
     """Stakes, in stake units."""
 
 
+class GraphStake(ListedStake):
+    """The stakes that the nodes of the graph of peers have."""
+
+    __slots__ = ()
+
+
+class GraphPlacement(Placement):
+    """Validators that are spread evenly over the nodes of the underlying network."""
+
+    __slots__ = ()
+
+
 Stakes: TypeAlias = Annotated[EqualStake | ZipfStake | LognormalStake | ListedStake, ByKind()]
 DEALT_STAKES = (ZipfStake, LognormalStake)
 """The distributions whose stakes are shuffled among the validators. Otherwise the first region
@@ -209,9 +221,10 @@ class Validators(TableFile):
 
     @property
     def computed_keys(self) -> tuple[str, ...]:
-        """The keys whose values come from `file`, and so are not written with the scenario."""
+        """The keys whose values come from a file, and so are not written with the scenario."""
         if self.roster is None:
-            return ()
+            computed = (("placement", GraphPlacement), ("stake", GraphStake))
+            return tuple(key for key, kind in computed if isinstance(getattr(self, key), kind))
         return (
             ("count", "placement", "stake") if self.roster.stake_column else ("count", "placement")
         )

@@ -294,6 +294,14 @@ class LinkRules:
             resume = each.resume
         return found
 
+    def severs(self, src: int, dst: int, now_ns: int) -> bool:
+        """Return whether the rules stop every message from `src` to `dst` now."""
+        return stopped(self.judge(src, dst, now_ns, 0)) and any(
+            each.rule.verdict in (DROP, CORRUPT) and each.rule.probability_ppb == PPB
+            for each in self._in_force
+            if each.matches[self._like[src]][self._like[dst]]
+        )
+
     def in_force(self, now_ns: int) -> list[LinkRule]:
         """Return the rules that hold at a time, those of one cause together and in their order."""
         self._enter(now_ns)

@@ -20,19 +20,14 @@ import difflib
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import cache
 from importlib import resources
 from itertools import cycle
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any
 
 import numpy as np
-
-if TYPE_CHECKING:
-    import networkx as nx
-
-RegionGraph: TypeAlias = "nx.Graph[str]"
 
 US_TO_NS = 1_000
 EARTH_RADIUS_KM = 6371.0088
@@ -295,29 +290,6 @@ def round_trip(site_a: str, site_b: str, custom: Mapping[str, Region] | None = N
 def within_region() -> RoundTrip:
     """Return the assumed RTT within a region, which is the same for all of them."""
     return tabled_round_trips()["aws:us-east-1", "aws:us-east-1"]
-
-
-def region_graph(sites: Iterable[str], custom: Mapping[str, Region] | None = None) -> RegionGraph:
-    """Build the complete graph of `sites`, with a self-loop at each site for its internal traffic.
-
-    Nodes have the attributes region and zone. Edges have rtt_p50_ns, rtt_p99_ns, kind, source,
-    error_ns and light_rtt_ns. The triangle inequality may not hold, as on real paths, and is not
-    enforced.
-    """
-    import networkx as nx  # Imported late: it is slow, and reading a scenario does not need it.
-
-    graph: RegionGraph = nx.Graph()
-    nodes = list(sites)
-    if len(dict.fromkeys(nodes)) != len(nodes):
-        raise ValueError(f"sites must be distinct: {', '.join(nodes)}")
-    for site in nodes:
-        region, zone = resolve_site(site, custom)
-        graph.add_node(site, region=region, zone=zone)
-    for i, a in enumerate(nodes):
-        for b in nodes[i:]:
-            light_ns = light_rtt_ns(graph.nodes[a]["region"], graph.nodes[b]["region"])
-            graph.add_edge(a, b, **asdict(round_trip(a, b, custom)), light_rtt_ns=light_ns)
-    return graph
 
 
 def provider_of(name: str) -> str:

@@ -1,0 +1,96 @@
+"""The smallest cuts of a scenario's graphs, as losses that `resilience` shows and simulates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import combinations
+from typing import TYPE_CHECKING, Any
+
+from sim.analysis.concentration import Group, Grouping
+from sim.engine.genesis import Census
+from sim.scenario.geography import peers_of
+from sim.scenario.model import Scenario
+from sim.world.network.graphs import LinkGraph, Underlay, read_graph
+
+if TYPE_CHECKING:
+    from sim.analysis.cuts import GraphCut
+
+
+@dataclass(frozen=True, slots=True)
+class CutOff(Group):
+    """The validators outside the heaviest part that a cut leaves, and the `faults` that make it."""
+
+    members: tuple[str, ...]
+    """The names of the nodes or edges of the cut."""
+    at_least: int
+    """No cut with fewer members halts the chain."""
+    faults: list[dict[str, Any]]
+
+    @property
+    def key(self) -> object:
+        return repr(self.faults)
+
+
+def cut_groupings(scenario: Scenario, census: Census, quorum: int) -> Iterator[Grouping]:
+    """Yield the cuts of nodes and of edges, for the graph of peers and the underlying network."""
+    if (peers := peers_of(scenario.consensus.dissemination, scenario.validators)) is not None:
+        names = {node: own["name"] for node, own in peers.nodes.items()}
+        yield from _cuts(peers, names, range(len(peers)), census, quorum, ("peers", "peer links"))
+    if isinstance(delays := scenario.network.delays, Underlay):
+        graph, words = read_graph(delays), ("network nodes", "network links")
+        yield from _cuts(
+            graph, {node: node for node in graph}, census.regions, census, quorum, words
+        )
+
+
+def _cuts(
+    graph: LinkGraph,
+    names: dict[Any, str],
+    homes: Sequence[Any],
+    census: Census,
+    quorum: int,
+    words: tuple[str, str],
+) -> Iterator[Grouping]:
+    """Yield the two cuts of one graph, in which validator i is at the node `homes[i]`."""
+    import networkx as nx
+
+    from sim.analysis.cuts import smallest_cut
+
+    nodes, labels = {node: at for at, node in enumerate(names)}, list(names.values())
+    links = nx.empty_graph(len(nodes))
+    links.add_edges_from((nodes[a], nodes[b]) for a, b in graph.edges if a != b)
+    at, weights = [nodes[home] for home in homes], [0] * len(nodes)
+    for node, weight in zip(at, census.weights, strict=False):
+        weights[node] += weight
+    # Where links go one way only, fewer of them may be enough.
+    is_two_way = all(a in graph[b] for a, b in graph.edges)
+    for of_nodes, by in zip((True, False), words, strict=True):
+        if (cut := smallest_cut(links, weights, quorum, of_nodes=of_nodes)) is None:
+            continue
+        members = [(each,) if of_nodes else each for each in cut.members]
+        named = tuple(" - ".join(labels[node] for node in each) for each in members)
+        kept = cut.parts[0] if cut.parts else set()
+        lost = tuple(v for v, node in enumerate(at) if node not in kept)
+        # Peers notice by themselves that they are cut off, but paths below them are not simulated.
+        faults = _faults(cut, at, weights, quorum, is_split=by != "peers")
+        weight = sum(weights) - sum(weights[node] for node in kept)
+        at_least = cut.at_least if is_two_way else 1
+        group = CutOff(f"cut of {len(named):,}", lost, weight, named, at_least, faults)
+        yield Grouping(by, None, (group,), (group,), 0)
+
+
+def _faults(
+    cut: GraphCut, at: list[int], weights: list[int], quorum: int, *, is_split: bool
+) -> list[dict[str, Any]]:
+    """Return a crash at the nodes of a cut, and lost links between a few sides without a quorum."""
+    sides: list[set[int]] = [set()]
+    for part in cut.parts:
+        if sum(weights[node] for node in sides[-1] | part) >= quorum:
+            sides.append(set())
+        sides[-1] |= part
+    groups = [{"ids": [v for v, node in enumerate(at) if node in side]} for side in sides]
+    down = [v for v, node in enumerate(at) if node in cut.members]
+    faults: list[dict[str, Any]] = [{"kind": "crash", "nodes": {"ids": down}}] if down else []
+    pairs = combinations(groups if is_split else (), 2)
+    return faults + [{"kind": "link_loss", "between": [*p], "probability": "100 %"} for p in pairs]

@@ -1,0 +1,93 @@
+"""The ways in which a broadcast can reach all validators: the key `consensus.dissemination`."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal, TypeAlias
+
+from sim.protocol.messages import FIELD_BYTES, ID_BYTES
+from sim.protocol.units import PPM
+from sim.settings.fields import ByKind, Count, decimal, duration, settings
+from sim.world.network.graphs import PeerSource
+
+
+@settings
+class Star:
+    """The leader sends each message to all validators itself."""
+
+    kind: Literal["star"] = "star"
+
+
+@settings
+class Tree:
+    """Messages travel along a tree, drawn anew for each message."""
+
+    kind: Literal["tree"]
+    fanout: Annotated[int, Count(2, 1_000)]
+    """Number of children of each validator."""
+
+
+@settings
+class Gossip:
+    """Each validator forwards a message once, to peers drawn anew for each message."""
+
+    kind: Literal["gossip"]
+    fanout: Annotated[int, Count(2, 1_000)]
+    """Number of peers to which each validator forwards."""
+
+
+@settings
+class Mesh:
+    """Every broadcast, votes too, floods a fixed graph of peers, which `fanout` or `graph` gives.
+    Link rules act on each hop."""
+
+    kind: Literal["mesh"]
+    fanout: Annotated[int, Count(2, 1_000)] | None = None
+    """Number of random peers to which each validator connects. About as many others connect to it.
+    Only the first copy to reach a validator is simulated and counted. Default: `graph`."""
+    graph: PeerSource | None = None
+    """A graph of peers with one node for each validator, from a file or a generator. Every hop is
+    simulated, also those of messages to one validator. Default: `fanout`."""
+    poll_ns: Annotated[int, duration("0 s", "1 min")] = 0
+    """How often a validator checks which messages a peer lacks (CometBFT's
+    `peer_gossip_sleep_duration`). At each hop a message waits for a random part of it."""
+    flush_ns: Annotated[int, duration("0 s", "1 min")] = 0
+    """How often a busy connection is flushed (CometBFT's `flush_throttle_timeout`). At each hop a
+    message waits for a random part of it."""
+
+
+@settings
+class Coded:
+    """A block is cut into erasure-coded chunks, and each chunk reaches all validators through one
+    relay. Votes and transaction batches go directly."""
+
+    kind: Literal["coded"]
+    chunks: Annotated[int, Count(2, 4_096)] = 64
+    """Number of chunks of a block, including the redundant ones."""
+    redundancy_ppm: Annotated[int, decimal("1", "10")] = 2_000_000
+    """Size of all chunks as a multiple of the block's size (a bare number). Any `chunks` divided by
+    `redundancy` of them, rounded up, rebuild the block."""
+    relays: Literal["by_stake", "evenly"] = "by_stake"
+    """How the relays of each block are drawn: by their stake at genesis, or with equal chances."""
+    repair_after_ns: Annotated[int, duration("1 ms", "1 h")] = 200_000_000
+    """How long a validator that has too few chunks waits for another before it asks for a repair.
+    The default is an assumption."""
+    repairs: Annotated[int, Count(0, 100)] = 3
+    """Number of times that a validator asks for missing chunks: first the leader, then peers."""
+    encode_ns: Annotated[int, duration("0 s", "10 s")] = 200_000
+    """CPU time to encode, per MiB of chunks. The default is that of reed-solomon-simd 3.1."""
+    decode_ns: Annotated[int, duration("0 s", "10 s")] = 650_000
+    """CPU time to decode, per MiB of chunks, beside 200 us for each block. The default is that of
+    reed-solomon-simd 3.1."""
+
+    @property
+    def needed(self) -> int:
+        """The number of distinct chunks that rebuild a block."""
+        return -(-self.chunks * PPM // self.redundancy_ppm)
+
+    @property
+    def proof_bytes(self) -> int:
+        """The size of a chunk's index and of its path in the Merkle tree of all chunks."""
+        return FIELD_BYTES + ID_BYTES * (self.chunks - 1).bit_length()
+
+
+Dissemination: TypeAlias = Annotated[Star | Tree | Gossip | Mesh | Coded, ByKind()]

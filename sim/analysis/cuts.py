@@ -19,7 +19,7 @@ from scipy.optimize import LinearConstraint, milp
 
 Links: TypeAlias = "nx.Graph[int]"
 
-_MOST_EDGES, _MOST_BRANCHES = 500, 300
+_MOST_EDGES, _MOST_BRANCHES = 250, 300
 """The size of a graph, and the effort, up to which the integer program is tried."""
 
 

@@ -233,8 +233,10 @@ class Resilience(Answer):
         halting, count = grouping.halting, len(grouping.groups)
         if isinstance(cut := grouping.groups[0], CutOff):
             size, more = len(cut.members), len(cut.members) - _NAMED
-            text = f"{size:,}, " + ("the smallest cut" if size <= cut.at_least else "or fewer")
-            text += f" but at least {cut.at_least:,}" if 1 < cut.at_least < size else ""
+            text = f"a cut of {size:,}"
+            text += f" (the smallest has {cut.at_least:,} or more)" if cut.at_least < size else ""
+            if (run := self.measured.get(cut.key)) is not None:
+                text += f", {'' if run.has_halted and not run.blocks else 'not '}confirmed by a run"
             text += f": {'; '.join(cut.members[:_NAMED])}" if size else ": the graph is split"
             return text + (f"; and {more:,} more" if more > 0 else "")
         if halting:
@@ -307,7 +309,10 @@ class Resilience(Answer):
                 "place rest on `validators.unplaced`, which deals out regions in turn."
             )
         if any(isinstance(each.groups[0], CutOff) for each in self.groupings):
-            yield "For a cut, nodes and weight are those outside the heaviest part that is left."
+            yield (
+                "A cut is the smallest unless a lower bound follows it. In the table, its nodes "
+                "and weight are those outside the heaviest part that is left."
+            )
         if "may halt" in outcomes:
             yield (
                 "may halt: the adaptive quorum rises when votes are missing, and at its highest "

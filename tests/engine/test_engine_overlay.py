@@ -145,4 +145,5 @@ def test_resilience_confirms_the_cuts_by_runs(tmp_path: Path) -> None:
     rows = found.frame().rows(named=True)
     assert rows[0]["blocks_per_s"] > 5
     assert [(row["chain"], row["blocks_per_s"]) for row in rows[-4:]] == [("halts", 0)] * 4
-    assert "1, the smallest cut: 3 - 4" in str(found)
+    assert "a cut of 1, confirmed by a run: 3 - 4" in str(found)
+    assert str(found).count(", confirmed by a run") == 4

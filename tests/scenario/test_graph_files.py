@@ -161,4 +161,4 @@ def test_a_run_keeps_its_graphs(tmp_path: Path) -> None:
     run = sim.run(BASE | more | {"consensus": mesh(nx.cycle_graph(4))}, out=tmp_path)
     Path(delays["file"]).unlink()
     assert len(list(run.path.glob("*/inputs/*"))) == 2
-    assert sim.verify(run.path)
+    assert sim.verify(run.path).exit_code == 0

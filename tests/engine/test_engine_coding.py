@@ -64,7 +64,9 @@ def test_bytes_and_the_time_to_rebuild(count: int, gbit_per_s: float, tmp_path: 
     verify_ns = (1 + size // SIGNATURE_BYTES) * VERIFY_NS
     # The 32nd of 64 chunks comes at about the middle of the leader's and of the relays' sending.
     sending_ns = (32 + 32 / 65 * (count - 2) + 2) * wire_ns
-    by_hand = 2 * SIGN_NS + encode_ns + sending_ns + 40 * MS + (decode_ns + verify_ns) / 4
+    # The leader's CPU first verifies the third of the votes that came after the quorum.
+    leader_ns = count / 3 * VERIFY_NS / 4 + SIGN_NS + encode_ns
+    by_hand = leader_ns + sending_ns + 40 * MS + (decode_ns + verify_ns) / 4
     rebuilt = sent.filter(kind="proposal", outcome="delivered")
     taken_ns = (rebuilt["ended_ns"] - rebuilt["sent_ns"]).median()
     print(f"block {size} B, leader {64 * chunk} B, rebuilt {taken_ns} ns, by hand {by_hand} ns")

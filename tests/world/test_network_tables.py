@@ -116,7 +116,7 @@ def test_no_packet_outruns_light_in_fibre(tables: NetworkTables) -> None:
     for i, a in enumerate(tables.regions):
         for j, b in enumerate(tables.regions):
             one, other = regions.known_regions()[a], regions.known_regions()[b]
-            light_ns = regions.light_rtt_ns(one, other)
+            light_ns = int(2e6 * regions.distance_km(one, other) / regions.FIBRE_KM_PER_MS)
             if light_ns < 2 * tables.median_ns[i, j]:
                 assert tables.delay_ns(i, j, 0) >= light_ns // 2
             assert tables.delay_ns(i, j, 0) > 10_000

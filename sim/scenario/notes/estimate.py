@@ -21,7 +21,7 @@ from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import mean_rate_per_s, offered, online_share
 from sim.scenario.sections import protocols
-from sim.scenario.sections.dissemination import Coded, Star
+from sim.scenario.sections.dissemination import Coded
 from sim.settings.load_tables import NS_NHZ
 from sim.world.agents.directory_settings import AgentNodes, OneHop
 from sim.world.crypto import schemes
@@ -141,15 +141,15 @@ def view_s(scenario: Scenario) -> float:
     hardware = hardware_of(network, scenario.validators)
     typical = sorted(hardware, key=lambda each: each.bandwidth_bits_per_s)[n // 2]
     quorum, lane = 0.67 * n, typical.bandwidth_bits_per_s * network.consensus_share_ppm / 1e6
-    copies = quorum
-    if isinstance(spread, Coded):
-        # The leader sends all chunks, and then each relay its own to a share of the validators.
-        copies = (spread.chunks + n * spread.needed / min(n, spread.chunks)) / spread.needed
-    elif not isinstance(spread, Star) and spread.fanout:
-        copies = spread.fanout * log(n, spread.fanout)
+    fanout = getattr(spread, "fanout", None)
+    copies = fanout * log(n, fanout) if fanout else quorum
     # A view carries the leader's signature, the vote that answers it, and the certificate.
     bare = sizes.aggregated or scenario.protocol.kind in ("pbft", "tendermint", "mysticeti")
     signatures = 2 + (0 if bare else quorum)
+    if isinstance(spread, Coded):
+        # The leader sends all chunks, and then each relay its own to a share of the validators.
+        copies = spread.chunks + n * spread.needed / min(n, spread.chunks)
+        signatures = 1 + signatures / spread.needed
     sending_s = copies * signatures * sizes.signature * 8 / lane
     verifying = 2 * quorum * costs.verify_ns / typical.consensus_workers
     taken_s = _round_trip_s(scenario) + sending_s + (2 * costs.sign_ns(1 << 63) + verifying) / _NS

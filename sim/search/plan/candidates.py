@@ -3,6 +3,8 @@
 A shape is a number of validators, with or without relays for transaction batches. Its pilots show
 what it needs, from which arithmetic makes one candidate per block interval and machine type. More
 validators send more bytes, so the pilots of small shapes bound the cost of large ones from below.
+Coded blocks need more bytes and less time, so a shape is tried with them only if slow blocks rule
+out machines that would make it the cheapest.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from sim.scenario.sizing import volume_shortage, volumes
 from sim.search.capacity.resources import checked
 from sim.search.errors import Unworkable
 from sim.search.plan import costs, pauses, tolerance
-from sim.search.plan.records import Deployment, Rejection
+from sim.search.plan.records import Deployment, Rejection, Stage
 from sim.search.plan.runs import Bench, TestedPoint
 from sim.search.plan.sizing import (
     Candidate,
@@ -31,7 +33,7 @@ from sim.search.plan.sizing import (
     with_ample_edges,
     with_needed_edges,
 )
-from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders
+from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders, with_coded_blocks
 from sim.world.cloud.limits import provider_limit
 
 _WORTH_SLOWING = 0.01
@@ -39,18 +41,25 @@ _WORTH_SLOWING = 0.01
 
 
 class Shape(NamedTuple):
-    """A number of validators, and whether transaction batches are relayed within regions."""
+    """A number of validators, whether batches are relayed, and whether blocks are coded."""
 
     validators: int
     relays: bool
+    coded: bool = False
 
     @classmethod
     def of(cls, deployment: Deployment) -> Shape:
         """Return the shape of a deployment."""
-        return cls(deployment.validators, deployment.relays)
+        return cls(deployment.validators, deployment.relays, deployment.coded)
 
     def __str__(self) -> str:
-        return f"{self.validators} validators{' with relays' if self.relays else ''}"
+        options = " and ".join(["relays"] * self.relays + ["coded blocks"] * self.coded)
+        return f"{self.validators} validators{options and f' with {options}'}"
+
+    def rejection(self, stage: Stage, reason: str) -> Rejection:
+        """Return the record that no deployment of this shape can work."""
+        words = f"with coded blocks, {reason}" if self.coded else reason
+        return Rejection(self.validators, self.relays, stage, words)
 
 
 @dataclass(slots=True)
@@ -139,7 +148,8 @@ class Catalogue:
 
     def _pilot(self, shape: Shape) -> None:
         """Run a shape on ample hardware, and add its candidates or the reason why it has none."""
-        least = ample(self.design, shape.validators, relays=shape.relays)
+        design = with_coded_blocks(self.design) if shape.coded else self.design
+        least = ample(design, shape.validators, relays=shape.relays)
         scenario = with_ample_edges(least) if self.may_add_edges else least
         tests = self.bench.test(scenario, "pilot", str(shape))
         usage = costs.at_demand(measured(tests[0].run), self.design, self.usual, tests[0].scale)
@@ -155,7 +165,7 @@ class Catalogue:
             tests += self._lose(quick, shape, places)
         why = next((each.evidence.reason for each in tests if each.evidence.missed), "")
         if why or not usage.growth.blocks_per_s:
-            self.rejected.append(Rejection(*shape, "pilot", why or "no block was committed"))
+            self.rejected.append(shape.rejection("pilot", why or "no block was committed"))
             is_full = any(test.evidence.full for test in tests)
             if any("fixed" in test.evidence.full for test in tests) and not self.design.clouds:
                 # Relays relieve links and tunnels, but not the rate limit of a gateway.
@@ -164,13 +174,13 @@ class Catalogue:
                 # More validators share the load, but do not mend a failure with room to spare.
                 self._floors = {s: usd for s, usd in self._floors.items() if s[0] <= shape[0]}
             return
-        plain = shaped(self.design, shape.validators, relays=shape.relays)
+        plain = shaped(design, shape.validators, relays=shape.relays)
         works = [work for each in tests for work in each.works]
         plain = with_needed_edges(plain, works) if self.may_add_edges else plain
         needs = MachineNeeds(plain, works, view_s, has_losses=bool(places))
         types = offers(plain, self.prices, needs.memory_bytes)
         if why := _lacking_memory(types):
-            self.rejected.append(Rejection(*shape, "arithmetic", why))
+            self.rejected.append(shape.rejection("arithmetic", why))
             return
         last_usd, made = inf, list[Candidate]()
         for pace_ns in needs.paces_ns():
@@ -180,10 +190,14 @@ class Catalogue:
             self.usages[shape, pace_ns] = slowed
             if (usd := self._other_usd(plain, slowed)) <= last_usd * (1 - _WORTH_SLOWING):
                 made += needs.candidates(types, pace_ns, last_usd := usd)
+        made = [replace(c, deployment=replace(c.deployment, coded=shape.coded)) for c in made]
         self.candidates += map(self._with_leaders, made)
+        slow = [each.usd for each in made if needs.is_only_slow(each)]
+        if slow and design.consensus.dissemination.kind == "star":
+            self._floors[shape._replace(coded=True)] = min(slow) - self._machines_usd[shape[0]]
         if all(each.shortage for each in made):
             why = f"no machine type is large enough: {made[-1].shortage}"
-            self.rejected.append(Rejection(*shape, "arithmetic", why))
+            self.rejected.append(shape.rejection("arithmetic", why))
 
     def _lose(self, scenario: Scenario, shape: Shape, places: list[str]) -> list[TestedPoint]:
         """Run the pilots with places lost, and again if leader reputation could save them."""

@@ -26,6 +26,7 @@ _FEATURES = {
     "agents.directory.replicas": "the directory has replicas in other regions",
     "agents.admission.rate": "gateways admit more requests per second",
     **{f"agents.{name}.servers": "gateways use more cores" for name in STAGES.values()},
+    "consensus.dissemination.kind": "blocks travel as erasure-coded chunks",
     "consensus.timer_base": "views time out sooner, so that a lost leader costs less",
     "consensus.max_block_transactions": "blocks hold more transactions",
     "consensus.max_block_refs": "blocks hold more transactions",

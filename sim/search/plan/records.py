@@ -57,6 +57,8 @@ class Deployment:
     """Whether each zone has a relay too."""
     edges: tuple[tuple[str, int], ...] = ()
     """The edge gateways in front of each validator, by region."""
+    coded: bool = False
+    """Whether the plan has turned on coded dissemination of blocks."""
 
 
 @dataclass(frozen=True, slots=True)

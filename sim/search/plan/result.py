@@ -150,6 +150,7 @@ class Plan(Answer):
             "validators": deployment.validators,
             "relays": deployment.relays,
             "zone_relays": deployment.zone_relays,
+            "coded_blocks": deployment.coded,
             "machines": fleet_text(option),
             "usd_per_month": round(cost.usd, 2),
             "has_all_prices": cost.is_complete,

@@ -49,6 +49,7 @@ _FOR_BURSTS = 2
 _LANE_USE = 0.9
 """On a tight link, the lanes of agents get so much that they are this busy."""
 _LEAST_SHARE = 0.02
+_SLOW_BLOCKS = "blocks take too long to send"
 _VIEWS_PER_TIMER, _LEAST_TIMER_S = 4, 0.5
 """A shortened view timer lasts this many views, and at least this long (assumptions)."""
 _PACES_MS = (100, 250, 500, 1_000, 2_000, 5_000)
@@ -249,6 +250,11 @@ class MachineNeeds:
             usd = other_usd + sum(priced[name][machine] for name, machine in machines.items())
             yield self._candidate(machines, pace_ns, usd)
 
+    def is_only_slow(self, candidate: Candidate) -> bool:
+        """Return whether a candidate may fail, and only because its leaders send for too long."""
+        is_slow = candidate.view_s > self._longest_view_s()
+        return is_slow and candidate.shortage in ("", _SLOW_BLOCKS)
+
     def _candidate(self, machines: dict[str, Machine], pace_ns: int, usd: float) -> Candidate:
         scenario, agents = self.scenario, agents_of(self.scenario)
         cores = min(machine.cores for machine in machines.values())
@@ -280,7 +286,7 @@ class MachineNeeds:
         shortages = [
             *(self._lacking_cores(name, m, workers / cores) for name, m in machines.items()),
             ("the links lack bandwidth" if consensus <= _LEAST_SHARE else ""),
-            ("blocks take too long to send" if view > 1.5 * self._longest_view_s() else ""),
+            (_SLOW_BLOCKS if view > 1.5 * self._longest_view_s() else ""),
         ]
         return Candidate(
             deployment, usd, cores, bits_per_s, view, next(filter(None, shortages), "")

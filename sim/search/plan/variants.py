@@ -25,6 +25,7 @@ from sim.scenario.sections.checks import (
     ShareCheck,
     needing,
 )
+from sim.scenario.sections.dissemination import Coded
 from sim.scenario.sections.sweep import Zip
 from sim.scenario.sections.validators import Workers
 from sim.scenario.sizing import volume_gib, volumes, write_bytes_per_s
@@ -178,12 +179,19 @@ def skipping_lost_leaders(scenario: Scenario) -> Scenario:
     return replace(scenario, consensus=skipping) if is_new else scenario
 
 
+def with_coded_blocks(scenario: Scenario) -> Scenario:
+    """Return the scenario with blocks that travel as chunks, by the default code."""
+    consensus = replace(scenario.consensus, dissemination=Coded(kind="coded"))
+    return replace(scenario, consensus=consensus)
+
+
 def deployed(scenario: Scenario, deployment: Deployment) -> Scenario:
     """Return the scenario with all choices of a deployment."""
     made = resized(scenario, deployment.validators)
     made = _relayed(made, relays=deployment.relays, per_zone=deployment.zone_relays)
     made = with_edges(made, deployment.edges)
     made = skipping_lost_leaders(made) if deployment.leader_reputation else made
+    made = with_coded_blocks(made) if deployment.coded else made
     workers = Workers(consensus=deployment.consensus_workers, agents=deployment.agent_workers)
     network = replace(
         made.network,
@@ -344,6 +352,7 @@ _CHOSEN = (
         "consensus.timer_base",
         "consensus.timer_backoff",
         "consensus.leader_reputation",
+        "consensus.dissemination.kind",
         "consensus.max_block_transactions",
         "consensus.max_block_refs",
     ),

@@ -240,11 +240,6 @@ def distance_km(a: Region, b: Region) -> float:
     return float(great_circle_km(*ends))
 
 
-def light_rtt_ns(a: Region, b: Region) -> int:
-    """Return the RTT of light in fibre along the great circle: no packet is faster."""
-    return math.floor(2e6 * distance_km(a, b) / FIBRE_KM_PER_MS)
-
-
 def fitted_round_trip(a: Region, b: Region) -> RoundTrip:
     """Estimate an RTT from coordinates, with the kind "fitted" and the fit's median error.
 

@@ -13,7 +13,7 @@ LARGE_CERTIFICATES = {
     "duration": "2 s",
     "validators": {"count": 30, "placement": ["aws:us-east-1"]},
     "network": {"delays": {"kind": "constant", "delay": "25 ms"}},
-    "signatures": {"kind": "custom", "size": "46 kB", "sign": "100 us", "verify": "100 us"},
+    "signatures": {"kind": "custom", "size": "200 kB", "sign": "100 us", "verify": "100 us"},
     "consensus": {"timer_base": "400 ms"},
     "agents": {
         "count": 10,

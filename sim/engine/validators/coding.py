@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 from sim.engine.validators.node import Node
 from sim.engine.validators.transmission import Transmission
 from sim.engine.validators.verification_cost import NO_LOAD
-from sim.protocol.messages import FIELD_BYTES, FRAME_BYTES, ID_BYTES
+from sim.protocol.messages import FIELD_BYTES, FRAME_BYTES, ID_BYTES, Sizes
 from sim.scenario.sections.dissemination import Coded
 from sim.world.chance import mix
 from sim.world.network.dissemination import star_order
@@ -83,10 +83,14 @@ class CodedPart:
 class Coding:
     """Cuts broadcasts into chunks, relays and collects these, and repairs what is missing."""
 
-    def __init__(self, transport: Transport, code: Coded, stakes: Sequence[int], key: int) -> None:
+    def __init__(
+        self, transport: Transport, code: Coded, stakes: Sequence[int], sizes: Sizes, key: int
+    ) -> None:
         self._transport, self._queue, self._code, self._key = transport, transport.queue, code, key
         self._needed, self._nodes = code.needed, transport.nodes
-        self._weights = [1] * len(self._nodes) if code.relays == "evenly" else stakes
+        self._signature_bytes, count = sizes.signature, len(self._nodes)
+        by_stake = [*stakes, *[0] * (count - len(stakes))]
+        self._weights = [1] * count if code.relays == "evenly" else by_stake
         self._chunks = transport.traffic.named_flow("coded_chunk")
         self._requests = transport.traffic.named_flow("repair_request")
 
@@ -117,7 +121,7 @@ class Coding:
         if part.is_request:
             size_bytes, flow = -(-self._code.chunks // 8), self._requests
         else:
-            size_bytes = part.chunks.bit_count() * block.chunk_bytes + transport.signature_bytes
+            size_bytes = part.chunks.bit_count() * block.chunk_bytes + self._signature_bytes
             flow = self._chunks
         size_bytes += FRAME_BYTES + 2 * FIELD_BYTES + ID_BYTES
         work_ns, risk = transport.costs.hash_ns(size_bytes), transport.risk(size_bytes)

@@ -19,7 +19,7 @@ A core is a validator's protocol state machine. A copy is one message on its way
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any, Final
 
 import numpy as np
@@ -276,6 +276,12 @@ def repair_ns(loss_ppb: int, size_bytes: int, delay_ns: int, bits: int) -> int:
     return 2 * delay_ns if (bits & LOSS_MASK) * 1_000_000_000 < loss << LOSS_BITS else 0
 
 
+def _random_mesh(how: Dissemination, count: int, chance: Chance) -> PeerGraph | None:
+    if not isinstance(how, Mesh) or how.fanout is None:
+        return None
+    return PeerGraph(count, how.fanout, (how.poll_ns, how.flush_ns), chance.key("validators/mesh"))
+
+
 class MessageReceiver:
     """Takes the messages that have arrived at a validator and been verified."""
 
@@ -302,7 +308,7 @@ class Transport:
     Messages that reach a core go to `receiver`. `revocable` says that validators may crash, so
     unsent copies must be tracked. `aggregate_ns` is the cost per signer of verifying a certificate
     that is one aggregate signature. `bounds` is the monitor that checks the effect of `limits`.
-    Relays of chunks may be drawn by `stakes`.
+    The builder sets `coding` or `overlay` if the scenario has coded blocks or a graph of peers.
     """
 
     def __init__(
@@ -320,7 +326,6 @@ class Transport:
         revocable: bool,
         limits: Limits,
         bounds: PeerBounds,
-        stakes: Sequence[int] = (),
         aggregate_ns: int | None = None,
     ) -> None:
         self.queue = env.queue
@@ -331,13 +336,8 @@ class Transport:
         self._aggregate_ns = aggregate_ns
         self.links = links
         self._dissemination = dissemination
-        self._mesh: PeerGraph | None = None
         self.overlay: Overlay | None = None
-        """Carries all messages if the scenario has a graph of peers."""
-        if isinstance(dissemination, Mesh) and dissemination.fanout is not None:
-            pauses = dissemination.poll_ns, dissemination.flush_ns
-            key = chance.key("validators/mesh")
-            self._mesh = PeerGraph(len(nodes), dissemination.fanout, pauses, key)
+        self._mesh = _random_mesh(dissemination, len(nodes), chance)
         self._members = list(range(len(nodes)))
         self.traffic = traffic
         self.multiplied_bytes = 0
@@ -378,11 +378,7 @@ class Transport:
         self._replies = Pacing(self.queue, limits, [1] * len(nodes), self._resume_reply)
         self._fair = [FairQueues(self, node, limits) for node in nodes if limits.stakeless_ppm]
         self._shut_outs = [ShutOuts(limits.shut_out_ns) for _ in nodes if limits.shut_out_ns]
-        self.signature_bytes = limits.sizes.signature
-        self._coding: Coding | None = None
-        if isinstance(dissemination, Coded):
-            weights = [*stakes, *[0] * (len(nodes) - len(stakes))]
-            self._coding = Coding(self, dissemination, weights, chance.key("validators/relays"))
+        self.coding: Coding | None = None
 
     # -- leaving ------------------------------------------------------------------------------
 
@@ -506,8 +502,8 @@ class Transport:
         if self.overlay is not None:
             self.overlay.flood(source, sent, ready_ns)
             return
-        if self._coding is not None and isinstance(message, _SPREAD) and sent.refusal is None:
-            self._coding.spread(source, sent, number, ready_ns)
+        if self.coding is not None and isinstance(message, _SPREAD) and sent.refusal is None:
+            self.coding.spread(source, sent, number, ready_ns)
             return
         if isinstance(how, (Star, Mesh, Coded)) or not isinstance(message, _SPREAD):
             self._send_to_all(source, sent, number, ready_ns)
@@ -777,8 +773,8 @@ class Transport:
                 self.lose(event, OVER_SHARE)
             return
         fresh = self._fresh_ns(node, sent) if sent.certificates else 0
-        if sent.part is not None and self._coding is not None:
-            further = self._coding.further_ns(node, sent.part)
+        if sent.part is not None and self.coding is not None:
+            further = self.coding.further_ns(node, sent.part)
             if further is None:
                 self.lose(event, "duplicate")
                 return
@@ -930,8 +926,8 @@ class Transport:
         self._count_delivery(event)
         if sent.part is None:
             self._receiver.deliver(node, sent)
-        elif self._coding is not None and sent.verified:
-            self._coding.take(node, sent, sent.part)
+        elif self.coding is not None and sent.verified:
+            self.coding.take(node, sent, sent.part)
 
     def remember(self, node: Node, certificates: tuple[tuple[bytes, int], ...]) -> None:
         """Note certificates that `node` has verified or made: it will not verify them again."""

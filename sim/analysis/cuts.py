@@ -61,7 +61,7 @@ def smallest_cut(
 
 def _swept(graph: Links, weights: Sequence[int], spare: int, *, of_nodes: bool) -> Iterator[Any]:
     """Yield minimum cuts between the first and the last nodes, by weight and by spectral orders."""
-    count, adjacency = len(graph), nx.to_numpy_array(graph, range(len(graph)), weight=None)
+    count, adjacency = len(graph), nx.to_numpy_array(graph, sorted(graph))
     vectors = np.linalg.eigh(np.diag(adjacency.sum(axis=1)) - adjacency)[1].T[1:4]
     flows: nx.DiGraph[int] = nx.DiGraph()
     # To cut nodes, each is split into an entrance and an exit, with a capacity of 1 between them.
@@ -78,9 +78,8 @@ def _swept(graph: Links, weights: Sequence[int], spare: int, *, of_nodes: bool) 
             flows.add_edges_from((n + out, sink) for n in last if of_nodes or n not in first)
             side = nx.minimum_cut(flows, source, sink)[1][0]
             flows.remove_nodes_from((source, sink))
-            pairs = {node: (node, node + out) for node in graph} if of_nodes else None
-            ends = pairs or {edge: edge for edge in graph.edges}
-            yield [each for each, (a, b) in ends.items() if (a in side) != (b in side)]
+            ends = [(node, node + out) for node in graph] if of_nodes else graph.edges
+            yield [a if of_nodes else (a, b) for a, b in ends if (a in side) != (b in side)]
 
 
 def _until(order: list[int], weights: Sequence[int], limit: int) -> list[int]:

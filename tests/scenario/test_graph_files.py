@@ -45,7 +45,7 @@ ONE_EDGE = {
     "xz": lzma.compress(GML.encode()),
     "leios json": json.dumps({"nodes": {"a": {"stake": None}, "b": {"producers": {"a": LINK}}}}),
     "leios yaml": f"nodes:\n  a:\n    producers: {{}}\n  b:\n    producers:\n      a: {LINK}\n",
-    "bare list": "# peers\na b 5ms 8Mbit/s\n",
+    "bare list": "# peers\na b 5.E0ms 8Mbit/s # fibre\n",
     "spaced units": "a  b 5 ms 8 Mbit/s",
     "csv": 'To,From,Latency (ms),bandwidth_mbps\n"b",a,5,8\n',
     "tsv": "source\ttarget\tdelay\tbw\na\tb\t5000 us\t0.008 Gbps\n",
@@ -146,6 +146,8 @@ def test_nodes_are_matched_by_name_or_in_natural_order_and_give_their_stakes(
     asked = sim.load_scenario(BASE | {"consensus": mesh(ring)})
     assert asked.validators.stake.amounts == (10**6, 2 * 10**6, 9 * 10**6, 10**7)
     assert "amounts" not in asked.to_yaml()
+    equal = {"validators": {"count": 4, "stake": {"kind": "equal"}}, "consensus": mesh(ring)}
+    assert sim.load_scenario(BASE | equal).validators.stake.kind == "equal"
     listed = {"file": saved(tmp_path, "name,stake\nn9,5\nn1,5\nn10,5\nn2,5\n", "validators.csv")}
     more = {"validators": listed, "ledger": {"min_stake": 1}, "consensus": mesh(ring)}
     asked = sim.load_scenario(BASE | more)

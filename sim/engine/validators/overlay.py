@@ -46,12 +46,12 @@ class Overlay:
 
     def limit_flows(self, default_bits_per_s: int) -> None:
         """Limit the connection between two peers to the bandwidth of their edge, if it has one."""
-        for a, b, bits_per_s in self.graph.edges.data("bits_per_s"):
+        for a, b, own in self.graph.edges.data():
             node = self._transport.nodes[a]
-            if bits_per_s is not None:
+            if "bits_per_s" in own:
                 if not node.uplink.flow_limits:
                     node.links[0].limit_flows([0] * len(self.graph), default_bits_per_s)
-                node.uplink.flow_limits[b] = bits_per_s
+                node.uplink.flow_limits[b] = own["bits_per_s"]
 
     def delay_ns(self, source: Node, to: int, regional_ns: int) -> int:
         """Return the delay of a hop: its pauses, and the edge's latency or else `regional_ns`."""

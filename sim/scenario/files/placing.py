@@ -14,7 +14,6 @@ from sim.scenario.geography import region_named
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import (
     GOVERNMENT_REGIONS,
-    EqualStake,
     GraphPlacement,
     GraphStake,
     ListedStake,
@@ -56,14 +55,16 @@ def complete_validators(plain: Mapping[str, Any], valid: dict[str, Any]) -> list
             findings += unknown
     elif validators is not None:
         with suppress(TableErrors):  # A rule reports them.
-            valid["validators"] = _from_graphs(validators, valid)
+            valid["validators"] = _from_graphs(validators, valid, stated)
     if findings:
         valid.pop("validators", None)
     return findings
 
 
-def _from_graphs(validators: Validators, valid: Mapping[str, Any]) -> Validators:
-    """Return the section with the places and stakes of graphs, where it has only the defaults."""
+def _from_graphs(
+    validators: Validators, valid: Mapping[str, Any], stated: Collection[str]
+) -> Validators:
+    """Return the section with the places and stakes of graphs, where it has none of its own."""
     delays = valid["network"].delays if "network" in valid else None
     if isinstance(delays, Underlay) and validators.placement == GOVERNMENT_REGIONS:
         nodes = read_graph(delays).nodes
@@ -72,7 +73,7 @@ def _from_graphs(validators: Validators, valid: Mapping[str, Any]) -> Validators
         places = tuple(hosts[rank * len(hosts) // used] for rank in range(used))
         validators = replace(validators, placement=GraphPlacement(places))
     source = getattr(valid["consensus"].dissemination, "graph", None) if "consensus" in valid else 0
-    if isinstance(source, GraphFile) and validators.stake == EqualStake():
+    if isinstance(source, GraphFile) and "stake" not in stated:
         stakes = [own.get("stake", 0) for own in read_graph(source).nodes.values()]
         if any(stakes) and len(stakes) == len(validators.regions()):
             amounts = tuple(stakes[: validators.count])

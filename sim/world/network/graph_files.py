@@ -210,7 +210,7 @@ class GraphText:
             if not row.strip() or row.lstrip().startswith(("#", "%")):
                 continue
             # NetworkX writes the attributes of an edge as a Python dictionary.
-            row, _, more = row.partition("{")
+            row, _, more = row.partition(" #")[0].partition("{")
             cells = _cells(row, line)
             words = [folded(cell.text) for cell in cells]
             roles = [next((r for r in _ENDS if word in _ENDS[r]), None) for word in words]
@@ -232,9 +232,9 @@ def _cells(row: str, line: int) -> list[GraphValue]:
     if separator := next((each for each in "\t;," if each in row), None):
         texts = next(csv.reader([row[:4096]], delimiter=separator, skipinitialspace=True))
     else:
-        texts = row.split(None, 2)
-        texts[2:] = re.findall(
-            r"[0-9.]+ +(?:[mun]?s|\w*(?:bit|bps|/s)\S*)(?!\S)|\S+", *texts[2:] or [""]
+        rest = " ".join(row.split()[2:])
+        texts = row.split()[:2] + re.findall(
+            r"[0-9.]+ (?:[mun]?s|\w*(?:bit|bps|/s)\S*)\b|\S+", rest
         )
     cells, at = [], 0
     for text in map(str.strip, texts):

@@ -198,7 +198,7 @@ def _amount(text: GraphText, value: GraphValue, kind: str, unit: str) -> int:
     """Return a number with its own unit, or else with `unit`. Returns 0 after an error."""
     low, high, what = _RANGES[kind]
     found = re.fullmatch(
-        r"([-+]?[0-9]{0,30}\.?[0-9]{1,30}(?:[eE][-+]?[0-9]{1,2})?) *(.*)", value.text
+        r"([-+]?(?=\.?[0-9])[0-9]{0,30}\.?[0-9]{0,30}(?:[eE][-+]?[0-9]{1,2})?) *(.*)", value.text
     )
     scale = found and _scale(kind, found[2] or unit)
     if found and scale and low <= (amount := round(Fraction(Decimal(found[1])) * scale)) <= high:

@@ -81,6 +81,20 @@ def test_ctrl_c_stops_agents_in_their_thread_and_another_process_goes_on(tmp_pat
     assert resume_study(first.path, workers=1).digest == sim.run(scenario, tmp_path).digest
 
 
+@pytest.mark.parametrize(
+    "how", ["{kind: coded, chunks: 8}", "{kind: mesh, graph: {file: ring.txt}}"]
+)
+def test_chunks_and_hops_in_flight_survive_a_checkpoint(how, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    ring = tmp_path / "ring.txt"
+    ring.write_text("".join(f"{node} {(node + 1) % 7} 5ms\n" for node in range(7)))
+    scenario = seven_nodes("duration=2 s", f"consensus.dissemination={how}")
+    first = interrupted(scenario, tmp_path, S)
+    ring.unlink()
+    assert (first.path / "checkpoints" / "0-0" / "world").exists()
+    assert resume_study(first.path, workers=0).digest == sim.run(scenario, tmp_path).digest
+
+
 def test_ctrl_c_that_comes_too_late_leaves_a_complete_run(tmp_path):
     done = interrupted(seven_nodes("duration=2 s"), tmp_path, 2 * S)
     assert done.state == "complete"

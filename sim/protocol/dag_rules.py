@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar
 
 from sim.protocol.hosting.rounds import RoundStore
+from sim.protocol.hosting.substitutes import DagSchedule
 from sim.protocol.rules import Rules
 from sim.protocol.types import Block, BlockId, ValidatorId
 from sim.protocol.words import Phase
@@ -40,6 +41,10 @@ class DagRules(Rules):
         """The least weight that includes an honest validator."""
         self._has_payload, self._fetch = replica.has_payload, replica.fetch
         self._size = replica.electorate.size
+        self._schedule = None
+        if rounds := replica.parameters.leader_window:
+            self._schedule = DagSchedule(self.dag, replica.electorate, rounds)
+            self.leader = self._schedule.leader
         self._mine: list[Block] = []
         """The chain of its own blocks below its latest one, from the first that is not final."""
         self._timeouts = 0
@@ -68,6 +73,18 @@ class DagRules(Rules):
     def highest_round(self) -> int:
         """Return the highest round to which a lagging validator may jump."""
         return self.dag.top + 1
+
+    def commit_leader(self, block: Block) -> bool:
+        """Commit a leader's block, and return whether the later leaders are still the same.
+
+        If leader reputation has changed them, `decide` must return. It is then called again.
+        """
+        before = self._schedule and self._schedule.active()
+        self.commit(block.id)
+        if self._schedule is None or self._schedule.active() == before:
+            return True
+        self.dag.changed = 1
+        return False
 
     # Building the DAG
 

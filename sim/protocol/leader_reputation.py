@@ -68,6 +68,13 @@ def elected(
     active = 0
     for each in latest:
         active |= each.bitmap
+    return active_or_substitute(scheduled, view, epoch, active)
+
+
+def active_or_substitute(
+    scheduled: ValidatorId, view: int, epoch: EpochParameters, active: int
+) -> ValidatorId:
+    """Return `scheduled` if the bitmap `active` has it, or else one that it has, by weight."""
     if active >> scheduled & 1:
         return scheduled
     for attempt in range(_DRAWS):

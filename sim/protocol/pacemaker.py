@@ -44,6 +44,8 @@ class ConsensusParameters:
     timer_max_ns: int = LONGEST_TIMER * SECOND_NS
     leader: str = "weighted"
     """The leader schedule: weighted, round_robin or shuffled."""
+    leader_window: int = 0
+    """For protocols written as `Rules`, the `blocks` of leader reputation, or 0 without it."""
     late_vote_leaders: int = LATE_VOTE_LEADERS
     """Number of upcoming leaders to which late votes are forwarded."""
     min_block_interval_ns: int = 0

@@ -12,6 +12,7 @@ from pathlib import PurePath
 from traceback import extract_tb, walk_tb
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
+from sim.protocol.hosting.substitutes import ChainSchedule
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, Ballot, BlockWord, Certificate, Phase, Word
 
@@ -34,6 +35,10 @@ class Rules:
     """The share of the total weight that may crash besides f. Rounded down, that weight is c."""
     crash_resilience: ClassVar[int] = 0
     """The multiple of c that the total weight needs in addition: 2 for n >= 3f + 2c + 1."""
+    crashes_with_equivocation: ClassVar[bool] = True
+    """Whether commits go on with c crashes even if a Byzantine leader sends conflicting blocks."""
+    quorum_percent: ClassVar[int] = 0
+    """If not 0, `quorum` is this share of the total weight, rounded up."""
     byzantine: ClassVar[bool | None] = None
     """Whether the f faulty validators may be Byzantine. If False, they only crash. By default they
     may, unless `resilience` is 2 or less without `synchrony`, which no BFT protocol achieves."""
@@ -67,8 +72,11 @@ class Rules:
         """The last committed block."""
         # Queries
         self.leader, self.weight, self.coin = electorate.leader, electorate.weight, electorate.coin
+        if replica.parameters.leader_window and self.chained:
+            self.leader = ChainSchedule(replica, self.turn).leader
         self.said, self.high, self.ahead = heard.said, heard.high, heard.ahead
         self.certificates, self.certificate = heard.certificates, heard.certificate
+        self.news = heard.news
         self.spoke, self.patience = replica.spoke, replica.patience
         self.proposal, self.block = replica.proposal, replica.block
         self.parent, self.waiting = replica.blocks.parent, replica.waiting
@@ -103,6 +111,10 @@ class Rules:
     def after_snapshot(self) -> None:
         """Drop references to old blocks, because a snapshot has just moved `final` past them."""
 
+    def turn(self, view: int, height: int = 0) -> int:
+        """Return the argument of `leader` that gives the proposer of a view."""
+        return view
+
     def quorum_of(self, phase: Phase) -> int:
         """Return the weight that a certificate of this phase needs."""
         return self.quorum
@@ -118,6 +130,8 @@ class FaultModel(NamedTuple):
     """The longest delay of a message between honest validators, or None in partial synchrony."""
     crash_percent: int = 0
     crash_resilience: int = 0
+    quorum_percent: int = 0
+    crashes_with_equivocation: bool = True
 
     @classmethod
     def declared(
@@ -131,7 +145,8 @@ class FaultModel(NamedTuple):
         if name and name != "timer_base":
             bound_ns = settings[name] if name in settings else getattr(protocol, name)
         crashes = protocol.crash_percent, protocol.crash_resilience
-        return cls(protocol.resilience, byzantine, bound_ns, *crashes)
+        more = protocol.quorum_percent, protocol.crashes_with_equivocation
+        return cls(protocol.resilience, byzantine, bound_ns, *crashes, *more)
 
     @classmethod
     def of(cls, rules: Rules | None) -> FaultModel:

@@ -368,6 +368,8 @@ def with_baselines() -> list[dict[str, Any]]:
                 ({"kind": "mysticeti"}, normal),
                 ({"kind": "bullshark"}, normal),
                 ({"kind": "tusk"}, normal),
+                ({"kind": "autobahn"}, normal),
+                ({"kind": "alpenglow"}, normal),
             )
         ),
     ]
@@ -435,6 +437,7 @@ PLACES = ("InRegion", "InZone", "OfProvider")
 
 PROTOCOLS_WITH_SETTINGS = (
     "Pbft", "HotStuff", "Tendermint", "Mysticeti", "Bullshark", "Tusk", "OwnProtocol",
+    "Autobahn", "Alpenglow",
 )  # fmt: skip
 
 

@@ -46,7 +46,7 @@ class Timed(Cluster):
 
         self.sent, self.proposed = [], {}
         super().__init__(rules, count, link=link, **({"leaders": "round_robin"} | more))
-        self.leaders_of = self.validators[0].rules.leaders_of
+        self.leaders_of = getattr(self.validators[0].rules, "leaders_of", None)
         self.leader = self.validators[0].rules.leader
         self.start()
         for who in down:

@@ -36,7 +36,7 @@ _FLOODS = ("invalid_signature_flood", "peer_flood", "flood_blocks", "timeout_spa
 _MORE_LOAD = ("agent_spam", "overload_burst")
 _SLOWED = {"throttle": ("uplink", "downlink"), "slow_node": ("cpu", "execution", "shared core")}
 """The stations that a fault slows down."""
-_FIRST_BALLOT = ("pbft", "tendermint", "simplex", "streamlet")
+_FIRST_BALLOT = ("pbft", "tendermint", "simplex", "streamlet", "alpenglow")
 """The protocols that broadcast votes. A double voter sends its false one first, and that counts."""
 _WAITS = {
     "cpu": ("faced waits of up to {} for the CPU", ("slow_node", ANY)),

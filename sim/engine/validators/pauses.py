@@ -15,7 +15,6 @@ from sim.engine.row_stream import RowStream
 from sim.engine.validators.node import Node, core_of
 from sim.monitor.base import kind_of
 from sim.protocol.baselines.hotstuff import HotStuff
-from sim.protocol.baselines.tendermint import Tendermint
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import Proposal, TimeoutMessage, VoteMessage
 from sim.protocol.validator import Validator
@@ -183,9 +182,8 @@ def _leaders(core: Validator | Replica) -> list[int]:
     # An experiment may wrap a validator of the main protocol.
     if not isinstance(core, Replica):
         return [core.leader(core.view), core.leader(core.view + 1)]
-    rules, leader = core.rules, core.electorate.leader
+    rules = core.rules
     if not rules.chained or not type(rules).__module__.startswith("sim.protocol."):
         return []
-    if isinstance(rules, HotStuff):
-        return [leader(core.view // rules.reign), leader((core.view + 1) // rules.reign)]
-    return [leader(core.view + (core.epoch if isinstance(rules, Tendermint) else 0))]
+    views = (core.view, core.view + 1) if isinstance(rules, HotStuff) else (core.view,)
+    return [rules.leader(rules.turn(view, core.epoch)) for view in views]

@@ -95,6 +95,7 @@ def consensus_parameters(scenario: Scenario) -> ConsensusParameters:
         ConsensusParameters,
         consensus,
         timer_max_ns=consensus.longest_timer_ns,
+        leader_window=consensus.leader_reputation.blocks if consensus.leader_reputation else 0,
         state_sync=_state_sync_parameters(scenario),
     )
 

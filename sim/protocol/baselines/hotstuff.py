@@ -39,6 +39,9 @@ class HotStuff(Rules):
         self.locked, self.decided_by = self.final, 0
         self.enter(1)
 
+    def turn(self, view: int, height: int = 0) -> int:
+        return view // self.reign
+
     def upon(self) -> None:
         high, ended = self.high(Vote), self.high(Timeout).view
         # Decide: a three-chain of consecutive views makes its first block final.

@@ -27,8 +27,13 @@ class Mysticeti(DagRules):
         """The first undecided slot: its round, and its place among that round's leaders."""
 
     def after_snapshot(self) -> None:
-        view = self.final.view
-        self.slot = (view, self.leaders_of(view).index(self.final.proposer) + 1)
+        self.resume()
+
+    def resume(self) -> None:
+        """Go on after the last committed leader, whose commit may have changed the leaders."""
+        view, last = self.final.view, self.final.proposer
+        leaders = self.leaders_of(view)
+        self.slot = (view, leaders.index(last) + 1) if last in leaders else (view + 1, 0)
 
     def leaders_of(self, view: int) -> list[int]:
         turns = range(view, view + min(self.leaders, self.n))
@@ -84,8 +89,9 @@ class Mysticeti(DagRules):
         for view, at, decision in reversed(decisions):
             if decision is None:
                 return
-            if isinstance(decision, Block):
-                self.commit(decision.id)
+            if isinstance(decision, Block) and not self.commit_leader(decision):
+                self.resume()
+                return
             self.slot = (view, at + 1) if at + 1 < len(self.leaders_of(view)) else (view + 1, 0)
 
     def decide_directly(self, view: int, leader: int) -> Block | bytes | None:

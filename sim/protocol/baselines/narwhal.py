@@ -62,7 +62,8 @@ class Narwhal(DagRules):
             if self.reaches(chain[-1], anchor) if chain else self.is_supported(anchor):
                 chain.append(anchor)
         for anchor in reversed(chain):
-            self.commit(anchor.id)
+            if not self.commit_leader(anchor):
+                return
 
     def reaches(self, later: Block, anchor: Block) -> bool:
         return any(each.id == anchor.id for each in self.dag.ancestors(later, anchor.view))

@@ -32,6 +32,9 @@ class Tendermint(Rules):
         self.locked: Certificate | None = None
         self.enter(1, self.height)
 
+    def turn(self, view: int, height: int = 0) -> int:
+        return height + view
+
     def upon(self) -> None:
         # Line 49: a quorum of precommits from any round decides. Here later heights count too.
         decided = self.high(Precommit)

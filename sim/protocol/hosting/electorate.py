@@ -48,6 +48,8 @@ class Electorate:
         self.total = sum(self.weights)
         self.faults = model.tolerated(self.total)
         self.quorum = self.total - self.faults - model.crashes(self.total)
+        if model.quorum_percent:
+            self.quorum = (self.total * model.quorum_percent + 99) // 100
         self.loaded = loaded
         zero = digest("equal", self.size, beacon)
         self.genesis = Block(0, 0, 0, 0, bytes(32), QC(0, 0, zero, 0))

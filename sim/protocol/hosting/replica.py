@@ -9,7 +9,7 @@ A replica is also called a core: a validator's state machine, without clock or n
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Final
 
@@ -69,6 +69,7 @@ _EXPIRED: Final = -1
 _MAX_PASSES: Final = 100_000
 """Number of passes over the rules at one instant after which they count as an endless loop."""
 _CONTENTS_KEPT: Final = 512
+_HELD_PER_VALIDATOR: Final = 4
 _ROOM: Final = 16
 """Minimum number of new slots (phase, view and height) between two prunings of old state."""
 _WORDS: Final = 2_048
@@ -111,6 +112,8 @@ class Replica:
         self._polls = 0
         self._awaited: dict[BlockId, None] = {}
         """Blocks whose transactions have been requested."""
+        self._held: dict[tuple[PayloadRef, ...], bool] = {}
+        """The latest answers of `holds`."""
         self._asked: dict[BlockId, None] = {}
         self._stalls = 0
         """Number of repair timers that have expired since the last commit."""
@@ -266,11 +269,13 @@ class Replica:
         *,
         proof: Sequence[Any] = (),
         others: Sequence[BlockId] = (),
+        only: Callable[[PayloadRef], bool] | None = None,
     ) -> bool:
         """Propose a new block on `parent` and `others`, filled with pending transactions.
 
         Return whether the block was proposed in this call. The proposal may have to wait for its
         parents, its transactions or `min_block_interval`. The rules are applied again after that.
+        `only` selects batches, and must not accept one of a gateway after refusing an earlier one.
         """
         if self.spoke(phase, view, height):
             return False
@@ -286,17 +291,19 @@ class Replica:
         wait_ns = below.seen_ns + self.parameters.min_block_interval_ns - self._now_ns
         if wait_ns > 0 and not self.timer(_PACE, wait_ns, parent):
             return False
-        payload = self._draw(below.next_tx) if self.electorate.loaded else ()
+        payload = self.batches(below.next_tx) if self.electorate.loaded else ()
         if payload is None:
             return False
+        if only is not None:
+            payload = tuple([ref for ref in payload if only(ref)])
         on = QC(below.block.epoch, below.block.view, parent, 0)
         block = Block(
             height, view, max(heights) + 1, self.me, parent, on, None, payload, others=tuple(others)
         )
         return self.say(phase, view, block, height, proof=proof)
 
-    def _draw(self, next_tx: tuple[int, ...]) -> tuple[PayloadRef, ...] | None:
-        """Return a new block's transaction batches, or None while they are being requested."""
+    def batches(self, next_tx: tuple[int, ...]) -> tuple[PayloadRef, ...] | None:
+        """Return a block's worth of batches from `next_tx` on, or None while they are requested."""
         if self._drawn_ns != self._now_ns:
             self._out.append(RequestPayload((), 0))
             return None
@@ -352,6 +359,15 @@ class Replica:
             self._awaited[block.id] = None
             self._out.append(RequestPayload(block.payload, 1))
         return False
+
+    def holds(self, refs: tuple[PayloadRef, ...]) -> bool:
+        """Return whether some batches are here. If not, the rules are applied when they are."""
+        if refs and refs not in self._held:
+            if len(self._held) > _HELD_PER_VALIDATOR * self.electorate.size + _ROOM:
+                del self._held[next(iter(self._held))]
+            self._held[refs] = False
+            self._out.append(RequestPayload(refs, 1))
+        return not refs or self._held[refs]
 
     def fetch(self, block_id: BlockId, peer: ValidatorId, above: int) -> None:
         """Ask a peer for a block and its ancestors above a height, unless a snapshot is coming."""
@@ -531,6 +547,8 @@ class Replica:
             self._mempool.add_refs(refs, self.blocks.tip.next_tx, self._out)
             self._drawn_ns = self._now_ns
             return
+        if self._held and event.refs in self._held:
+            self._held[event.refs] = True
         for block_id in list(self._awaited):
             held = self.blocks.held.get(block_id)
             if held is not None and held.block.payload == event.refs:
@@ -573,6 +591,7 @@ class Replica:
         self._arm(REPAIR, None, self.patience(self._stalls - 1))
         self._asked.clear()
         self._awaited.clear()
+        self._held.clear()
         self._stalls += 1
         if self._stalls == 1:
             # There was a commit since the previous repair timer, so nothing is missing.

@@ -111,6 +111,8 @@ class Tallies:
         """The highest (height, view) seen, for the phases passed to `ahead`."""
         self._beyond: dict[Phase, int] = {}
         """The last `above` that was passed to `ahead`, by phase."""
+        self._news: dict[Phase, list[Word]] = {}
+        """The messages that the rules have not fetched yet, for the phases passed to `news`."""
         self.eager = False
         """Whether the rules are applied after every ballot, and not only from a quorum on."""
 
@@ -120,6 +122,7 @@ class Tallies:
         self._quorums, self._high = other._quorums.copy(), other._high.copy()
         self._top, self._beyond = other._top.copy(), other._beyond.copy()
         self._recent = {phase: each.copy() for phase, each in other._recent.items()}
+        self._news = {phase: each.copy() for phase, each in other._news.items()}
 
     # Queries by rules
 
@@ -129,6 +132,15 @@ class Tallies:
         It has the signed messages (`by`), their `weight`, and the `value` that a quorum signed.
         """
         return self.slots.get((phase, view, height), _NOTHING)
+
+    def news(self, phase: Phase) -> list[Word]:
+        """Return the messages of a phase that have arrived since the last call, in any view.
+
+        The phase must hold neither bytes nor blocks. The first call returns nothing.
+        """
+        found = self._news.get(phase, [])
+        self._news[phase] = []
+        return found
 
     def high(self, phase: Phase) -> Certificate:
         """Return the highest certificate of a phase, by height and then view, ignoring NIL.
@@ -236,6 +248,8 @@ class Tallies:
             tally.weight = counted
         if type(value) is not bytes:
             # Only values that are bytes form certificates. The rules evaluate the others.
+            if phase in self._news:
+                self._news[phase].append(word)
             return True
         if not tally.quorum:
             tally.quorum, tally.eager = self.quorum(phase), not isinstance(word, Ballot)

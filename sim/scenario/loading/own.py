@@ -136,6 +136,8 @@ def _wrong_declarations(protocol: type[Rules]) -> Iterator[str]:
         yield f"`{name}.resilience` must be a positive integer, such as 3 for n >= 3f + 1"
     if type(protocol.crash_percent) is not int or not 0 <= protocol.crash_percent < 50:
         yield f"`{name}.crash_percent` must be an integer from 0 to 49"
+    if type(protocol.quorum_percent) is not int or not 0 <= protocol.quorum_percent <= 100:
+        yield f"`{name}.quorum_percent` must be an integer from 0 to 100"
     if type(protocol.crash_resilience) is not int or protocol.crash_resilience < 0:
         yield f"`{name}.crash_resilience` must be an integer, such as 2 for n >= 3f + 2c + 1"
     if not isinstance(protocol.byzantine, bool | None):

@@ -38,6 +38,11 @@ def warnings_of(scenario: Scenario) -> list[str]:
         # The other protocols use stakes as weights, and a quorum of n - f.
         found += [*_effective_cap(scenario), *_liveness(scenario)]
     found += fault_model_warnings(scenario) + stake_warnings(scenario) + latency_warnings(scenario)
+    if scenario.protocol.kind == "autobahn" and scenario.clients and not scenario.clients.batches:
+        found.append(
+            "clients: without `batches`, transactions travel inside the leader's blocks and not in "
+            "Autobahn's lanes, so its throughput is too low; add `clients.batches`"
+        )
     return found + _demand(scenario) + _free_transactions(scenario) + machine_warnings(scenario)
 
 

@@ -14,14 +14,24 @@ from sim.attacks.triggers import ByProbability, ByViews
 from sim.faults.kinds import AmnesiaCrash, FailingDisk, FullDisk, SlowDisk
 from sim.faults.rollout import Rollout
 from sim.scenario.rules.rulebook import Finding, needs
-from sim.scenario.sections.chain import Consensus, LedgerSettings, Quorum, Validators, Weights
+from sim.scenario.sections.chain import (
+    Consensus,
+    LeaderReputation,
+    LedgerSettings,
+    Quorum,
+    Validators,
+    Weights,
+)
 from sim.scenario.sections.checks import Level
 from sim.scenario.sections.protocols import (
     Creto,
     HotStuffSettings,
     Normal,
+    OwnProtocol,
+    PbftSettings,
     Protocol,
     StreamletSettings,
+    is_chained,
 )
 from sim.settings.fields import yaml_key
 from sim.settings.quantities import DURATION
@@ -31,7 +41,6 @@ OF_DISKS = (AmnesiaCrash, SlowDisk, FailingDisk, FullDisk)
 """Faults that affect a validator's persistent state."""
 _CONSENSUS: Mapping[str, str] = {
     "epoch_blocks": "no epochs",
-    "leader_reputation": "no leader reputation",
     "fair_queueing": "no fair queueing by stake",
     "shut_out_ns": "no rule for shutting peers out",
     "late_vote_leaders": "no attendance",
@@ -93,6 +102,13 @@ def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
     has = dict(_CONSENSUS)
     if isinstance(protocol, StreamletSettings):
         has |= _BY_THE_CLOCK
+    if isinstance(protocol, PbftSettings):
+        has["leader_reputation"] = "no leader reputation, since its primary stays until it fails"
+    elif isinstance(protocol, OwnProtocol):
+        has["leader_reputation"] = "no leader reputation"
+    elif consensus.leader_reputation not in (None, LeaderReputation()) and is_chained(protocol):
+        message = _only(protocol.kind, "no votes in its blocks, and goes by failed turns")
+        yield ("consensus", "leader_reputation", "blocks"), message
     for name in _asked_for(consensus, Consensus, has):
         yield ("consensus", yaml_key(name)), _only(protocol.kind, has[name])
 

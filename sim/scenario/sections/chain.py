@@ -139,11 +139,13 @@ Dissemination: TypeAlias = Annotated[Star | Tree | Gossip | Mesh, ByKind()]
 
 @settings
 class LeaderReputation:
-    """Members that have not voted lately are skipped as leaders, as in DiemBFT and Carousel."""
+    """Members that have not voted lately are skipped as leaders, as in DiemBFT and Carousel. The
+    baselines skip those whose turn has failed, and the DAGs those without recent blocks."""
 
     blocks: Annotated[int, Count(1, 1_000)] = 5
     """A member keeps its turn if one of this many latest committed blocks holds a vote of it. With
-    fewer blocks, dead leaders are skipped sooner, but so are slow ones."""
+    fewer blocks, dead leaders are skipped sooner, but so are slow ones. In a DAG protocol, it needs
+    a final block in one of this many rounds. The other baselines have no use for this key."""
 
 
 @settings

@@ -76,6 +76,31 @@ class SimplexSettings:
     kind: Literal["simplex"]
 
 
+@settings
+class AlpenglowSettings:
+    """Alpenglow's Votor. A block is final after one round of votes of 80 % of the stake, or two
+    rounds of 60 %. Its block time is `consensus.min_block_interval`."""
+
+    kind: Literal["alpenglow"]
+    window: Annotated[int, Count(1, 4)] | None = None
+    """Number of consecutive slots with the same leader. Default: 4, as in its authors' code."""
+
+
+@settings
+class AutobahnSettings:
+    """Autobahn, in which every validator has a lane of batches, and a block is a cut of them."""
+
+    kind: Literal["autobahn"]
+    parallel_slots: Annotated[int, Count(1, 16)] | None = None
+    """Number of slots that may be undecided at once. Default: 4, as in its authors' runs."""
+    optimistic_tips: Annotated[bool, Flag()] | None = None
+    """Whether a cut includes cars that have no proof of availability yet. That saves two message
+    delays, but voters must wait for those batches. Default: false."""
+    fast_path_wait_ns: Annotated[int, duration("0 s", "1 h")] | None = None
+    """Time for which a leader with a quorum of votes waits for all the others. Keep it well below
+    `consensus.timer_base`. Default: 200 ms, as in its authors' run with a partition."""
+
+
 GcDepth: TypeAlias = Annotated[int, Count(8, 64)]
 
 
@@ -138,6 +163,8 @@ Protocol: TypeAlias = Annotated[
     | TendermintSettings
     | StreamletSettings
     | SimplexSettings
+    | AlpenglowSettings
+    | AutobahnSettings
     | MysticetiSettings
     | BullsharkSettings
     | TuskSettings

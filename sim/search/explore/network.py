@@ -307,8 +307,14 @@ class SmallNetwork:
         """Return True if no commit is due: a timer fired early, and the protocol needs clocks.
 
         Nor is one due after timers have expired at once for many views, which lets them grow, or if
-        light faulty validators take more turns to lead than their stake gives.
+        light faulty validators take more turns to lead than their stake gives. Some protocols
+        tolerate their further crashes only without equivocation, which any liar may have tried.
         """
+        if not self.model.crashes_with_equivocation and (liars := liars_of(schedule)):
+            weights = self.weights or (1,) * self.size
+            faulty = sum(weights[each] for each in {*liars, *faulty_of(schedule)})
+            if faulty > self.model.tolerated(sum(weights)):
+                return True
         by_heads = self.model.tolerated(self.size) + self.model.crashes(self.size)
         if self.weights and len(faulty_of(schedule)) > by_heads:
             return True

@@ -194,6 +194,8 @@ class Explored(Answer):
         if self.model.crash_percent:
             crashed = plural(sum(each.with_crashes for each in self.lanes), "schedule")
             lines.append(f"In {crashed}, more than f validators were Byzantine or had crashed.")
+            if not self.model.crashes_with_equivocation:
+                lines.append("Those with a Byzantine validator were checked only for safety.")
         if alarms := sum(each.false_alarms for each in self.lanes):
             lines.append(f"{plural(alarms, 'stall')} ended once messages left the lockstep.")
         no_proof = f"{NO_PROOF}, and only drawn schedules had that many."

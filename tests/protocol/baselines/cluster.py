@@ -7,6 +7,7 @@ keys allow. Everything is a pure function of the seed.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from functools import partial
 from random import Random
 from typing import Any
@@ -22,6 +23,7 @@ from sim.protocol.events import BlocksReceived, MessageReceived
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import BlocksResponse, Message, with_signatures
+from sim.protocol.rules import FaultModel
 from tests.protocol.harness import MS, Link, Network, draw, settings, sign
 
 KINDS = {each.__name__.lower(): each for each in (HotStuff, Pbft, Simplex, Streamlet, Tendermint)}
@@ -45,11 +47,14 @@ class Cluster(Network):
         leaders: str = "weighted",
         stakes: Iterable[int] = (),
         timer_ms: int = 0,
+        model: FaultModel | None = None,
+        consensus: dict[str, Any] | None = None,
         **own: Any,
     ) -> None:
         timer = (timer_ms or TIMER_MS.get(kind, 400)) * MS
         parameters = settings(timer_base_ns=timer, timer_max_ns=4 * timer, sync_blocks=8)
-        electorate = Electorate(list(stakes) or [1] * count, seed, leaders)
+        parameters = replace(parameters, **(consensus or {}))
+        electorate = Electorate(list(stakes) or [1] * count, seed, leaders, model)
         rules, own = KINDS.get(kind, kind), {"checkpoint_interval": 4} | own
         cores = {i: Replica(i, parameters, electorate, rules, own) for i in range(count)}
         super().__init__(count, parameters=parameters, link=link, validators=cores)

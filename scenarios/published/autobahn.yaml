@@ -1,0 +1,33 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/1
+title: Autobahn as published, in four regions of the United States
+question: >-
+  What are the latency and the throughput with the settings of neilgiri/autobahn-artifact, branch
+  autobahn?
+seed: 1
+duration: 3 s
+
+protocol: {kind: autobahn, optimistic_tips: true}
+network:
+  bandwidth: 10 Gbit/s
+  # Google's us-east5 and us-west4.
+  regions:
+    columbus: {latitude: 39.96, longitude: -83.0}
+    las-vegas: {latitude: 36.17, longitude: -115.14}
+signatures: {kind: ed25519}
+validators:
+  count: 4
+  placement: [gcp:us-east1, columbus, gcp:us-west1, las-vegas]
+consensus:
+  timer_base: 5 s
+  timer_backoff: 1
+  leader: round_robin
+  max_block_transactions: 1000000000
+clients:
+  rate: 100000 /s
+  size: 512 B
+  batches: {size: 500 kB, age: 20 ms, tcp: {nagle: true}}
+
+expect:
+  - safety: held
+  - {metric: transactions_committed, at_least: 1000}

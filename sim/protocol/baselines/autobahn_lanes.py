@@ -1,0 +1,132 @@
+"""Autobahn's data layer (section 5.1 of the paper): every validator has a lane of its own batches.
+
+A car names the next batches of a lane. A validator votes for it once it holds them, and more than f
+votes are a proof of availability. Lanes grow whether or not consensus makes progress. A place in a
+lane is the number of its owner's next transaction.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from sim.protocol.rules import Ballot, Certificate, Rules, Word
+from sim.protocol.types import PayloadRef
+from sim.protocol.words import FARTHEST, Phase
+
+if TYPE_CHECKING:
+    from sim.protocol.hosting.replica import Replica
+
+_POLL_NS = 5_000_000
+"""How often an idle lane looks for a new batch. While nothing is committed, it does so less often,
+because each look at a long backlog slows the simulation."""
+_LONGEST_LIFE = 256
+"""The most slots for which a car asks to be kept, besides those of every message."""
+
+
+class Car(Word):
+    """Batches as (first transaction, last transaction, bytes), with the lane's latest proof of
+    availability attached. A car without batches only announces that proof."""
+
+    holds = tuple[tuple[int, int, int], ...]
+
+
+class Stored(Ballot):
+    """A vote for a car, sent to the lane's owner. Its view is (place after the car) x n + lane."""
+
+
+class Lanes(Rules):
+    """A validator's own lane, and what it knows of the others."""
+
+    def __init__(self, replica: Replica) -> None:
+        super().__init__(replica)
+        self.batches, self.holds = replica.batches, replica.holds
+        self._blocks, self._is_loaded = replica.blocks, replica.electorate.loaded
+
+    def start(self) -> None:
+        self.tips = [0] * self.n
+        """The place that each lane has reached with its latest car, certified or not."""
+        self.available: dict[int, Certificate] = {}
+        """The latest proof of availability of each lane."""
+        self._unanswered: dict[int, Word] = {}
+        self._cars = self._polls = self._life = 0
+        self._moved = (self.final, 0)
+        """The final block at the last look for batches, and when it was first seen."""
+        self._awaited: tuple[int, int] | None = None
+        """The view and height of the votes that this validator's latest car waits for."""
+
+    def quorum_of(self, phase: Phase) -> int:
+        return self.f + 1 if phase is Stored else self.quorum
+
+    def certified(self, lane: int) -> int:
+        """Return the place up to which a lane is known to be available."""
+        proof = self.available.get(lane)
+        return max(self._blocks.tip.next_tx[lane], proof.view // self.n if proof else 0)
+
+    def open_proofs(self) -> list[Certificate]:
+        """Return the proofs of availability that reach beyond the final block."""
+        final = self._blocks.tip.next_tx
+        proofs = sorted(self.available.items())
+        return [proof for lane, proof in proofs if proof.view // self.n > final[lane]]
+
+    def note_proofs(self, word: Word) -> None:
+        """Keep the proofs of availability that are attached to a message."""
+        for proof in word.proof:
+            if isinstance(proof, Certificate) and proof.phase is Stored:
+                place, lane = divmod(proof.view, self.n)
+                if place > self.certified(lane):
+                    self.available[lane] = proof
+
+    def run_lanes(self) -> None:
+        """Vote for the cars whose batches are here, and extend this validator's lane."""
+        for car in self.news(Car):
+            self.note_proofs(car)
+            if car.value and car.view >= self._unanswered.get(car.by, car).view:
+                self._unanswered[car.by] = car
+                self.tips[car.by] = max(self.tips[car.by], car.value[-1][1] + 1)
+        for lane, car in list(self._unanswered.items()):
+            refs = tuple(PayloadRef(lane, *each) for each in car.value)
+            if self._continues(refs, self.certified(lane)) and self.holds(refs):
+                del self._unanswered[lane]
+                self.say(Stored, (refs[-1].last + 1) * self.n + lane, height=car.height, to=lane)
+        if self._is_loaded:
+            self._extend()
+
+    def _continues(self, refs: tuple[PayloadRef, ...], place: int) -> bool:
+        """Return whether batches follow the certified part of their lane without a gap."""
+        for ref in refs:
+            if not 0 <= ref.first <= min(place, ref.last):
+                return False
+            place = ref.last + 1
+        return place * self.n < FARTHEST
+
+    def _extend(self) -> None:
+        """Send the next car once the last one is certified or final, or a timer has expired."""
+        proof = None
+        if self._awaited is not None:
+            proof = self.said(Stored, *self._awaited).certificate
+            if proof is not None:
+                self.available[self.me] = proof
+            is_open = self._awaited[0] // self.n > self.certified(self.me)
+            if is_open and not self.timer("car", self.patience(), self._cars):
+                return
+        elif not self.timer("lane", _POLL_NS, self._polls):
+            return
+        places = [FARTHEST] * self.n
+        places[self.me] = self.certified(self.me)
+        if (refs := self.batches(tuple(places))) is None:
+            return
+        if self._awaited is not None and proof is None:
+            # Messages are dropped 16 slots after their height, which a distant lane may exceed.
+            self._life = min(2 * self._life + 16, _LONGEST_LIFE)
+        height = self.final.height + 1 + self._life
+        if refs or proof:
+            self._cars += 1
+            value = tuple((ref.first, ref.last, ref.size_bytes) for ref in refs)
+            self.say(Car, self._cars, value, height, proof=[self.available.get(self.me)])
+        self._awaited = ((refs[-1].last + 1) * self.n + self.me, height) if refs else None
+        if not refs:
+            if self._moved[0] is not self.final:
+                self._moved = (self.final, self.now_ns)
+            self._polls += 1
+            pause_ns = min(max(_POLL_NS, (self.now_ns - self._moved[1]) // 64), 16 * _POLL_NS)
+            self.timer("lane", pause_ns, self._polls)

@@ -34,6 +34,7 @@ _LEAST_POINTS = 3
 def curve(
     *scenarios: ScenarioLike,
     vary: Mapping[str, Iterable[Any]] | None = None,
+    labels: str | Sequence[str] = (),
     beside: Any = None,
     where: Mapping[str, object] | None = None,
     points: int = 8,
@@ -54,6 +55,8 @@ def curve(
             one curve, or one for each point of its sweep.
         vary: Settings with several values, such as `{"validators.count": [4, 10]}`. Every
             combination is a curve.
+        labels: The names of the curves, one for each and in their order. The default is the
+            scenarios' names and the values that vary.
         beside: Measured points to add: the path of a table, a data frame, or a dict with `file`
             and other keys of a table file, such as `columns`.
         where: Keeps the rows of `beside` that have these values, such as `{"system": "tusk"}`.
@@ -84,10 +87,12 @@ def curve(
         loaded = [load_scenario(each) for each in scenarios]
         measured = [] if beside is None else read_points(beside, where)
         axes = {key: [v] if isinstance(v, str) else list(v) for key, v in (vary or {}).items()}
-        curves = labelled(loaded, axes)
+        names = [labels] if isinstance(labels, str) else list(labels)
+        curves = labelled(loaded, axes, names)
         loads, colours = list(map(own_load, curves.values())), paired(measured, curves)
         statistic = statistic or (measured[0].statistic if measured else "mean")
-        asked = {"points": points, "statistic": statistic, "replicates": replicates}
+        asked: dict[str, Any] = {"points": points, "statistic": statistic, "replicates": replicates}
+        asked |= {"labels": names} if names else {}
         folder = folder_for(out, loaded[0], "curve", *curves.values(), loads, measured, asked)
         table = None if beside is None else _stored_table(beside)
         work.begin("curve", folder, *loaded, vary=axes, beside=table, where=where, **asked)
@@ -122,7 +127,8 @@ def fit(
         costs: The keys of `clients.costs` to fit: "receive", "execute", "delay", and one of
             "verify", "hash_per_kib" and "store_per_kib". The others keep the scenario's values, and
             are 0 if it has no costs. In place of "delay", "message" fits the CPU time of a
-            consensus message, `validators.process.receive`.
+            consensus message, `validators.process.receive`. "window" fits
+            `clients.batches.tcp.max_window` to the highest throughput of the smallest size.
         size: The number of validators whose points the fit sees, or several. The default is the
             scenario's.
         crashed: Whether the crashed validators of the table are the "first" or the "last" ones of

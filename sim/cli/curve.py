@@ -33,13 +33,17 @@ _Vary = Annotated[
     list[str] | None,
     _repeated("--vary", "KEY=A,B", "One curve for each value: --vary validators.count=4,10."),
 ]
+_Labels = Annotated[
+    list[str] | None,
+    _repeated("--label", "TEXT", "The name of a curve: give one for each, in order."),
+]
 _Costs = Annotated[
     list[str] | None,
     _repeated(
         "--cost",
         "NAME",
-        "A cost to fit: receive, verify, hash_per_kib, store_per_kib, execute, delay or message. "
-        "Default: verify and delay.",
+        "A cost to fit: receive, verify, hash_per_kib, store_per_kib, execute, delay, message or "
+        "window. Default: verify and delay.",
     ),
 ]
 _Sizes = Annotated[
@@ -58,6 +62,7 @@ def curve(
         typer.Argument(metavar="SCENARIO...", help="Scenario files or names; one curve for each."),
     ],
     vary: _Vary = None,
+    label: _Labels = None,
     beside: Annotated[
         str | None, typer.Option(metavar="FILE", help="A table of measured points to add.")
     ] = None,
@@ -94,7 +99,7 @@ def curve(
         sim.curve, *(load(each, set_, seed) for each in scenarios), vary=_axes(vary),
         beside=beside and table_keys(beside, table), where=_conditions(where), points=points,
         statistic=statistic, replicates=replicates, out=out, workers=pool, budget=budget, csv=csv,
-        json=json,
+        json=json, labels=label or (),
     )  # fmt: skip
 
 

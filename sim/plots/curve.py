@@ -15,9 +15,7 @@ if TYPE_CHECKING:
 
 COLUMN_INCHES = 3.33
 """The width of a column in the templates of ACM and USENIX, which also fits that of IEEE."""
-_HEADROOM = 3.0
-"""The latency axis ends at this multiple of the highest latency at a knee."""
-_LOGARITHMIC = 15
+_LOGARITHMIC = 6
 """The latency axis is logarithmic if its end is more than this multiple of the lowest latency."""
 _LEGEND_CHARACTERS = 60
 """The characters that fit into a row of the legend, where a marker counts as six."""
@@ -46,20 +44,19 @@ class Line(NamedTuple):
 def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -> Figure:
     """Draw simulated curves as lines, measured points as hollow markers, and a ring at each knee.
 
-    The latency of an overload grows without limit, so the axis may end below the last points.
-    A line then leaves the figure, and a measured point becomes an arrow at its upper edge.
+    The axes hold every point. The latency of an overload may be many times that at the knee, and
+    its axis is then logarithmic.
     """
     from matplotlib.ticker import LogLocator, NullFormatter
 
     lines = [line for line in lines if line.marks]
     labels = [line.label for line in lines if line.label]
-    columns = max(1, _LEGEND_CHARACTERS // (6 + max(map(len, [*labels, "off the scale"]))))
+    columns = max(1, _LEGEND_CHARACTERS // (6 + max(map(len, [*labels, "measured"]))))
     entries = len(labels) + 1 + any(line.is_measured and not line.label for line in lines)
     rows = -(-entries // columns)
     figure, (axes,) = new_figure("", size=(COLUMN_INCHES, 2.2 + 0.13 * rows), ax=ax)
     highest = max((mark.ms for line in lines for mark in line.marks), default=1.0)
-    knees = max(((line.knee or line.marks[-1]).ms for line in lines), default=1.0)
-    top_ms = 1.08 * min(highest, _HEADROOM * knees)
+    top_ms = 1.08 * highest
     unit, scale = ("s", 1000) if top_ms >= 3000 else ("ms", 1)
     for line in lines:
         _draw(axes, line, scale)
@@ -76,13 +73,6 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
         axes.set(ylim=(0.7 * lowest / scale, 1.2 * top_ms / scale), yscale="log")
         axes.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
         axes.yaxis.set_minor_formatter(NullFormatter())
-    top = axes.get_ylim()[1] * scale
-    measured = [line for line in lines if line.is_measured]
-    if above := [(line, mark) for line in measured for mark in line.marks if mark.ms > top]:
-        for line, mark in above:
-            _draw_arrow(axes, mark.per_s, COLOURS[line.look % len(COLOURS)])
-        axes.plot([], [], marker=r"$\uparrow$", ms=6, mew=0.3, label="off the scale", **key)
-        entries += 1
     axes.set_xlabel("Committed transactions per second")
     axes.set_ylabel(f"{statistic.capitalize()} latency ({unit})")
     axes.xaxis.set_major_formatter(lambda x, _: compact(round(x)) if x >= 1000 else thousands(x))
@@ -98,12 +88,6 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
     elif lines:
         axes.legend(**look)
     return figure
-
-
-def _draw_arrow(axes: Axes, rate: float, colour: str) -> None:
-    """Point upwards at the upper edge of the axes, at this rate."""
-    arrow = {"arrowstyle": "->", "color": colour, "lw": 0.8, "shrinkB": 0}
-    axes.annotate("", (rate, 1), (rate, 0.88), axes.get_xaxis_transform(), arrowprops=arrow)
 
 
 def _draw(axes: Axes, line: Line, scale: float) -> None:

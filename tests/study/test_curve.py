@@ -20,6 +20,7 @@ from sim.search.curve.measured import read_points
 from sim.search.curve.samples import Sample
 from sim.search.curve.testbeds import Testbed as Bed
 from sim.search.curve.variants import labelled
+from sim.search.curve.window import with_window
 
 NET: dict[str, Any] = {
     "name": "net",
@@ -324,6 +325,58 @@ def test_a_fit_that_only_adds_a_constant_to_one_curve_says_so(tmp_path: Path) ->
     assert all(each.within for each in fit.unseen)
     assert any("`delay` is 90 % of the lowest measured latency" in note for note in fit.notes)
     assert any("hardly test the fit" in note for note in fit.notes)
+
+
+WINDOWED = NET | {
+    "clients": {"rate": "1000 /s", "batches": {"size": "50 kB", "acknowledged": True, "tcp": {}}},
+    "duration": "2 s",
+}
+
+
+def test_a_connection_carries_one_window_per_round_trip() -> None:
+    """Each of four validators sends 100 kB in 80 ms, in transactions of 512 B."""
+    scenario = sim.load_scenario(WINDOWED).set({"duration": "4 s", "clients.rate": "15000 /s"})
+    sample = runs.simulate(with_window(scenario, 100_000), 0)
+    assert sample.committed == pytest.approx(4 * 100_000 / 0.08 / 512, rel=0.12)
+
+
+@pytest.mark.parametrize("sizes", [[4], [4, 16]])
+def test_a_window_limits_small_networks_and_the_cpu_large_ones(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, sizes: list[int]
+) -> None:
+    def capacity(count: int, window: int, verify_ns: int) -> float:
+        return min(count * window / 0.1 / 512, 4e9 / max(verify_ns, 1))
+
+    def simulate(scenario: Any, replicate: int) -> Sample:
+        clients, count = scenario.clients, scenario.validators.count
+        most = capacity(count, clients.batches.tcp.max_window_bytes, clients.costs.verify_ns)
+        return queue(clients.rate_nhz / 1e9, most)
+
+    monkeypatch.setattr(runs, "simulate", simulate)
+    rows = [
+        (count, sample.offered, sample.committed, sample.latency_ms["mean"])
+        for count in (4, 6, 16, 32)
+        for most in [capacity(count, 500_000, 40_000)]
+        for sample in [queue(share * most, most) for share in (0.3, 0.7, 0.98, 1.3)]
+    ]
+    table = pl.DataFrame(rows, ["validators", "offered", "committed", "latency_ms"], orient="row")
+    costs = ["window", "verify"][: len(sizes)]
+    fit = sim.fit(WINDOWED, table, costs=costs, size=sizes, out=tmp_path, **QUIET)
+    assert fit.window_bytes == pytest.approx(500_000, rel=0.03)
+    knees = [each.within for each in fit.unseen if each.quantity == "knee"]
+    assert knees == ([True, False, False] if len(sizes) == 1 else [True, True])
+    assert any("one size cannot show how far" in note for note in fit.notes) == (len(sizes) == 1)
+
+
+@pytest.mark.usefixtures("formula")
+def test_curves_take_the_given_labels(tmp_path: Path) -> None:
+    scenario = sim.load_scenario(NET).set({"clients.costs": {"verify": "100 us"}})
+    asked = {"vary": {"validators.count": [4, 7]}, "points": 3, "replicates": 1, "out": tmp_path}
+    curves = sim.curve(scenario, labels=["small", "$7_x$"], **asked, **QUIET)
+    assert list(curves.knees) == ["small", "$7_x$"]
+    for wrong in (["one"], ["same", "same"], ["a", " "]):
+        with pytest.raises(ValueError, match=r"one label for each curve.*`7 validators`"):
+            sim.curve(scenario, labels=wrong, **asked, **QUIET)
 
 
 def test_another_kind_keeps_the_stated_keys_and_not_the_old_defaults() -> None:

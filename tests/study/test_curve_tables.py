@@ -53,12 +53,15 @@ def test_measured_points_take_the_colour_of_the_protocol_that_they_name() -> Non
     assert list(paired(measured, curves).values()) == [1, 2, 0, 3]
 
 
-def test_a_measured_point_above_the_figure_becomes_an_arrow() -> None:
-    table = {"tps": [1_000, 8_000, 8_200], "latency_ms": [190, 230, 1_400]}
+@pytest.mark.parametrize(("overloaded_ms", "scale"), [(900, "linear"), (2_400, "log")])
+def test_the_axes_hide_no_point(overloaded_ms: int, scale: str) -> None:
+    table = {"tps": [1_000, 8_000, 8_200], "latency_ms": [190, 230, overloaded_ms]}
     (series,) = read_points(pl.DataFrame(table))
     (axes,) = plot_curves([measured_line("", series, 0)], "mean").axes
-    assert axes.get_ylim()[1] < 1_400
-    assert [each.xy for each in axes.texts] == [(8_200, 1)]  # type: ignore[attr-defined]
+    low, high = axes.get_ylim()
+    assert low < 190 < overloaded_ms < high
+    assert axes.get_xlim()[1] > 8_200
+    assert axes.get_yscale() == scale
 
 
 @pytest.mark.parametrize(("typo", "role"), [("througput", "committed"), ("nodse", "validators")])

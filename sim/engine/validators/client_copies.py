@@ -166,7 +166,8 @@ class BatchCopies:
         else:
             self._leaving.append((lane.free_ns, flow, pair, size))
         if route.connection is None and (tcp := self._tcp):
-            route.connection = Connection(tcp.initial_window, nagle=tcp.nagle)
+            most = tcp.max_window_bytes
+            route.connection = Connection(tcp.initial_window, nagle=tcp.nagle, max_bytes=most)
         if route.connection is not None:
             trip_ns = 2 * self._medians_ns[here][there]
             if (let_ns := route.connection.send(now, size, trip_ns, batch.filled_ns)) > left_ns:

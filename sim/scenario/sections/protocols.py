@@ -212,6 +212,9 @@ class Tcp:
     nagle: Annotated[bool, Flag()] = True
     """Whether the end of a batch waits for the next batch or an acknowledgement, as it does without
     `TCP_NODELAY`."""
+    max_window_bytes: Annotated[int, size("1460 B", "1 GiB")] | None = None
+    """Most unacknowledged data on one connection, which therefore carries at most this much per
+    round trip. `creto-sim fit --cost window` finds it. Default: no limit."""
 
 
 @settings

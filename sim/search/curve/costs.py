@@ -21,14 +21,15 @@ from sim.scenario.hardware import hardware_of
 from sim.search.curve.knee import NEAR_KNEE, CurvePoint, knee_of
 from sim.search.curve.runs import CurveRuns, Trace
 from sim.search.curve.testbeds import MESSAGE, Testbed, with_costs
+from sim.search.curve.window import WINDOW
 from sim.search.errors import Unworkable
 from sim.settings.spellings import hint
 from sim.world.crypto import schemes
 from sim.world.crypto.costs import load_costs
 
 _CHECKS = ("verify", "hash_per_kib", "store_per_kib")
-COSTS = ("receive", *_CHECKS, "execute", "delay", MESSAGE)
-"""The costs that can be fitted. All but the last are keys of `clients.costs`."""
+COSTS = ("receive", *_CHECKS, "execute", "delay", MESSAGE, WINDOW)
+"""The costs that can be fitted. All but the last two are keys of `clients.costs`."""
 MOST_COSTS = 3
 _GUESSED_USE = 0.3
 """The utilisation at the highest load that a cost starts from, if no knee determines it."""
@@ -68,12 +69,16 @@ class CostSolver:
     testbeds: Sequence[Testbed]
     runs: CurveRuns
     replicates: int
+    explained: Testbed | None = None
+    """The curve whose knee comes from the window, and so says nothing about the costs."""
 
     def __post_init__(self) -> None:
         self._per_message = MESSAGE in self.names
         self.names = ["delay" if name == MESSAGE else name for name in self.names]
+        self.names = [name for name in self.names if name != WINDOW]
         self._cpu = [name for name in self.names if name != "delay"]
-        self._kneed = [each for each in self.testbeds if each.knee and self._cpu]
+        open_ = [each for each in self.testbeds if each is not self.explained]
+        self._kneed = [each for each in open_ if each.knee and self._cpu]
         if "receive" in self.names and not self._kneed:
             raise Unworkable(
                 "`receive` shows only in the knee, and the measured points end before it: "
@@ -166,7 +171,7 @@ class CostSolver:
         """Return each simulated knee divided by the measured one."""
         found = []
         for testbed, trace in zip(self.testbeds, traces, strict=True):
-            if testbed.knee:
+            if testbed.knee and testbed is not self.explained:
                 knee = knee_of(trace.points)
                 found.append(knee.committed / _knee_per_s(testbed) if knee else 1.0)
         return found

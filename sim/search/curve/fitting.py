@@ -32,6 +32,7 @@ from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveRuns
 from sim.search.curve.samples import STATISTICS, own_load, significant
 from sim.search.curve.testbeds import TOLERANCE, Check, Crashed, Testbed, with_costs
+from sim.search.curve.window import WINDOW, fitted_window, with_window
 from sim.search.errors import Unworkable
 from sim.search.work import Work
 from sim.settings.document import written
@@ -64,6 +65,8 @@ class Fit(Answer):
     """The folder with `fitted.yaml`, `fit.csv`, `fit.pdf`, `fit.svg` and `fit.png`."""
     notes: tuple[str, ...] = ()
     """Reasons for caution, in sentences."""
+    window_bytes: int | None = None
+    """The fitted TCP window, if `window` is among the costs."""
 
     @property
     def unseen(self) -> list[Check]:
@@ -72,7 +75,8 @@ class Fit(Answer):
 
     def values(self) -> dict[str, Any]:
         """Return the fitted costs."""
-        return {"costs_ns": self.costs_ns}
+        window = {"window_bytes": self.window_bytes} if self.window_bytes else {}
+        return {"costs_ns": self.costs_ns, **window}
 
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return the frame `fit`, with one row for each check."""
@@ -105,9 +109,10 @@ class Fit(Answer):
 
     def summary(self) -> list[tuple[str, str]]:
         """Return the costs, the errors of the fit and of mere copying, and the numbers of runs."""
-        costs = ", ".join(f"{name}: {amount(ns, 'ns')}" for name, ns in self.costs_ns.items())
+        costs = [f"{name}: {amount(ns, 'ns')}" for name, ns in self.costs_ns.items()]
+        costs += [f"window: {self.window_bytes / 1000:,g} kB"] if self.window_bytes else []
         return [
-            ("costs", costs),
+            ("costs", ", ".join(costs)),
             ("seen", _errors_text([each for each in self.checks if each.seen])),
             ("unseen", _errors_text(self.unseen)),
             *([("copying", _errors_text(_copies(self.unseen)))] if self.unseen else []),
@@ -220,6 +225,17 @@ def _weak_evidence(costs: dict[str, int], checks: Sequence[Check]) -> Iterator[s
         yield "Copying the seen measurements predicts more unseen values than the simulation does."
 
 
+def _one_limit(names: Sequence[str], seen: Sequence[Testbed]) -> Iterator[str]:
+    """Yield a note if the knee grows with the network, although no measurement has shown that."""
+    growing = [name for name in names if name in ("receive", WINDOW)]
+    if growing and sum(each.knee is not None for each in seen) == 1:
+        yield (
+            f"With `{growing[0]}`, the knee grows with the number of validators, but one size "
+            "cannot show how far. The knee of a larger network may be no higher than the measured "
+            "one. Fit to two sizes with `--size`."
+        )
+
+
 def _capacity_cautions(curves: dict[MeasuredCurve, tuple[CurvePoint, ...]]) -> Iterator[str]:
     """Yield a note where the knees agree, but the simulation carries far more beyond its knee."""
     for series, points in curves.items():
@@ -245,7 +261,17 @@ def make_fit(
     """Fit the named costs, predict the other curves, and write the results. Raises Unworkable."""
     count = replicates or scenario.replicates
     runs = CurveRuns(work, [each.scenario for each in seen + unseen])
-    found, traces = CostSolver(names, seen, runs, count).solve()
+    window = smallest = None
+    if WINDOW in names:
+        # The fewer the validators, the more each of their connections carries.
+        seen = sorted(seen, key=lambda each: each.scenario.validators.count)
+        window = fitted_window(seen[0], runs, count)
+        seen, unseen = (
+            [replace(each, scenario=with_window(each.scenario, window)) for each in testbeds]
+            for testbeds in (seen, unseen)
+        )
+        scenario, smallest = with_window(scenario, window), seen[0]
+    found, traces = CostSolver(names, seen, runs, count, smallest).solve()
     fitting = len(runs.asked)
     # The places of crashed validators among the leaders, and so the latency, vary by seed.
     crashing = replicates or max(count, REPLICATES)
@@ -258,7 +284,7 @@ def make_fit(
         curves[testbed.series] = tuple(sorted(points, key=lambda point: point.load))
     notes = [note for each in traces for note in cautions(each.label, each.scenario, each.points)]
     notes += [note for each in curves for note in (*each.account, *each.notes)]
-    notes += [*_cautions(found, checks), *_weak_evidence(found, checks)]
+    notes += [*_cautions(found, checks), *_weak_evidence(found, checks), *_one_limit(names, seen)]
     fit = Fit(
         found,
         with_costs(scenario, found),
@@ -267,6 +293,7 @@ def make_fit(
         (fitting, len(runs.asked) - fitting),
         work.path,
         (*dict.fromkeys(notes), *_capacity_cautions(curves)),
+        window,
     )
     file, table = work.path / "fitted.yaml", work.path / "fit.csv"
     write_text(file, written(seen_from(work.path, to_plain(fit.scenario))))

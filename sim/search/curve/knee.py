@@ -144,6 +144,9 @@ def next_loads(points: Sequence[CurvePoint], wanted: int) -> list[float]:
         return []  # A machine is overloaded however few transactions there are.
     if not any(behind):
         limit = loads[-1] / max(points[-1].busiest.utilisation, 0.01)
+        if limit > 5 * loads[-1] and knee_of(points):
+            # The knee is already behind, at a limit that no utilisation shows.
+            limit = _OVERLOAD * loads[-1]
         if higher := fresh([_OVERLOAD * max(limit, loads[-1])], _FINEST):
             return higher
     elif loads[at := behind.index(True)] > 2 * loads[at - 1] > full / _OVERLOAD * 2:

@@ -32,6 +32,7 @@ _LATENCIES = 6
 _LATENCIES_WITH_CRASHES = 16
 """Timeouts make commits rare and irregular, so runs with crashes last longer."""
 _LONGEST_S = 3_600
+_BEYOND = 1.6
 
 
 class Check(NamedTuple):
@@ -99,6 +100,10 @@ class Testbed:
         loads = [self.load(row) for row in self.rows or self.series.points[:1]]
         scenario, series = with_costs(self.scenario, costs), self.series
         wanted = 0 if self.knee and to_knee else None
+        batches = scenario.clients and scenario.clients.batches
+        if wanted == 0 and batches and batches.tcp and batches.tcp.max_window_bytes:
+            # No utilisation shows this limit, so the search would overshoot it many times over.
+            loads += [_BEYOND * loads[-1]]
         return Trace(series.network, scenario, series.statistic, replicates, loads, wanted)
 
     def latencies_ms(self, trace: Trace) -> list[float | None]:

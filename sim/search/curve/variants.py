@@ -19,11 +19,12 @@ MOST_CURVES = 3 * len(COLOURS)
 
 
 def labelled(
-    scenarios: Sequence[Scenario], axes: Mapping[str, Sequence[Any]]
+    scenarios: Sequence[Scenario], axes: Mapping[str, Sequence[Any]], labels: Sequence[str] = ()
 ) -> dict[str, Scenario]:
     """Return the scenario of each curve by its label.
 
-    Each point of a sweep is a curve, with each combination of the values in `axes`.
+    Each point of a sweep is a curve, with each combination of the values in `axes`. `labels`
+    replace those that are made from the scenarios' names and these values.
     """
     points = [(scenario.name, point) for scenario in scenarios for point in scenario.points()]
     if not 0 < (count := len(points) * prod(map(len, axes.values()))) <= MOST_CURVES:
@@ -34,7 +35,10 @@ def labelled(
             parts = [_setting(*each) for each in (*point.settings, *settings)]
             label = join(name if len(scenarios) > 1 or not parts else "", *parts, by=", ")
             found[f"{label} ({len(found) + 1})" if label in found else label] = scenario
-    return found
+    if labels and not len(labels) == len({each.strip() for each in labels} - {""}) == count:
+        usual = ", ".join(f"`{each}`" for each in found)
+        raise Unworkable(f"give one label for each curve, all different and none empty: {usual}")
+    return dict(zip(labels or found, found.values(), strict=True))
 
 
 def _varied(

@@ -4,8 +4,8 @@ The rules follow Linux (net/ipv4/tcp_output.c). The congestion window grows by t
 acknowledged, up to twice what is in use, and is halved for each retransmission timeout of idle
 time. A partial segment waits while another partial segment is unacknowledged.
 
-Not modelled are a window that shrinks on loss or leaves slow start early, delayed acknowledgements,
-and the receiver's window. Each of these omissions makes latency too low.
+Not modelled are a window that shrinks on loss or leaves slow start early, and delayed
+acknowledgements. Each of these omissions makes latency too low.
 """
 
 from __future__ import annotations
@@ -21,8 +21,9 @@ TIMEOUT_MARGIN_NS: Final = 200_000_000
 class Connection:
     """One direction of an open connection. `initial_window` is in segments."""
 
-    def __init__(self, initial_window: int, *, nagle: bool) -> None:
-        self._least = self._window = initial_window * SEGMENT_BYTES
+    def __init__(self, initial_window: int, *, nagle: bool, max_bytes: int | None = None) -> None:
+        self._most = max_bytes or 1 << 62
+        self._least = self._window = min(initial_window * SEGMENT_BYTES, self._most)
         self._nagle = nagle
         self._flights: deque[tuple[int, int]] = deque()
         """The unacknowledged data, as (time of acknowledgement, bytes)."""
@@ -59,7 +60,7 @@ class Connection:
             _, part = self._flights.popleft()
             self._flying -= part
             if self._window < 2 * self._used:
-                self._window = min(self._window + part, 2 * self._used)
+                self._window = min(self._window + part, 2 * self._used, self._most)
 
     def _tail_ns(self, now_ns: int, round_trip_ns: int, filled_ns: int) -> int:
         """Return when a partial segment leaves under Nagle's algorithm."""

@@ -729,7 +729,7 @@ class Transport:
     def rebuilt(self, node: Node, whole: Transmission, sent_ns: int) -> QueuedCopy:
         """Return the copy of a message that `node` makes from its chunks. It has no bytes."""
         source = self.nodes[whole.sender]
-        pair = source.region * self._region_count + node.region
+        pair = source.region * self.traffic.regions + node.region
         whole.flow.offer(pair, 0)
         event = QueuedCopy(self, node, pair, whole, RECEIVED)
         if self.trace is not None:

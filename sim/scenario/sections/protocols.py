@@ -77,6 +77,31 @@ class SimplexSettings:
     kind: Literal["simplex"]
 
 
+@settings
+class AlpenglowSettings:
+    """Alpenglow's Votor. A block is final after one round of votes of 80 % of the stake, or two
+    rounds of 60 %. Its block time is `consensus.min_block_interval`."""
+
+    kind: Literal["alpenglow"]
+    window: Annotated[int, Count(1, 4)] | None = None
+    """Number of consecutive slots with the same leader. Default: 4, as in its authors' code."""
+
+
+@settings
+class AutobahnSettings:
+    """Autobahn, in which every validator has a lane of batches, and a block is a cut of them."""
+
+    kind: Literal["autobahn"]
+    parallel_slots: Annotated[int, Count(1, 16)] | None = None
+    """Number of slots that may be undecided at once. Default: 4, as in its authors' runs."""
+    optimistic_tips: Annotated[bool, Flag()] | None = None
+    """Whether a cut includes cars that have no proof of availability yet. That saves two message
+    delays, but voters must wait for those batches. Default: false."""
+    fast_path_wait_ns: Annotated[int, duration("0 s", "1 h")] | None = None
+    """Time for which a leader with a quorum of votes waits for all the others. Keep it well below
+    `consensus.timer_base`. Default: 200 ms, as in its authors' run with a partition."""
+
+
 GcDepth: TypeAlias = Annotated[int, Count(8, 64)]
 
 
@@ -139,6 +164,8 @@ Protocol: TypeAlias = Annotated[
     | TendermintSettings
     | StreamletSettings
     | SimplexSettings
+    | AlpenglowSettings
+    | AutobahnSettings
     | MysticetiSettings
     | BullsharkSettings
     | TuskSettings
@@ -186,6 +213,9 @@ class Tcp:
     nagle: Annotated[bool, Flag()] = True
     """Whether the end of a batch waits for the next batch or an acknowledgement, as it does without
     `TCP_NODELAY`."""
+    max_window_bytes: Annotated[int, size("1460 B", "1 GiB")] | None = None
+    """Most unacknowledged data on one connection, which therefore carries at most this much per
+    round trip. `creto-sim fit --cost window` finds it. Default: no limit."""
 
 
 @settings

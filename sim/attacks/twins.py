@@ -41,7 +41,7 @@ from sim.world.network.links import LinkRule, NodeGroup
 if TYPE_CHECKING:
     from sim.protocol.validator import Validator
 
-_SECOND_COPY_OFFSET = 1 << 32
+SECOND_COPY_OFFSET = 1 << 32
 """Offset added to the ids of the second copy's payload requests, to route the answers back."""
 _SENT_KEPT = 512
 
@@ -98,8 +98,8 @@ class DoubledValidators(ValidatorAttack):
             if number == 0:
                 return None
             return self._handled_by_second(me, event, now_ns) if number == 1 else []
-        if isinstance(event, events.PayloadReady) and event.request_id >= _SECOND_COPY_OFFSET:
-            own = event._replace(request_id=event.request_id - _SECOND_COPY_OFFSET)
+        if isinstance(event, events.PayloadReady) and event.request_id >= SECOND_COPY_OFFSET:
+            own = event._replace(request_id=event.request_id - SECOND_COPY_OFFSET)
             return self._handled_by_second(me, own, now_ns)
         return None
 
@@ -166,7 +166,7 @@ class DoubledValidators(ValidatorAttack):
             self._timers[me][effect.timer_id[2]] = armed
             return [Alarm(armed, effect.delay_ns)]
         if isinstance(effect, RequestPayload):
-            return [effect._replace(request_id=effect.request_id + _SECOND_COPY_OFFSET)]
+            return [effect._replace(request_id=effect.request_id + SECOND_COPY_OFFSET)]
         if isinstance(effect, Persist):
             self._disk[me] = effect.state
         return [effect] if isinstance(effect, self.observed) else []

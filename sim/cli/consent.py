@@ -14,8 +14,9 @@ NoCode = Annotated[
     bool,
     typer.Option(
         "--no-code",
-        help="Refuse a run that would execute Python files or unpickle checkpoints. Without this "
-        "option they are listed, and at a terminal you are asked first unless you made the run.",
+        help="Refuse a run that would execute Python files or a program, or unpickle checkpoints. "
+        "Without this option they are listed, and at a terminal you are asked first unless you "
+        "made the run.",
     ),
 ]
 

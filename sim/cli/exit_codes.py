@@ -84,7 +84,7 @@ def _error_code(error: Exception) -> int:
     if isinstance(error, Unworkable):
         print_error(f"creto-sim: {error.text('--')}")
         return USAGE
-    if type(error).__name__ == "AuthorError":
+    if any(kind.__name__ == "AuthorError" for kind in type(error).__mro__):
         print_error(str(error))
         return USAGE
     if isinstance(error, NotADirectoryError):

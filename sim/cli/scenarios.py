@@ -28,6 +28,7 @@ from sim.cli.exit_codes import (
     with_exit_code,
 )
 from sim.cli.options import Overrides
+from sim.cli.program_starters import STARTERS
 from sim.cli.terminal import console, print_data
 from sim.escapes import printable
 from sim.extras import install_command
@@ -148,7 +149,12 @@ def _print_checked(screen: Console, name: str, loaded: Scenario) -> int:
     traffic = "".join(f"about {count:,} {what}, " for what, count in offered(loaded).items())
     digest = f"scenario digest {loaded.digest[:8]}"
     screen.out(f"{name}: ok: {size_of(loaded)}, {traffic}{digest}")
-    if files := [file for file in input_files(loaded) if file.endswith(".py")]:
+    # The files of a program are inputs, and checking does not run them.
+    code_files = [file for file in input_files(loaded) if not file.startswith("inputs/")]
+    if command := getattr(loaded.protocol, "command", None):
+        started = f"`{shlex.join(command)}` was not started; a run starts it with your rights"
+        screen.out(printable(f"{name}: {started}"))
+    if files := [file for file in code_files if file.endswith(".py")]:
         screen.out(f"{name}: to check it, the code of {', '.join(files)} was run")
     for note in (*file_notes(loaded), *data_notes(loaded)):
         screen.out(printable(f"{name}: {note}"))
@@ -263,6 +269,14 @@ def new(
         Path | None,
         typer.Option(metavar="FILE.py", help="Write a protocol to start from, with its scenario."),
     ] = None,
+    program: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME",
+            help="Write an external program with its scenario: a small BFT protocol in python, go "
+            "or rust, or an adapter for the Raft library etcd or pysyncobj.",
+        ),
+    ] = None,
     notebook: Annotated[
         bool,
         typer.Option(
@@ -278,20 +292,19 @@ def new(
     unit: LatencyUnit = None,
     places: PlacesFile = None,
 ) -> int:
-    """Write a commented scenario, a protocol or a notebook to start from.
+    """Write a commented scenario, a protocol, a program or a notebook to start from.
 
     With --validators or --latency, the scenario describes your own network, and is checked at once.
     Existing files are never replaced.
     """
     notebook = notebook or (file is not None and file.suffix == ".ipynb")
     data = validators or latency
-    if sum(map(bool, (notebook, protocol, data))) > 1:
-        own = "--validators" if validators else "--latency"
-        first, second, *_ = ["--notebook"] * notebook + (["--protocol"] if protocol else []) + [own]
-        raise UsageError(f"{first} and {second} cannot be combined; use one at a time")
+    kinds = {"--notebook": notebook, "--protocol": protocol, "--program": program}
+    _one_of(kinds | {"--validators" if validators else "--latency": data})
     if (measures or unit or places) and latency is None:
         raise UsageError("--measures, --unit and --places describe --latency; name that file")
     source = protocol or (data and Path(data.name.removesuffix(".gz")))
+    source = Path("program") if program else source
     file = file or (Path("first_run") if notebook else source and source.with_suffix(".yaml"))
     if file is None:
         raise UsageError("name a file: creto-sim new mine.yaml, or new --protocol my_protocol.py")
@@ -300,6 +313,8 @@ def new(
     if notebook and file.suffix != ".ipynb":
         file = file.with_name(f"{file.name}.ipynb")
     file = file if file.suffix else file.with_name(f"{file.name}.yaml")
+    if program:
+        return _new_program(program, file)
     if data is not None:
         from sim.scenario.files.own_network import network_text
 
@@ -314,6 +329,23 @@ def new(
     if notebook and not (find_spec("jupyterlab") and find_spec("matplotlib")):
         step = f"{install_command('jupyterlab', 'matplotlib')}, then {step}"
     console().out(f"wrote {' and '.join(map(str, texts))}; next: {step}")
+    return MET
+
+
+def _one_of(options: dict[str, Any]) -> None:
+    """Raise UsageError if several of some options are given."""
+    if (given := [name for name, value in options.items() if value])[1:]:
+        raise UsageError(f"{given[0]} and {given[1]} cannot be combined; use one at a time")
+
+
+def _new_program(name: str, file: Path) -> int:
+    """Write a program beside its scenario `file`, and print how to build and run it."""
+    if (starter := STARTERS.get(name.lower())) is None:
+        raise UsageError(f"--program {name}: expected one of {', '.join(STARTERS)}")
+    _write_new(texts := starter.texts(file))
+    steps = [f"cd {shlex.quote(str(file.parent))}"] * (file.parent != Path())
+    steps += filter(None, [starter.build, command_line("run", file.name)])
+    console().out(f"wrote {', '.join(map(str, texts))}; next: {' && '.join(steps)}")
     return MET
 
 

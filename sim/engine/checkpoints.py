@@ -75,6 +75,7 @@ def obstacle(scenario: Scenario) -> str | None:
     """Return why a scenario can have no checkpoints; None if it can."""
     settings = {
         "compliance": scenario.compliance is not None,
+        "protocol: program": scenario.protocol.kind == "program",
         "storage: rocksdb": scenario.storage == "rocksdb",
         "signatures: real": scenario.crypto.signatures == "real",
     }

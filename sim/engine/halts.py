@@ -25,6 +25,7 @@ from sim.protocol.types import EpochParameters
 from sim.protocol.units import PPM
 from sim.protocol.validator import Validator
 from sim.record.metrics.summary import ChainState
+from sim.scenario.sections.protocols import is_foreign
 from sim.settings.own import is_own
 from sim.world.network.links import CORRUPT, DROP, FOREVER_NS, PPB, LinkRule, LinkRules, stopped
 
@@ -180,8 +181,7 @@ def _movable(world: Replicate, down: set[int], struck_later: set[int]) -> Iterat
 
 def _saw_conflict(node: Node) -> bool:
     """Return whether a validator has stopped for good because it saw two conflicting commits."""
-    core = core_of(node)
-    return isinstance(core, Replica | Validator) and core.halted
+    return bool(getattr(core_of(node), "halted", False))
 
 
 def _keeps_holding(world: Replicate, trigger: Trigger, node: int, views_stop: bool) -> bool:
@@ -268,7 +268,7 @@ def _is_final(world: Replicate, epoch: EpochParameters, losses: _Losses) -> bool
     """
     chain, consensus = world.chain_rows, world.scenario.consensus
     is_quiet = world.now_ns - max(losses.last_ns, chain.last_commit_ns) >= consensus.timer_base_ns
-    if is_own(world.scenario.protocol.kind):
+    if is_foreign(world.scenario.protocol):
         # A protocol that went on committing after the loss needs less weight than it declares.
         return is_quiet and chain.last_commit_ns < losses.last_ns + consensus.timer_base_ns
     if world.ledger is None:

@@ -18,6 +18,7 @@ from sim.engine.faults.rollouts import RolloutState, rollout_states
 from sim.engine.genesis import Census, leader_seed, ledger_of, stakes, validator_regions
 from sim.engine.loop import Loop
 from sim.engine.persistence import EarlierRun, past_of
+from sim.engine.programs.core import ProgramHost
 from sim.engine.validators.lockstep import LockstepCore
 from sim.engine.validators.node import Core, Node
 from sim.engine.validators.protocol_parameters import consensus_parameters
@@ -61,6 +62,8 @@ class ResolvedScenario:
     agent_attacks: tuple[TimedAgentAttack, ...]
     past: EarlierRun | None
     """The run that this one continues, if any."""
+    program: ProgramHost | None = None
+    """What the validators share if they run an external program."""
 
     @property
     def owned(self) -> int:
@@ -88,12 +91,17 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
     past = past_of(scenario, chance.replicate)
     if past is not None:
         genesis = [account.stake for account in past.accounts][: len(genesis)]
-    ledger, chained = None, True
+    ledger, chained, program = None, True, None
     core: Callable[[int], Core]
     if isinstance(scenario.protocol, protocols.Creto):
         ledger = ledger_of(scenario, genesis, len(regions), past, chance)
         first = ledger.next_epoch(ledger.genesis_block).parameters
         core = partial(Validator, parameters=consensus_parameters(scenario), ledger=ledger)
+    elif isinstance(scenario.protocol, protocols.ProgramSettings):
+        resilience = scenario.protocol.resilience
+        electorate = Electorate(genesis, leader_seed(chance), "weighted", resilience)
+        program = ProgramHost(scenario.protocol, electorate)
+        core, first = program.core, electorate.pinned
     else:
         core = replica = _replicas(scenario, genesis, chance)
         sample = replica(0)
@@ -124,6 +132,7 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
         validator_attacks=validator_attacks(scenario, census, chance, rollouts),
         agent_attacks=agent_attacks(scenario, tables, census, chance),
         past=past,
+        program=program,
     )
 
 

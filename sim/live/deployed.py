@@ -63,6 +63,8 @@ def deployable(scenario: Scenario) -> Scenario:
 
     Raises LiveError if no implementation of its signature scheme is at hand.
     """
+    if scenario.protocol.kind == "program":
+        raise LiveError("protocol: an external program can only be simulated")
     if scenario.signatures and scenario.signatures.kind not in ("ml-dsa-87", "ed25519"):
         raise LiveError(
             f"signatures: real validators sign with ml-dsa-87 or ed25519, not with "

@@ -79,6 +79,8 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
         yield f"{key}: can only be simulated" + (
             "; use `clients` instead" if key == "agents" else ""
         )
+    if scenario.protocol.kind == "program":
+        yield "protocol: an external program can only be simulated"
     if scenario.signatures and scenario.signatures.kind not in ("ml-dsa-87", "ed25519"):
         yield "signatures: real processes sign with ml-dsa-87 or ed25519"
     if scenario.consensus.dissemination.kind != "star":

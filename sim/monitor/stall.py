@@ -36,6 +36,8 @@ def explain_stall(cores: Mapping[int, Any], name: Namer = short_name) -> list[st
     """
     if not cores:
         return ["no honest validator is running"]
+    if all(hasattr(core, "whereabouts") for core in cores.values()):
+        return _grouped(((me, core.whereabouts()) for me, core in cores.items()), "is", "are")
     found = _grouped(((me, _view(core)) for me, core in cores.items()), "is", "are")
     if all(isinstance(core, Replica) for core in cores.values()):
         locks = [(me, text) for me, core in cores.items() for text in _locks(core, name)]

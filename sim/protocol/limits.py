@@ -32,6 +32,7 @@ from sim.protocol.messages import (
     wire_size_bytes,
 )
 from sim.protocol.pacemaker import ConsensusParameters
+from sim.protocol.packets import Packet
 from sim.protocol.state_sync.messages import (
     LARGEST_CHUNK_BYTES,
     LEDGER_CHUNKS,
@@ -201,6 +202,8 @@ class Limits:
         """
         if size_bytes > self.of(type(message)):
             return TOO_LARGE
+        if isinstance(message, Packet):
+            return None
         fits = True
         if isinstance(message, Proposal):
             fits = self._block_fits(message.block)

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple, TypeAlias
 
 from sim.protocol.multi_signature import members
+from sim.protocol.packets import Packet, PacketContent
 from sim.protocol.state_sync.messages import (
     Chunk,
     ChunkRequest,
@@ -154,7 +155,9 @@ _UNSIGNED = (
     SnapshotRequest,
     SnapshotOffer,
     ChunkRequest,
+    Packet,
 )
+"""The messages in which the driver verifies nothing. A program checks its own signatures."""
 
 
 class Sizes(NamedTuple):
@@ -214,6 +217,10 @@ def part_size_bytes(value: Any, sizes: Sizes) -> int:
     if isinstance(value, (QC, Certificate)):
         bitmap = (value.signers.bit_length() + 7) // 8
         return 2 * FIELD_BYTES + ID_BYTES + bitmap + sizes.of_signers(value.signers.bit_count())
+    if isinstance(value, Packet):
+        content: PacketContent = value.value
+        own = min(1, content.signatures)
+        return content.size_bytes + own * sig + sizes.of_signers(content.signatures - own)
     if isinstance(value, (Word, Again)):
         return _nested_size(value, sizes, {}, 0)
     if isinstance(value, TC):

@@ -13,7 +13,7 @@ from sim.analysis.diagnosis.stalls import stake_text
 from sim.analysis.diagnosis.wording import Cause, listed, sentence, shares_text, validators_text
 from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
-from sim.settings.own import is_own
+from sim.scenario.sections.protocols import is_foreign
 
 _TWO_HISTORIES = {
     "twins": "signed on both sides",
@@ -64,7 +64,7 @@ class ForkReasons:
         }
         alone = [cause for cause, spell in able.items() if spell.kind in _TWO_HISTORIES]
         causes = needed(alone, self._overlap) or needed(able, self._overlap)
-        if not causes and not is_own(self._course.scenario.protocol.kind):
+        if not causes and not is_foreign(self._course.scenario.protocol):
             # Each branch has weights of its own, and the built-in protocols are safe without them.
             causes = alone
         return [able[cause] for cause in causes]

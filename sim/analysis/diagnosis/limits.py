@@ -230,10 +230,12 @@ class RunLimits:
         written = SIZE.approximate(round(use.written_bytes_per_s), DIGITS)
         cores = f"{rounded(use.cores, 2)} busy cores" if use.cores >= 0.1 else "1 core"
         leads = any(load.name == f"uplink, {LEADER}" for load in self.loads)
+        work = f"{cores}, {written} per second to disk"
+        if self.account.scenario.protocol.kind == "program":
+            work = "the program's own CPU time and disk (not measured)"
         return (
             f"at least {sent} out{' (more as leader)' if leads else ''}, {received} in, "
-            f"{cores}, "
-            f"{written} per second to disk, {plural(use.connections, 'connection')}"
+            f"{work}, {plural(use.connections, 'connection')}"
         )
 
 

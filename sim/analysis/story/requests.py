@@ -65,7 +65,8 @@ def counted(count: int, offered: int) -> str:
 def latency_text(metrics: Metrics, name: str) -> str:
     """Format the median and the 99th percentile of a latency."""
     if metrics.get(f"{name}_p50_ns", 0) is None:
-        return "unknown: none ended"
+        is_opaque = name == "block_latency" and metrics.get("blocks_discarded", 0) is None
+        return "unknown: a program reports no proposals" if is_opaque else "unknown: none ended"
     return ", ".join(f"{p} {time_text(metrics.get(f'{name}_{p}_ns'))}" for p in ("p50", "p99"))
 
 

@@ -18,7 +18,6 @@ from sim.engine.faults.rollouts import RolloutState
 from sim.engine.genesis import Census
 from sim.engine.validators.driver import Driver
 from sim.monitor.monitors import Monitors
-from sim.protocol.hosting.replica import Replica
 from sim.protocol.validator import Validator
 from sim.record.tables.recorder import Sink
 from sim.scenario.model import Scenario
@@ -117,7 +116,7 @@ def _coalition(
 
     def second_core(me: int) -> Validator:
         core = cores[me]
-        if isinstance(core, Replica):
+        if callable(getattr(core, "twin", None)):
             return cast("Validator", core.twin())
         made = Validator(me, core.parameters, core.ledger)
         driver.nodes[me].copies.append(made)

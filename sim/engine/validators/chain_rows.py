@@ -15,7 +15,7 @@ from typing import Any
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.pauses import PauseRows
 from sim.engine.validators.rejoins import Rejoins
-from sim.monitor.base import handlers_of, remember
+from sim.monitor.base import NOBODY, handlers_of, remember
 from sim.protocol.effects import (
     Accused,
     Certified,
@@ -181,6 +181,10 @@ class ChainRows:
             for listener in self.first_proposals:
                 listener(block, now_ns)
 
+    def decided(self, block: Block, now_ns: int) -> None:
+        """Note a block of an external program, which is not known before its first commit."""
+        self._blocks[block.id] = _BlockRecord(block, 0, now_ns, len(self._regions))
+
     def built(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal that has not left its proposer, which may hold a quorum alone."""
         if block.id not in self._blocks and block.id not in self._unsent:
@@ -330,8 +334,9 @@ class ChainRows:
         block = record.block
         self.blocks_committed += 1
         self.transactions_committed += _transactions(block)
-        region, taken_ns = self._regions[block.proposer], now_ns - record.proposed_ns
-        self._rows.latency("block", region, region, record.committed_ns, taken_ns)
+        if block.proposer != NOBODY:
+            region, taken_ns = self._regions[block.proposer], now_ns - record.proposed_ns
+            self._rows.latency("block", region, region, record.committed_ns, taken_ns)
         for listener in self.first_commits:
             listener(block, now_ns)
 

@@ -18,7 +18,6 @@ from sim.protocol.baselines.hotstuff import HotStuff
 from sim.protocol.baselines.tendermint import Tendermint
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import Proposal, TimeoutMessage, VoteMessage
-from sim.protocol.validator import Validator
 from sim.protocol.words import BlockWord, Word
 from sim.record.tables.definitions import table_of
 
@@ -175,11 +174,13 @@ def _event_of(kind: type) -> str:
     return "signed" if is_signed else "sent"
 
 
-def _leaders(core: Validator | Replica) -> list[int]:
+def _leaders(core: Any) -> list[int]:
     """Return who proposes in a validator's view, and who collects the votes if one validator does.
 
     The list is empty for a DAG, and for a user's protocol, which may choose its leaders in any way.
     """
+    if hasattr(core, "leaders"):
+        return list(core.leaders())
     # An experiment may wrap a validator of the main protocol.
     if not isinstance(core, Replica):
         return [core.leader(core.view), core.leader(core.view + 1)]

@@ -5,15 +5,22 @@ from __future__ import annotations
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.protocol.limits import PEER_SHARE_PPM, Limits
+from sim.protocol.packets import Packet
 from sim.protocol.words import phases_of
-from sim.scenario.sections.protocols import rules_of
+from sim.scenario.sections.protocols import ProgramSettings, rules_of
 from sim.world.crypto import schemes
+
+_UNLIMITED_PPM = 10**12
 
 
 def limits_of(resolved: ResolvedScenario) -> Limits:
     """Return the limits that all validators of a run apply."""
     scenario = resolved.scenario
     sizes, _, _ = schemes.applied(scenario.signatures, resolved.costs)
+    if isinstance(scenario.protocol, ProgramSettings):
+        # A program has limits of its own, or none.
+        parameters, count = consensus_parameters(scenario), len(resolved.nodes)
+        return Limits(parameters, count, sizes, phases=(Packet,), share_ppm=_UNLIMITED_PPM)
     clients, fair = scenario.clients, scenario.consensus.fair_queueing
     return Limits(
         consensus_parameters(scenario),

@@ -364,6 +364,9 @@ class Transport:
         """Records single messages; None if nothing does."""
         self.cross_tunnel: Callable[[int, int, int, int], int] | None = None
         """`TunnelTraffic.cross`, or None if the scenario has no tunnels."""
+        self.ordered = False
+        """Whether no message overtakes an earlier one between the same two validators."""
+        self._latest_ns: dict[tuple[int, int, int], int] = {}
         self._region_count = traffic.regions
         self._limits, self._bounds = limits, bounds
         bounds.watch(limits, [node.validator for node in nodes])
@@ -602,9 +605,18 @@ class Transport:
                 sent.flow.offer(pair, size)
                 self.multiplied_bytes += size
                 self._schedule(source, target, pair, sent, departed, arrives + later_ns)
+        if self.ordered:
+            arrives = self._in_order(ARRIVING, source.id, target, arrives)
         volley = self._volley
         if volley is None or not sent.verified or not volley.add(to, departed, arrives):
             self._schedule(source, target, pair, sent, departed, arrives)
+
+    def _in_order(self, stage: int, sender: int, receiver: Node, due_ns: int) -> int:
+        """Return when a message ends a stage, not before the one ahead of it on its connection."""
+        lives = self.nodes[sender].life + receiver.life  # A crash ends the connection.
+        key = (stage, sender * len(self.nodes) + receiver.id, lives)
+        self._latest_ns[key] = due_ns = max(due_ns, self._latest_ns.get(key, 0))
+        return due_ns
 
     def _new_copy(
         self, source: Node, target: Node, pair: int, sent: Transmission, departed: int
@@ -781,6 +793,8 @@ class Transport:
             done = cpu.serve_split(queue.now_ns, work)
         else:
             done = cpu.serve(queue.now_ns, work)
+        if self.ordered:
+            done = self._in_order(VERIFIED, sent.sender, node, done)
         if sent.subject is not None and done > queue.now_ns and event.life == node.life:
             pile = node.pile
             if pile is None or pile.subject is not sent.subject or not pile.forms & sent.form:

@@ -22,6 +22,7 @@ from sim.protocol.messages import (
     VoteMessage,
     blocks_in,
 )
+from sim.protocol.packets import Packet
 from sim.protocol.state_sync.messages import Chunk
 from sim.protocol.types import QC, TC, Block, EpochProof, Evidence
 from sim.protocol.words import Again, Certificate, Word, parts
@@ -64,6 +65,9 @@ def load_of(message: Message) -> Load:
         return Load(blocks.loose + proof.loose, certificates)
     if isinstance(message, Chunk):
         return load_of(blocks_in(message))
+    if isinstance(message, Packet):
+        others: int = message.value.signatures - 1
+        return Load(1, ((message.signed_bytes(), others),)) if others > 0 else Load(1 + others)
     if isinstance(message, (Word, Again)):
         held = parts(message)
         # A validator that holds a certificate for a value needs no other, whoever signed it.

@@ -95,11 +95,12 @@ def certificates(source: ReplicateWindow, moments_ns: list[int]) -> dict[str, li
 def views_of(source: ReplicateWindow, blocks: pl.DataFrame, has_stopped: bool) -> pl.DataFrame:
     """Return each view with its period, leader, outcome and block, in the order of time."""
     best = blocks.sort(pl.col("branch") != 0, pl.col("branch") < 0, maintain_order=True)
+    proposer = pl.col("proposer")
     proposed = best.group_by(_KEY).agg(
         pl.col("height", "size", "transactions", "status", "branch").first(),
         pl.col("proposed_ns").min(),
         blocks=pl.len(),
-        leader=pl.when(pl.col("proposer").n_unique() == 1).then(pl.col("proposer").first()),
+        leader=pl.when(proposer.n_unique() == 1, proposer.first() >= 0).then(proposer.first()),
     )
     rounds = source.table("rounds").sort("first_ns", "reason").group_by(_KEY)
     entered = rounds.agg(pl.col("first_ns", "reason").first(), entered=pl.col("validators").sum())

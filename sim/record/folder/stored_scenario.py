@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import hashlib
 import logging
+import shlex
 from dataclasses import dataclass
 
+from sim.escapes import printable
 from sim.record.folder.own_files import damaged_copies, is_made_here
 from sim.record.folder.runs import Run, RunError
 from sim.record.folder.signatures import is_own_checkpoint
@@ -45,9 +47,12 @@ class RunCode:
 
 
 def code_actions(scenario: Scenario) -> dict[str, None]:
-    """Return a phrase for each file or module that a stored scenario executes."""
+    """Return a phrase for each file, module or command that a stored scenario executes."""
     actions: dict[str, None] = {}
     for plain in scenario.plain_points():
+        for part in (plain["protocol"], plain["protocol"].get("twin", {})):
+            if "command" in part:
+                actions[printable(f"run the command `{shlex.join(part['command'])}`")] = None
         for _, part in own_parts(plain):
             kind = part["kind"]
             if isinstance(kind, OwnKind):

@@ -41,6 +41,7 @@ INPUT_KEYS = (
     ("network", "delays", "file"),
     ("network", "delays", "tail", "file"),
     ("network", "delays", "places", "file"),
+    ("protocol", "files"),
     ("validators", "file"),
     ("validators", "machine_types", "file"),
 )
@@ -174,8 +175,8 @@ def input_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
     return dict(files + [each for path in paths for each in _data_files(as_input(path))])
 
 
-def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str]]:
-    """Yield each map of plain YAML values that names a data file or a run, with the key."""
+def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str | int]]:
+    """Yield each map or list of plain YAML values that names a data file or a run, with the key."""
     for *sections, key in INPUT_KEYS:
         parts: list[Any] = [plain]
         for section in sections:
@@ -183,7 +184,11 @@ def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str]]:
             parts = [
                 item for each in inner for item in (each if isinstance(each, list) else [each])
             ]
-        yield from ((p, key) for p in parts if key in p and _is_input((*sections, key), p[key]))
+        for part in parts:
+            if isinstance(part.get(key), list):
+                yield from ((part[key], index) for index in range(len(part[key])))
+            elif key in part and _is_input((*sections, key), part[key]):
+                yield part, key
 
 
 def _code_files(kind: OwnKind) -> Iterator[tuple[str, tuple[Path, bytes]]]:

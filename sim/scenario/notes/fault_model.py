@@ -16,7 +16,7 @@ from sim.protocol.rules import FaultModel
 from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import named
-from sim.scenario.sections.protocols import OwnProtocol, rules_of
+from sim.scenario.sections.protocols import OwnProtocol, ProgramSettings, rules_of
 from sim.settings.quantities import DURATION
 
 
@@ -33,6 +33,8 @@ class Excess(NamedTuple):
 
 def fault_model_of(scenario: Scenario) -> FaultModel:
     """Return the fault model of a scenario's protocol. All built-in protocols have the default."""
+    if isinstance(scenario.protocol, ProgramSettings):
+        return scenario.protocol.fault_model()
     if not isinstance(scenario.protocol, OwnProtocol):
         return FaultModel()
     return FaultModel.declared(*rules_of(scenario.protocol), scenario.consensus.timer_base_ns)
@@ -44,6 +46,12 @@ def excesses(scenario: Scenario) -> list[Excess]:
     if not model.byzantine:
         reason = "is Byzantine, but the protocol tolerates only crashes"
         found += [Excess(key, reason, from_ns) for key, _, from_ns in _byzantine(scenario)]
+    if isinstance(scenario.protocol, ProgramSettings) and not scenario.protocol.restarts:
+        reason = "restarts validators, but the program declares `restarts: false`"
+        for index, fault in enumerate(scenario.faults):
+            if _restarts(fault) and not getattr(fault, "cut_off", False):
+                key = f"faults.{index} ({fault.kind})"
+                found.append(Excess(key, reason, _start_ns(getattr(fault, "at_ns", 0))))
     if (bound_ns := model.delay_bound_ns) is not None:
         bound = (
             f"the protocol assumes that every message arrives within {DURATION.format(bound_ns)}"
@@ -124,9 +132,14 @@ def _disturbance(scenario: Scenario, item: Any, slack_ns: int) -> str:
         return "delays messages" if delay_ns > slack_ns else ""
     if isinstance(item, Partition) or (isinstance(item, Outage) and item.cut_off):
         return "loses messages"
-    if isinstance(item, Crash | Outage) and (item.until_ns is not None or item.lasting is not None):
+    if _restarts(item):
         return "restarts validators that have missed messages"
     return "changes the clocks that measure delays" if isinstance(item, ClockSkew) else ""
+
+
+def _restarts(item: Any) -> bool:
+    is_down = isinstance(item, Crash | Outage)
+    return is_down and (item.until_ns is not None or item.lasting is not None)
 
 
 def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[Excess]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import MISSING, fields
 from typing import Any
 
@@ -25,6 +26,7 @@ def size_of(scenario: Scenario, *, needs: bool = True) -> str:
     With `needs`, the line ends with an estimate of CPU time and memory.
     """
     parts = [_validators(scenario)]
+    needs = needs and scenario.protocol.kind != "program"  # Only the program knows its needs.
     parts += [plural(scenario.agents.count, "agent")] if scenario.agents is not None else []
     return ", ".join([*parts, _runs(scenario), *([estimate_text(scenario)] if needs else [])])
 
@@ -45,7 +47,8 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
         )
         protocol += ["one vote each"] * bool(scenario.weights.one_vote_each)
         protocol += ["liveness guard on"] * scenario.quorum.liveness_guard
-    protocol.append(f"view timer {DURATION.format(scenario.consensus.timer_base_ns)}")
+    timer = f"view timer {DURATION.format(scenario.consensus.timer_base_ns)}"
+    protocol.append(shlex.join(getattr(scenario.protocol, "command", ())) or timer)
     axes = () if sweep is None else sweep.sobol if isinstance(sweep, Sobol) else sweep.axes
     between = " to " if isinstance(sweep, Sobol) else ", "
     sections = {

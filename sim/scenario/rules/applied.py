@@ -18,6 +18,7 @@ from sim.scenario.rules import (  # noqa: F401
     faults,
     machines,
     network,
+    programs,
     protocol,
     timetables,
     validators,

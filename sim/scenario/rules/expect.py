@@ -24,9 +24,9 @@ from sim.scenario.sections.checks import (
     listed_metric,
     needing,
 )
+from sim.scenario.sections.protocols import is_foreign
 from sim.scenario.sections.until import LEAST_PILOT, Until
 from sim.settings.errors import Path
-from sim.settings.own import is_own
 from sim.settings.quantities import DURATION, SHARE
 
 
@@ -179,7 +179,7 @@ def _safety_can_hold(
         ledger = None
     share = byzantine_ppm(validators, weights, adversaries, faults, ledger)
     limit = safety_limit_ppm(quorum.initial_level)
-    if share >= limit and not is_own(protocol.kind):
+    if share >= limit and not is_foreign(protocol):
         yield (
             (*stated[0][0], "safety"),
             f"validators that may sign twice hold {SHARE.format(share)} of the voting weight at "

@@ -20,6 +20,7 @@ from sim.scenario.sections.protocols import (
     Creto,
     HotStuffSettings,
     Normal,
+    ProgramSettings,
     Protocol,
     StreamletSettings,
 )
@@ -88,7 +89,7 @@ def _only(kind: str, has: str) -> str:
 
 @needs("protocol", "consensus")
 def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
-    if isinstance(protocol, Creto):
+    if isinstance(protocol, Creto | ProgramSettings):
         return
     has = dict(_CONSENSUS)
     if isinstance(protocol, StreamletSettings):
@@ -134,7 +135,7 @@ def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding
         if isinstance(protocol, Creto):
             continue
         shipped = isinstance(adversary, ValidatorAttack) and not isinstance(adversary, OwnAttack)
-        if shipped and kind not in (*ON_WORDS, "forking"):
+        if shipped and kind not in (*ON_WORDS, "forking") and protocol.kind != "program":
             yield (
                 (*path, "kind"),
                 f"not available for `{protocol.kind}`, which supports: {', '.join(ON_WORDS)}",

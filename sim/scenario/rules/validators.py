@@ -31,9 +31,14 @@ SELECTED = ("nodes", "hosts", "gateways")
 _WHOLE = 1_000_000
 
 
-@needs("validators")
-def _enough_validators(validators: Validators) -> Iterator[Finding]:
-    if validators.count < LEAST_VALIDATORS:
+def _fewest(protocol: Any) -> int:
+    """Return the size of the smallest network. Three suffice if a program declares n > 2f."""
+    return 3 if getattr(protocol, "resilience", 3) <= 2 else LEAST_VALIDATORS
+
+
+@needs("validators", maybe=("protocol",))
+def _enough_validators(validators: Validators, protocol: Any) -> Iterator[Finding]:
+    if validators.count < _fewest(protocol):
         yield (
             ("validators", "file" if validators.file else "count"),
             f"{validators.count} validators tolerate no fault: Byzantine agreement needs "
@@ -60,7 +65,7 @@ def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> It
         return
     least = ledger.min_stake if protocol.kind == "creto" else 1  # No other protocol has a ledger.
     able = sum(stake >= least for stake in genesis_stakes(validators))
-    if able < LEAST_VALIDATORS and not (validators.file and able == validators.count):
+    if able < _fewest(protocol) and not (validators.file and able == validators.count):
         advice = "; add `ledger: {min_stake: 1}` to admit them all" if validators.file else ""
         yield (
             ("validators", "file" if validators.file else "stake"),

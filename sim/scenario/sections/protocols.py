@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import Annotated, Any, Literal, TypeAlias
 
-from sim.protocol.rules import Rules
-from sim.settings.fields import ByKind, Count, Flag, duration, rate, settings, size
+from sim.protocol.rules import FaultModel, Rules
+from sim.settings.fields import ByKind, Count, Flag, Text, duration, rate, settings, size
 from sim.settings.load_tables import LoadProfile, LoadTable, read_load
 from sim.settings.own import ClassName, ClassSettings, load, settings_of
 from sim.world.network.latency_tables import LatencyTable
@@ -131,6 +131,61 @@ class OwnProtocol:
     class."""
 
 
+Command: TypeAlias = tuple[Annotated[str, Text(1_000, what="a word or a path")], ...]
+
+
+@settings
+class ProgramTwin:
+    """What the second copy of a validator runs in the attack `twins`, so that it can lie."""
+
+    command: Command | None = None
+    """Another program, such as a patched build. Default: that of the validators."""
+    settings: ClassSettings | None = None
+    """Settings that replace those of the validators. Default: none."""
+
+
+@settings
+class ProgramSettings:
+    """An external program in any language, which answers each event with its effects as JSON."""
+
+    kind: Literal["program"]
+    command: Command
+    """The program and its arguments, without a shell. It runs in a temporary folder with copies of
+    `files`. The program `python` is the Python that runs creto-sim."""
+    files: tuple[Annotated[str, Text(1_000, what="the path of a file")], ...] | None = None
+    """The files that the command needs, such as its script or binary. A run keeps a copy of each.
+    Default: none."""
+    settings: ClassSettings | None = None
+    """Values that the program gets with each start of a validator. Default: none."""
+    resilience: Annotated[int, Count(1, 12)] = 3
+    """The total weight exceeds this multiple of f: 3 for n >= 3f + 1, and 2 for Raft. A block
+    counts as committed once all but f have committed it."""
+    byzantine: Annotated[bool, Flag()] | None = None
+    """Whether the f faulty validators may do more than crash. Default: they may, unless
+    `resilience` is 2 or less without `synchrony`."""
+    synchrony_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
+    """The time within which every message between honest validators must arrive for safety to
+    hold. Default: no bound."""
+    restarts: Annotated[bool, Flag()] = True
+    """Whether the program claims to keep its promises when a validator restarts."""
+    ordered: Annotated[bool, Flag()] = False
+    """Whether the messages from one validator to another arrive in the order in which they were
+    sent, as over TCP. Faults can still lose or duplicate some."""
+    twin: ProgramTwin | None = None
+    """What the second copies in the attack `twins` run. Default: the same as the validators."""
+    run_twice: Annotated[bool, Flag()] = True
+    """Whether a second process gets the same events, so that the run ends with an error at the
+    first reply that is not repeatable."""
+    reply_within_ns: Annotated[int, duration("100 ms", "1 d")] = 30_000_000_000
+    """The wall-clock time that the program may take to start, and to answer an event."""
+
+    def fault_model(self) -> FaultModel:
+        """Return the faults that the program claims to tolerate."""
+        may_lie = self.resilience > 2 or self.synchrony_ns is not None
+        byzantine = may_lie if self.byzantine is None else self.byzantine
+        return FaultModel(self.resilience, byzantine, self.synchrony_ns)
+
+
 Protocol: TypeAlias = Annotated[
     Creto
     | PbftSettings
@@ -141,13 +196,14 @@ Protocol: TypeAlias = Annotated[
     | MysticetiSettings
     | BullsharkSettings
     | TuskSettings
+    | ProgramSettings
     | OwnProtocol,
     ByKind(),
 ]
 
 
 def rules_of(protocol: Protocol) -> tuple[type[Rules], dict[str, Any]]:
-    """Return the class of any protocol but the main one, and its settings by attribute."""
+    """Return the class of a protocol that is written as rules, and its settings by attribute."""
     if isinstance(protocol, OwnProtocol):
         rules = load(protocol.kind)
         return rules, settings_of(rules, Rules, protocol.settings)[0]
@@ -159,7 +215,12 @@ def rules_of(protocol: Protocol) -> tuple[type[Rules], dict[str, Any]]:
 
 def is_chained(protocol: Protocol) -> bool:
     """Return whether a protocol's blocks form a chain, and not a DAG."""
-    return isinstance(protocol, Creto) or rules_of(protocol)[0].chained
+    return isinstance(protocol, Creto | ProgramSettings) or rules_of(protocol)[0].chained
+
+
+def is_foreign(protocol: Protocol) -> bool:
+    """Return whether a protocol is the user's, so that only its declarations are known."""
+    return isinstance(protocol, OwnProtocol | ProgramSettings)
 
 
 @settings

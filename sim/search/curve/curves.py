@@ -102,6 +102,8 @@ def cautions(label: str, scenario: Scenario, points: Sequence[CurvePoint]) -> It
         )
     if scenario.clients is not None and scenario.clients.costs is None:
         advice = "add `clients.costs`, or use `creto-sim fit`"
+        if scenario.protocol.kind == "program":
+            advice = "a program's own computing is not simulated"
         yield f"{label}: transactions cost no CPU time, so the knee is too high; {advice}."
 
 

@@ -31,7 +31,7 @@ from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.plots.simple import bars
 from sim.record.machine import cpu_time_ns
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
-from sim.search.errors import Problem
+from sim.search.errors import Problem, Unworkable
 from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.generate import draw
 from sim.search.fuzz.shrink import Failure, reduced, save
@@ -369,6 +369,8 @@ def fuzz(
         wrong.append(("runs", "or a budget is needed, such as 1000 runs or '5 min'"))
     means, began_s = Work(workers, progress, budget, wrong), time.monotonic()
     parts = None if protocol is None else parts_of(protocol)
+    if parts and parts["protocol"]["kind"] == "program":
+        raise Unworkable("fuzz cannot read a program's messages: use `creto-sim explore --budget`")
     scenarios = [] if protocol is None else [scenario_of(protocol)]
     name = (
         f"{short_name(parts['protocol']) if parts else 'creto'}-{digest_of(*scenarios, asked)[:8]}"

@@ -322,7 +322,8 @@ def _shorter_lists(plain: Plain, place: Place, items: list[Any]) -> Iterator[Pla
 def _walk(value: Any, at: Place = ()) -> Iterator[tuple[Place, Any]]:
     """Yield the path and value of everything inside `value`, containers before their items."""
     inner: Iterable[tuple[str | int, Any]] = ()
-    if isinstance(value, Mapping):
+    # A program's command and declarations are what is tested, so they are never reduced.
+    if isinstance(value, Mapping) and value.get("kind") != "program":
         inner = value.items()
     elif isinstance(value, list):
         inner = enumerate(value)

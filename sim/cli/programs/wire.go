@@ -1,0 +1,56 @@
+// The program's side of creto-sim's wire protocol. It knows no consensus protocol.
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"os"
+)
+
+type Event struct {
+	Event, Name, Data                 string
+	Step, Node, ID, From, Count, Size int
+	Now, Seed                         int64
+	Weights                           []int
+	Settings                          map[string]any
+	Disk                              map[string]string
+}
+
+type Effect map[string]any
+
+type Node interface{ Handle(Event) }
+
+var effects = []Effect{}
+
+// emit adds an effect to the reply to the current event.
+func emit(do string, effect Effect) {
+	effect["do"] = do
+	effects = append(effects, effect)
+}
+
+// number returns a setting of the event "start", or else a default.
+func (e Event) number(name string, otherwise int) int {
+	if value, ok := e.Settings[name].(float64); ok {
+		return int(value)
+	}
+	return otherwise
+}
+
+// serve answers events for ever. It makes a validator with start, which then gets each event.
+func serve(start func(Event) Node) {
+	in, out := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
+	nodes := map[int]Node{}
+	out.Encode(map[string]int{"version": 1})
+	for {
+		var event Event
+		if in.Decode(&event) != nil {
+			return
+		}
+		if event.Event == "start" { // A restart too: only Disk survives it.
+			nodes[event.Node] = start(event)
+		}
+		nodes[event.Node].Handle(event)
+		out.Encode(map[string]any{"step": event.Step, "effects": effects})
+		effects = effects[:0]
+	}
+}

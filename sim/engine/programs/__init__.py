@@ -1,0 +1,1 @@
+"""Run an external program as the validators: `sim/docs/reference/program-protocol.md`."""

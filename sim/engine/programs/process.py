@@ -1,0 +1,158 @@
+"""One process of a program, with which the simulator exchanges lines.
+
+No exchange can take unbounded time or memory, and nothing that the process starts outlives it. This
+module does not know what the lines mean.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import weakref
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from sim.settings.input_files import as_input
+from sim.settings.quantities import DURATION
+
+MOST_LINE_BYTES = 16 << 20
+_CHUNK_BYTES = 1 << 16
+_KEPT_BYTES = 1 << 16
+"""How much of the end of standard error is kept."""
+_SHOWN_LINES, _SHOWN_COLUMNS = 20, 200
+_OF_PYTHON = {"PYTHONHASHSEED": "0", "PYTHONSAFEPATH": ""}
+"""With these, sets keep their order from run to run, and a script can import its neighbours."""
+_GUARD = 'read _; rm -rf "$0"; kill -s KILL 0'
+"""A shell that leads the program's process group. If the simulator is killed, its input ends."""
+
+
+class ProgramFault(Exception):
+    """A program has broken the wire protocol. The text continues "the program ..."."""
+
+
+class ProgramProcess:
+    """A running command, in a temporary folder that holds copies of `files`."""
+
+    def __init__(self, command: Sequence[str], files: Sequence[str], patience_ns: int) -> None:
+        if sys.platform == "win32":
+            raise ProgramFault("cannot be run on Windows: use WSL")
+        self._patience_ns, self._errors, self._unread = patience_ns, b"", bytearray()
+        self._folder = folder = tempfile.mkdtemp(prefix="creto-sim-program-")
+        children: list[subprocess.Popen[bytes]] = []
+        self.close = weakref.finalize(self, _end, children, folder)
+        """End the process with all that it has started, and remove its folder."""
+        for file in files:
+            copy = Path(folder, Path(file).name)
+            copy.write_bytes(as_input(file).content or b"")
+            copy.chmod(0o700)
+        pipe = subprocess.PIPE
+        guard = subprocess.Popen(["sh", "-c", _GUARD, folder], stdin=pipe, process_group=0)
+        children.append(guard)
+        try:
+            self._child = child = subprocess.Popen(
+                [sys.executable if command[0] == "python" else command[0], *command[1:]],
+                stdin=pipe,
+                stdout=pipe,
+                stderr=pipe,
+                cwd=folder,
+                env={"GOMAXPROCS": "1", **os.environ, **_OF_PYTHON},
+                process_group=guard.pid,
+            )
+        except (OSError, ValueError) as error:
+            self.close()
+            raise ProgramFault(f"cannot be started: {getattr(error, 'strerror', error)}") from None
+        children.append(child)
+        assert child.stdin and child.stdout and child.stderr  # noqa: PT018
+        self._in, self._out, self._err = (
+            each.fileno() for each in (child.stdin, child.stdout, child.stderr)
+        )
+        os.set_blocking(self._in, False)
+        self._poll = select.poll()
+        self._poll.register(self._out, select.POLLIN)
+        self._poll.register(self._err, select.POLLIN)
+
+    def write(self, line: bytes) -> None:
+        """Write a line. Raises ProgramFault."""
+        began_ns = time.monotonic_ns()
+        while True:
+            try:
+                line = line[os.write(self._in, line) :]
+            except BlockingIOError:
+                pass
+            except BrokenPipeError:
+                raise self._ended() from None
+            if not line:
+                return
+            self._poll.register(self._in, select.POLLOUT)
+            self._wait(began_ns, "has not read its input")
+            self._poll.unregister(self._in)
+
+    def read(self) -> bytes:
+        """Return the next line, without its end. Raises ProgramFault."""
+        began_ns, unread, searched = time.monotonic_ns(), self._unread, 0
+        while (end := unread.find(b"\n", searched)) < 0:
+            searched = len(unread)
+            self._wait(began_ns, "has not answered with a whole line (did it flush its output?)")
+        line = bytes(unread[:end])
+        del unread[: end + 1]
+        return line
+
+    def _wait(self, began_ns: int, failure: str) -> None:
+        """Wait until a pipe is ready, and take what the process has written."""
+        left_ms = (began_ns + self._patience_ns - time.monotonic_ns()) // 1_000_000
+        ready = dict(self._poll.poll(max(0, left_ms)))
+        if self._err in ready:
+            self._take_errors()
+        if self._out in ready:
+            if not (chunk := os.read(self._out, _CHUNK_BYTES)):
+                raise self._ended()
+            self._unread += chunk
+            if len(self._unread) > MOST_LINE_BYTES:
+                raise ProgramFault(f"has written more than {MOST_LINE_BYTES >> 20} MiB at once")
+            if b"\n" in chunk:
+                return
+        if left_ms <= 0 or not ready:
+            if self._child.poll() is not None:
+                raise self._ended()
+            within = DURATION.format(self._patience_ns)
+            raise ProgramFault(f"{failure} within {within}, the limit `protocol.reply_within`")
+
+    def _take_errors(self) -> None:
+        if chunk := os.read(self._err, _CHUNK_BYTES):
+            self._errors = (self._errors + chunk)[-_KEPT_BYTES:]
+        else:
+            self._poll.unregister(self._err)
+
+    def _ended(self) -> ProgramFault:
+        try:
+            code = self._child.wait(self._patience_ns / 1e9)
+        except subprocess.TimeoutExpired:
+            return ProgramFault("has closed its input or its output")
+        how = f"exited with code {code}" if code >= 0 else f"was killed by signal {-code}"
+        return ProgramFault(how)
+
+    def last_lines(self) -> list[str]:
+        """Return the last lines that the process has written to standard error."""
+        if self._err in dict(self._poll.poll(0)):
+            self._take_errors()
+        lines = self._errors.decode(errors="replace").replace(f"{self._folder}/", "").splitlines()
+        # The reason for a panic precedes its stack trace, which may be long.
+        reasons = [line for line in lines[:-_SHOWN_LINES] if "panic" in line[:40]][:1]
+        return [line[:_SHOWN_COLUMNS] for line in reasons + lines[-_SHOWN_LINES:]]
+
+
+def _end(children: list[subprocess.Popen[bytes]], folder: str) -> None:
+    for guard in children[:1]:
+        with suppress(OSError):
+            os.killpg(guard.pid, signal.SIGKILL)
+    for child in children:
+        with suppress(OSError), child:
+            child.kill()  # It may have left the group.
+    shutil.rmtree(folder, ignore_errors=True)

@@ -1,0 +1,172 @@
+"""The wire protocol: write events, check the replies, and compare those of two processes."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any, TypeAlias
+
+from sim.engine.programs.process import ProgramFault, ProgramProcess
+from sim.escapes import printable
+from sim.protocol.rules import AuthorError
+from sim.protocol.words import FARTHEST
+from sim.scenario.sections.protocols import ProgramSettings
+from sim.settings.quantities import DURATION
+from sim.settings.spellings import hint
+
+Json: TypeAlias = dict[str, Any]
+
+VERSION = 1
+_LABELS = {"kind": str, "view": int, "height": int, "size": int, "signatures": int}
+_EFFECTS: Mapping[str, tuple[dict[str, type], dict[str, type]]] = {
+    "send": ({"to": int, "data": str}, _LABELS),
+    "broadcast": ({"data": str}, _LABELS),
+    "timer": ({"name": str, "after": int}, {}),
+    "persist": ({"name": str, "data": str}, {}),
+    "commit": ({"height": int, "data": str}, {"transactions": list}),
+}
+"""The required and the optional fields of each effect."""
+_FIELDS = {does: {"do": str, **needed, **more} for does, (needed, more) in _EFFECTS.items()}
+_LIMITS = {"size": 1 << 32, "signatures": 1 << 20}
+_TYPES = {int: "an integer", str: "a string", list: "a list of strings"}
+_KIND = re.compile(r"[A-Za-z]\w{0,39}", re.ASCII)
+_SHOWN_COLUMNS = 400
+_BATCH_BYTES = 1 << 20
+_encode = json.JSONEncoder(separators=(",", ":"), default=float).encode
+
+
+class NotRepeatable(AuthorError):
+    """Two processes of a program have answered the same events differently."""
+
+
+class Channel:
+    """The process of one command and, with `run_twice`, a second that gets the same events.
+
+    The second gets many events at once, which saves most switches between processes.
+    """
+
+    def __init__(self, command: Sequence[str], program: ProgramSettings) -> None:
+        self._command, self._program = command, program
+        self._processes: list[ProgramProcess] = []
+        self._latest: ProgramProcess | None = None
+        self._step = self._unchecked_bytes = 0
+        self._unchecked: list[tuple[bytes, bytes, str]] = []
+        """Each event that the second process has not answered, with the reply and the validator."""
+
+    def ask(self, event: Json, who: str) -> tuple[bytes, list[Json]]:
+        """Return the reply to an event as text and as valid effects. Raises AuthorError."""
+        self._step = event["step"] = self._step + 1
+        line = _encode(event).encode() + b"\n"
+        try:
+            process = self._process(0)
+            process.write(line)
+            reply = process.read()
+            effects = _effects(reply, self._step)
+        except ProgramFault as fault:
+            raise self.error(str(fault), event, who) from None
+        if self._program.run_twice:
+            self._unchecked.append((line, reply, who))
+            self._unchecked_bytes += len(line) + len(reply)
+            if self._unchecked_bytes > _BATCH_BYTES:
+                self.compare()
+        return reply, effects
+
+    def compare(self) -> None:
+        """Have the second process catch up. Raises NotRepeatable at the first different reply."""
+        unchecked, self._unchecked, self._unchecked_bytes = self._unchecked, [], 0
+        for place, (line, reply, who) in enumerate(unchecked):
+            try:
+                if not place:
+                    self._process(1).write(b"".join(each[0] for each in unchecked))
+                other = self._process(1).read()
+            except ProgramFault as fault:
+                what = f"is not repeatable: only the second of two processes {fault}"
+                raise NotRepeatable(self.error(what, json.loads(line), who)) from None
+            if other != reply:
+                what = "is not repeatable: two processes answered the same events differently"
+                error = self.error(what, json.loads(line), who, _compared(reply, other))
+                raise NotRepeatable(error)
+
+    def _process(self, number: int) -> ProgramProcess:
+        if number == len(self._processes):
+            files, patience_ns = self._program.files or (), self._program.reply_within_ns
+            self._latest = None  # If it cannot be started, it has no last lines.
+            self._latest = ProgramProcess(self._command, files, patience_ns)
+            self._processes.append(self._latest)
+            if _parsed(line := self._latest.read()) != {"version": VERSION}:
+                raise ProgramFault(f'must first print {{"version": {VERSION}}}, not {_shown(line)}')
+        self._latest = self._processes[number]
+        return self._latest
+
+    def error(self, what: str, event: Json, who: str, more: Sequence[str] = ()) -> AuthorError:
+        """End the processes, and return the error for what the program did upon an event."""
+        last = self._latest.last_lines() if self._latest is not None and not more else []
+        if last:
+            more = ["its last lines on standard error:", *(f"  {line}" for line in last)]
+        self.close()
+        when, asked = DURATION.approximate(event["now"]), _shown(_encode(event).encode())
+        lines = [f"`{shlex.join(self._command)}` {what}", f"{who} at {when}, upon {asked}", *more]
+        return AuthorError(printable("\n  ".join(lines)))
+
+    def close(self) -> None:
+        """End the processes."""
+        for process in self._processes:
+            process.close()
+
+
+def _compared(one: bytes, other: bytes) -> list[str]:
+    """Return lines that show two replies around their first difference."""
+    unequal = (at for at, (a, b) in enumerate(zip(one, other, strict=False)) if a != b)
+    skipped = max(0, next(unequal, 0) - _SHOWN_COLUMNS // 2)
+    return [
+        f"one reply: {'...' * bool(skipped)}{_shown(one[skipped:])}",
+        f"the other: {'...' * bool(skipped)}{_shown(other[skipped:])}",
+        "The usual causes are clocks, random numbers and the order of maps.",
+    ]
+
+
+def _shown(line: bytes) -> str:
+    text = line[:_SHOWN_COLUMNS].decode(errors="replace") or "an empty line"
+    return text + "..." * (len(line) > _SHOWN_COLUMNS)
+
+
+def _parsed(line: bytes) -> Any:
+    try:
+        return json.loads(line.decode())
+    except (ValueError, RecursionError):
+        text = f"printed a line that is not JSON (logs belong on standard error): {_shown(line)}"
+        raise ProgramFault(text) from None
+
+
+def _effects(line: bytes, step: int) -> list[Json]:
+    """Return the effects in the reply to an event. Raises ProgramFault."""
+    reply = _parsed(line)
+    effects = reply.get("effects") if type(reply) is dict and reply.get("step") == step else None
+    if type(effects) is not list:
+        expected = f'one line {{"step": {step}, "effects": [...]}}'
+        raise ProgramFault(f"must answer this event with {expected}, not {_shown(line)}")
+    for effect in effects:
+        if flaw := _flaw(effect):
+            raise ProgramFault(f"gave a wrong effect, {_shown(_encode(effect).encode())}: {flaw}")
+    return effects
+
+
+def _flaw(effect: Any) -> str:
+    """Return what is wrong with the form of an effect, or an empty string."""
+    does = effect.get("do") if type(effect) is dict else None
+    if type(does) is not str or does not in _EFFECTS:
+        return f"`do` must be one of {', '.join(_EFFECTS)}"
+    known = _FIELDS[does]
+    for name, value in effect.items():
+        kind: Any = known.get(name)
+        if kind is None:
+            return f"it has no field `{name}`; {hint(name, list(known))}"
+        if type(value) is not kind or (kind is list and any(type(v) is not str for v in value)):
+            return f"`{name}` must be {_TYPES[kind]}"
+        if kind is int and not 0 <= value < _LIMITS.get(name, FARTHEST):
+            return f"`{name}` must be from 0 to {_LIMITS.get(name, FARTHEST) - 1}"
+    if "kind" in effect and not _KIND.fullmatch(effect["kind"]):
+        return "`kind` must be a letter and up to 39 further letters, digits or underscores"
+    return next((f"`{name}` is missing" for name in _EFFECTS[does][0] if name not in effect), "")

@@ -1,0 +1,94 @@
+"""Refuses what cannot work with an external program, whose messages and state are opaque."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import fields
+from pathlib import PurePath
+from typing import Any
+
+from sim.attacks.base import OwnAttack, ValidatorAttack
+from sim.scenario.rules.rulebook import Finding, each, needs
+from sim.scenario.sections.chain import Consensus
+from sim.scenario.sections.protocols import ProgramSettings, Protocol
+from sim.settings.fields import yaml_key
+from sim.settings.input_files import as_input
+
+ON_PACKETS = ("selective_send", "silent", "twins")
+"""The attacks by validators that need not understand a message."""
+UNMEASURED = (
+    *("block_latency_p50_ns", "block_latency_p99_ns", "blocks_discarded", "certificates_bytes"),
+    *("timeouts", "forks", "offenders_accused", "offenders_punished"),
+)
+"""The metrics of proposals, views and evidence, of which a program tells nothing."""
+
+
+@needs("protocol")
+def _files(protocol: Protocol) -> Iterator[Finding]:
+    if not isinstance(protocol, ProgramSettings):
+        return
+    names: list[str] = []
+    for index, file in enumerate(map(as_input, protocol.files or ())):
+        path, name = ("protocol", "files", index), PurePath(file).name
+        if file.content is None:
+            yield path, f"`{file}`: {file.problem or 'a folder, not a file'}; is it built yet?"
+        elif name in names:
+            yield path, f"two files are called `{name}`, but all are copied into one folder"
+        names.append(name)
+    twin = protocol.twin and protocol.twin.command
+    for place, command in ((("command",), protocol.command), (("twin", "command"), twin)):
+        if command == ():
+            yield ("protocol", *place), "is empty: name the program and its arguments"
+        for index, word in enumerate(command or ()):
+            named = PurePath(word)
+            is_file = word.startswith(("./", "../")) or (named.suffix == ".py" and not named.anchor)
+            if is_file and named.as_posix() not in names:
+                message = (
+                    "the program runs in a folder that has only copies of `files`: list this file "
+                    f"there, and call it `./{named.name}` here"
+                )
+                yield ("protocol", *place, index), message
+
+
+@needs("protocol", "consensus", "validators")
+def _its_own(protocol: Protocol, consensus: Consensus, validators: Any) -> Iterator[Finding]:
+    if not isinstance(protocol, ProgramSettings):
+        return
+    usual = Consensus(timer_base_ns=consensus.timer_base_ns)
+    for name in [item.name for item in fields(Consensus)]:
+        if getattr(consensus, name) != getattr(usual, name):
+            message = "a program decides this itself: pass it a value in `protocol.settings`"
+            yield ("consensus", yaml_key(name)), message
+    if validators.process is not None:
+        yield ("validators", "process"), "these are the costs of our own processes, not a program's"
+
+
+@needs("protocol", "clients", "lockstep", maybe=("agents",))
+def _loads(protocol: Protocol, clients: Any, lockstep: Any, agents: Any) -> Iterator[Finding]:
+    if not isinstance(protocol, ProgramSettings):
+        return
+    if agents is not None:
+        yield ("agents",), "a program cannot fetch the agents' batches: use `clients`"
+    if lockstep is not None:
+        yield ("lockstep",), "a script must read and copy messages, and a program's are opaque"
+    for key in ("batches", "costs", "mempool"):
+        if getattr(clients, key, None) is not None:
+            yield ("clients", key), "a program spreads and holds transactions itself: leave it out"
+
+
+@needs("protocol", "expect", maybe=("adversaries",))
+def _opaque(protocol: Protocol, expect: Any, adversaries: Any) -> Iterator[Finding]:
+    if not isinstance(protocol, ProgramSettings):
+        return
+    for path, attack in each("adversaries", adversaries, ValidatorAttack):
+        if attack.kind not in ON_PACKETS and not isinstance(attack, OwnAttack):
+            message = (
+                "this attack must read or forge messages, and a program's are opaque: use "
+                f"{', '.join(ON_PACKETS)}, or give a twin other settings in `protocol.twin`"
+            )
+            yield (*path, "kind"), message
+    for path, check in each("expect", expect):
+        metric = getattr(check, "metric", "")
+        if metric in map(yaml_key, UNMEASURED) or metric.startswith("block_latency"):
+            message = f"`{metric}` cannot be measured, since a program reports only its commits"
+            yield (*path, "metric"), message

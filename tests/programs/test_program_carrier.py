@@ -1,0 +1,279 @@
+"""A program gets its events, is charged what it declares, and cannot harm the simulator."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import textwrap
+from pathlib import Path
+from typing import Any
+
+import psutil
+import pytest
+from typer.testing import CliRunner
+
+import sim
+from sim.cli.main import app
+from sim.cli.program_starters import STARTERS
+from sim.engine.probe import Probe
+from sim.engine.programs.wire import NotRepeatable
+from sim.protocol.rules import AuthorError
+from sim.scenario.loading.load import from_values
+from sim.scenario.model import Scenario
+from sim.scenario.notes.fault_model import excuse
+from sim.settings.errors import ScenarioErrors
+
+WIRE = STARTERS["python"].texts(Path("any"))[Path("wire.py")]
+MS = 1_000_000
+
+
+@pytest.fixture(autouse=True)
+def _in_a_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "temporary").mkdir()
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "temporary"))
+
+
+def scenario(handle: str, protocol: dict[str, Any] | None = None, **more: Any) -> Scenario:
+    """Return four validators 10 ms apart, which run `handle` with the event `e` of kind `on`."""
+    head = "import os, subprocess, sys, time\nfrom wire import emit, serve\nclass Node:\n"
+    head += " def __init__(self, start): self.me, self.n = start['id'], 0\n"
+    head += " def handle(self, e):\n  on, me = e['event'], self.me\n"
+    body = textwrap.indent(textwrap.dedent(handle), "  ")
+    Path("node.py").write_text(f"{head}{body}\nserve(Node)\n")
+    Path("wire.py").write_text(WIRE)
+    program = {"kind": "program", "command": ["python", "-S", "node.py"], "run_twice": False}
+    values = {
+        "schema": "creto-sim/1",
+        "name": "toy",
+        "duration": "1 s",
+        "protocol": program | {"files": ["node.py", "wire.py"]} | (protocol or {}),
+        "validators": {"count": 4},
+        "network": {"delays": {"kind": "constant", "delay": "10 ms"}, "loss": "0 %"},
+        "expect": [{"safety": "held"}],
+    }
+    return from_values(values | more)
+
+
+def events_of(asked: Scenario) -> list[dict[str, Any]]:
+    probe, seen = Probe(asked), []
+    probe.world.resolved.program.listener = lambda _, e, __: seen.append(json.loads(json.dumps(e)))
+    probe.run().end()
+    return seen
+
+
+def assert_nothing_is_left() -> None:
+    """The killed descendants of a program may take a moment to go."""
+    here = str(Path.cwd() / "temporary")
+    left = [p for p in psutil.process_iter(["cwd"]) if (p.info["cwd"] or "").startswith(here)]
+    alive = psutil.wait_procs(left, timeout=10)[1]
+    assert [each for each in alive if each.status() != psutil.STATUS_ZOMBIE] == []
+    assert not list(Path(here).glob("creto-sim-program-*"))
+
+
+def test_a_message_costs_its_declared_size_and_signatures() -> None:
+    sender = """
+        if on == "start" and me == 0:
+            emit("send", to=1, data="x", size=1000, signatures=3, kind="BigVote")
+            emit("send", to=2, data="four")
+    """
+    scheme = {"kind": "custom", "size": "100 B", "sign": "5 ms", "verify": "7 ms"}
+    validators = {"count": 4, "workers": {"consensus": 1}}
+    asked = scenario(sender, signatures=scheme, validators=validators)
+    sent = Probe(asked).run().tables("traffic").filter(outcome="offered").collect()
+    assert dict(sent.select("kind", "bytes").rows()) == {"big_vote": 1316, "unlabelled": 20}
+    arrived = {e["node"]: e["now"] // MS for e in events_of(asked) if e["event"] == "message"}
+    assert arrived[1] == 5 + 10 + 3 * 7
+
+
+def test_a_transaction_counts_once_when_a_quorum_has_committed_it() -> None:
+    """Validator 0 passes its transactions on twice, and the others lose theirs."""
+    repeater = """
+        for _ in range(2 * (on == "submit" and me == 0)):
+            emit("broadcast", data=e["data"])
+        if on == "message":
+            self.n += 1
+            emit("commit", height=self.n, data="", transactions=[e["data"]])
+    """
+    metrics = Probe(scenario(repeater, clients={"rate": "40 /s"})).run().metrics
+    assert (metrics["transactions_offered"], metrics["blocks_committed"]) == (40, 20)
+    assert metrics["transactions_committed"] == metrics["transactions_served"] == 10
+    assert metrics["transactions_waiting"] == 30
+    assert metrics["block_latency_p50_ns"] is metrics["timeouts"] is None
+
+
+def test_the_latency_of_a_transaction_is_that_of_the_links() -> None:
+    relay = """
+        if on == "submit":
+            emit("broadcast", data=e["data"])
+        if on in ("submit", "message"):
+            self.n += 1
+            emit("commit", height=self.n, data="", transactions=[e["data"]])
+    """
+    metrics = Probe(scenario(relay, clients={"rate": "9.5 /s"})).run().metrics
+    assert metrics["commit_latency_p50_ns"] == pytest.approx(10 * MS, rel=0.04)
+
+
+@pytest.mark.parametrize("ordered", [True, False])
+def test_only_ordered_links_keep_the_order(ordered: bool) -> None:
+    burst = """
+        for number in range(50 * (on == "start" and me == 0)):
+            emit("send", to=1, data=str(number), signatures=number % 3)
+    """
+    network = {"delays": {"kind": "normal", "mean": "10 ms", "deviation": "2 ms"}}
+    events = events_of(scenario(burst, {"ordered": ordered}, network=network))
+    numbers = [int(e["data"]) for e in events if e["event"] == "message"]
+    assert sorted(numbers) == list(range(50))
+    assert (numbers == sorted(numbers)) == ordered
+
+
+@pytest.mark.parametrize(("at", "kept"), [("500 us", ["early"]), ("2 ms", ["early", "late"])])
+def test_a_crash_can_lose_only_a_write_that_follows_the_messages(at: str, kept: list[str]) -> None:
+    writer = """
+        if on == "start" and not e["now"]:
+            emit("persist", name="early", data="")
+            emit("send", to=1, data="")
+            emit("persist", name="late", data="")
+    """
+    crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": at, "until": "50 ms"}
+    events = events_of(scenario(writer, faults=[crash]))
+    assert [list(e["disk"]) for e in events if e["event"] == "start" and e["now"]] == [kept]
+
+
+def test_a_twin_runs_with_its_own_command_and_settings() -> None:
+    teller = """
+        if on == "start" and me == 0:
+            emit("broadcast", data=f"{sys.argv[1:]} {e['settings']}")
+    """
+    twin = {"command": ["python", "node.py", "patched"], "settings": {"a": 2}}
+    attack = {"kind": "twins", "nodes": {"ids": [0]}, "sides": [{"ids": [1, 2]}, {"ids": [3]}]}
+    asked = scenario(teller, {"settings": {"a": 1, "b": 1}, "twin": twin}, adversaries=[attack])
+    heard = {e["node"]: e["data"] for e in events_of(asked) if e["event"] == "message"}
+    honest = "[] {'a': 1, 'b': 1}"
+    assert heard == {1: honest, 2: honest, 3: "['patched'] {'a': 2, 'b': 1}"}
+
+
+def test_every_reply_enters_the_digest() -> None:
+    digests = {
+        Probe(scenario(f"emit('persist', name='a', data='{x}')")).run().digest for x in "aab"
+    }
+    assert len(digests) == 2
+
+
+def test_different_replies_to_the_same_events_are_reported() -> None:
+    leaky = """
+        if on == "start" and me == 2:
+            emit("timer", name="once", after=300_000_000)
+        if on == "timer":
+            emit("persist", name="pid", data=str(os.getpid()))
+    """
+    with pytest.raises(NotRepeatable, match="validator 2 at 300 ms") as caught:
+        sim.run(scenario(leaky, {"run_twice": True}), progress=False)
+    one, other = (line.partition(": ")[2] for line in str(caught.value).splitlines()[2:4])
+    assert one != other
+    assert json.loads(one)["step"] == json.loads(other)["step"] == 5
+    assert_nothing_is_left()
+
+
+@pytest.mark.parametrize(
+    ("handle", "error"),
+    [
+        ("subprocess.Popen(['sleep', '600']); time.sleep(600)", "has not answered .* within 2 s"),
+        ("while True: sys.stderr.write('last words\\n' * 999)", "has not answered .* within 2 s"),
+        ("subprocess.Popen(['sleep', '600']); sys.exit(7)", "exited with code 7"),
+        ("os.kill(os.getpid(), 9)", "was killed by signal 9"),
+        ("while True: sys.stdout.write('x' * 99999)", "has written more than 16 MiB"),
+        ("print('hello')", "not JSON .*: hello"),
+        ("print('[' * 99999)", "not JSON"),
+        ('print(\'{"step": 9, "effects": []}\')', 'must answer this event with .*"step": 1'),
+        ("emit('commit', height=2, data='')", "committed height 2, but the next is 1"),
+        ("emit('commit', height=1, data='', transactions=['x'])", "no client has submitted"),
+        ("emit('send', to=4, data='')", "validator 4, which does not exist"),
+        ("emit('send', to=True, data='')", "`to` must be an integer"),
+        ("emit('send', data='')", "`to` is missing"),
+        ("emit('broadcast', data='', signature=1)", "did you mean `signatures`"),
+        ("emit('broadcast', data='', kind='a b')", "`kind` must be a letter"),
+        ("emit('timer', name='', after=-1)", "`after` must be from 0"),
+        ("emit('sleep')", "`do` must be one of"),
+    ],
+)
+def test_a_broken_program_gives_one_error_and_leaves_nothing(handle: str, error: str) -> None:
+    waits = "sleep" in handle or "stderr" in handle
+    noisy = f"print('last words', file=sys.stderr, flush=True)\n{handle}"
+    probe = Probe(scenario(noisy, {"reply_within": "2 s"} if waits else {}))
+    with pytest.raises(AuthorError, match=error) as caught:
+        probe.run()
+    assert "validator 0 at 0 ns" in str(caught.value)
+    assert "    last words" in str(caught.value)
+    assert len(str(caught.value)) < 2_000
+    assert_nothing_is_left()
+
+
+def test_an_endless_loop_in_simulated_time_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sim.engine.programs.core._MOST_EVENTS", 100)
+    with pytest.raises(AuthorError, match="loops"):
+        Probe(scenario("emit('timer', name='again', after=0)")).run()
+
+
+@pytest.mark.parametrize(
+    ("command", "error"),
+    [(["echo", '{"version": 2}'], "must first print"), (["no-such-program"], "cannot be started")],
+)
+def test_a_command_that_is_no_program_is_an_error(command: list[str], error: str) -> None:
+    with pytest.raises(AuthorError, match=error):
+        Probe(scenario("", {"command": command})).run()
+    assert_nothing_is_left()
+
+
+def test_a_hung_program_does_not_outlive_a_killed_simulator() -> None:
+    hung = ["sh", "-c", "echo $$; sleep 600"]
+    script = (
+        "from sim.engine.programs.process import ProgramProcess\n"
+        f"process = ProgramProcess({hung}, [], 10**12)\n"
+        "print(process.read().decode(), flush=True)\nprocess.read()"
+    )
+    environment = os.environ | {"TMPDIR": tempfile.gettempdir()}
+    with subprocess.Popen([sys.executable, "-c", script], stdout=-1, env=environment) as simulator:
+        assert psutil.pid_exists(int(simulator.stdout.readline()))
+        simulator.send_signal(signal.SIGKILL)
+    assert_nothing_is_left()
+
+
+def test_only_a_run_starts_the_command_and_a_stored_run_needs_consent() -> None:
+    mark = Path("started").absolute()
+    Path("toy.yaml").write_text(scenario(f"open({str(mark)!r}, 'w').close()").to_yaml())
+    checked = CliRunner().invoke(app, ["check", "toy.yaml"])
+    assert (checked.exit_code, mark.exists()) == (0, False)
+    assert "`python -S node.py` was not started" in checked.output
+    path = str(sim.run("toy.yaml", progress=False).path)
+    assert_nothing_is_left()
+    mark.unlink()
+    refused = CliRunner().invoke(app, ["verify", "--no-code", path])
+    assert (refused.exit_code, mark.exists()) == (2, False)
+    assert "run the command `python -S node.py`" in refused.output
+
+
+def test_what_cannot_work_with_a_program_is_refused_at_once() -> None:
+    with pytest.raises(ScenarioErrors) as caught:
+        scenario(
+            "",
+            {"command": ["./node"], "files": ["absent"]},
+            consensus={"min_block_interval": "100 ms"},
+            clients={"rate": "1 /s", "mempool": 5},
+            adversaries=[{"kind": "equivocate", "nodes": {"ids": [0]}}],
+            expect=[{"metric": "block_latency_p50", "at_most": "1 s"}],
+        )
+    said = [str(each) for each in caught.value.errors]
+    keys = "protocol.command.0 protocol.files.0 consensus.min_block_interval clients.mempool"
+    for key in (*keys.split(), "adversaries.0.kind", "expect.0.metric"):
+        assert sum(key in each for each in said) == 1, key
+
+
+def test_faults_that_a_program_does_not_claim_to_survive_are_excused() -> None:
+    crash = [{"kind": "crash", "nodes": {"ids": [0]}, "at": "100 ms", "until": "200 ms"}]
+    assert not excuse(scenario("", faults=crash), 10**9)
+    assert "restarts: false" in excuse(scenario("", {"restarts": False}, faults=crash), 10**9)
+    twins = [{"kind": "twins", "nodes": {"ids": [0]}}]
+    assert "only crashes" in excuse(scenario("", {"resilience": 2}, adversaries=twins), 10**9)

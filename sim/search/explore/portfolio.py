@@ -17,6 +17,8 @@ from sim.search.errors import Problem, Unworkable
 from sim.search.explore.counterexample import Counterexample
 from sim.search.explore.judging import shortened
 from sim.search.explore.network import SmallNetwork
+from sim.search.explore.programs.result import ProgramExplored
+from sim.search.explore.programs.search import explore_program
 from sim.search.explore.result import Explored
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
@@ -68,7 +70,7 @@ def explore(
     shorten: bool = True,
     out: str | os.PathLike[str] | None = None,
     progress: SearchProgress = True,
-) -> Explored:
+) -> Explored | ProgramExplored:
     """Search a protocol for forks, stalls and livelocks within the fault model that it declares.
 
     The search stops at the first violation, shortens its schedule and explains it. Ctrl-C ends it
@@ -78,7 +80,8 @@ def explore(
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
             file, or the values of a scenario's section `protocol`. A scenario's stakes are tried
-            too, if it has at most 13 validators and none is a quorum by itself.
+            too, if it has at most 13 validators and none is a quorum by itself. A scenario
+            with an external program takes only a budget, `seed` and `nodes`.
         minutes: The budget in minutes, if there is no `budget`.
         budget: The wall-clock time to search for, such as "10 min". The default is two minutes,
             except that trying all schedules of up to `faults` faults has no limit.
@@ -102,11 +105,13 @@ def explore(
     """
     asked: dict[str, Any] = {"seed": seed, "nodes": nodes, "paced": paced, "strategies": strategies}
     asked |= {"faults": faults, "views": views, "monitors": monitors, "epoch_blocks": epoch_blocks}
-    asked = _with_defaults(asked)
+    given, asked = asked, _with_defaults(asked)
     if minutes is None and (asked["faults"] is None or asked["strategies"] != (EXHAUSTIVE,)):
         minutes = 2
     work = Work(workers, progress, budget_of(budget, minutes), _problems(minutes, **asked))
     values, scenario = parts_of(protocol)["protocol"], scenario_of(protocol)
+    if scenario.protocol.kind == "program":
+        return explore_program(scenario, work, given, out, shorten=shorten)
     request = _request(values, weights_of(scenario), **asked)
     out, folder = RESUMED.get() or out, None
     with work:

@@ -1,0 +1,1 @@
+"""Search an external program for forks, stalls and crashes, knowing only its messages' labels."""

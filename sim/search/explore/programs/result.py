@@ -1,0 +1,136 @@
+"""The answer of a search of an external program."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import polars as pl
+
+from sim.analysis.card import Card
+from sim.analysis.formatting import plural
+from sim.escapes import printable
+from sim.plots.simple import bars
+from sim.scenario.loading.own import seen_from
+from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.search.explore.programs.account import Line
+from sim.search.explore.programs.trials import ERROR, ProgramFinding, ProgramUnderTest
+from sim.search.progress_file import INTERRUPTED
+from sim.search.text import scenario_text
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+_FILE = "counterexample.yaml"
+_FINDINGS = {"agreement": "a fork", "liveness": "a stall", ERROR: "a failure of the program"}
+_FAULTS = {"partition": "partitions", "crash": "restarts", "twins": "runs with twins"}
+
+
+@dataclass(frozen=True, repr=False)
+class ProgramExplored(Answer):
+    """What a search of a program has tried, and its finding with a scenario and an account."""
+
+    tested: ProgramUnderTest
+    seed: int
+    counts: Mapping[str, int]
+    errors: tuple[str, ...]
+    path: Path | None
+    found: ProgramFinding | None = None
+    scenario: Mapping[str, Any] | None = None
+    account: tuple[Line, ...] = ()
+    interrupted: bool = False
+    kind = "explore"
+
+    @property
+    def runs(self) -> int:
+        """The number of runs, without those for shrinking."""
+        return self.counts.get("runs", 0)
+
+    @property
+    def cpu_s(self) -> float:
+        """The CPU time of these runs, including the program's."""
+        return self.counts.get("cpu_ns", 0) / 1e9
+
+    @property
+    def finding(self) -> str:
+        """What was found, such as "a fork"; empty if nothing was."""
+        return "" if self.found is None else _FINDINGS.get(self.found.monitor, self.found.monitor)
+
+    @property
+    def exit_code(self) -> int:
+        """1 with a finding, 130 after Ctrl-C, and 3 if nothing ran or a run gave no result."""
+        if self.found is not None or self.interrupted:
+            return FAILED if self.found is not None else INTERRUPTED
+        return INCONCLUSIVE if self.errors or not self.runs else MET
+
+    def values(self) -> dict[str, Any]:
+        """Return the finding, the effort, and the scenario of a finding as YAML."""
+        text = self.scenario and scenario_text(self.scenario)
+        return {"finding": self.finding, "runs": self.runs, "cpu_s": self.cpu_s, "scenario": text}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the counts of what was `tried`, and the `account` of a finding."""
+        tried = pl.DataFrame(list(self._tried().items()), {"what": str, "count": int}, orient="row")
+        account = pl.DataFrame(self.account, {"time_ns": int, "event": str}, orient="row")
+        return {"tried": tried, "account": account}
+
+    def _tried(self) -> dict[str, int]:
+        faults = {text: self.counts.get(kind, 0) for kind, text in _FAULTS.items()}
+        labels = {key: count for key, count in self.counts.items() if key.startswith("after ")}
+        return {"runs": self.runs, **faults, **dict(sorted(labels.items()))}
+
+    def plot(self) -> Figure:
+        """Draw how many runs and faults were tried."""
+        return bars(self.card().title, "count", self._tried())
+
+    def _account(self) -> list[str]:
+        return [f"{time_ns / 1e9:.4f} s  {text}" for time_ns, text in self.account]
+
+    def card(self) -> Card:
+        """Return the finding and its account, or what was tried in vain."""
+        tried, sizes = self._tried(), " or ".join(map(str, dict.fromkeys(self.tested.sizes)))
+        faults = ", ".join(f"{tried[text]:,} {text}" for text in _FAULTS.values())
+        labels = [key.removeprefix("after ") for key in tried if key.startswith("after ")]
+        lines = [
+            (
+                "tried",
+                f"{plural(self.runs, 'run')} of {sizes} validators of equal weight: {faults}",
+            ),
+            (
+                "timed by",
+                ", ".join(label for label in labels if tried[f"after {label}"]) or "chance",
+            ),
+            ("effort", f"{self.cpu_s:,.1f} s of CPU time, including the program's"),
+        ]
+        answer = "Nothing broke. The runs are a random sample, so this proves nothing about others."
+        if self.found is not None:
+            answer = f"Found {self.finding}. Numbers before a verb are validators."
+            lines[:0] = [("account", "\n".join(self._account())), ("finding", self.found.text)]
+        return Card(
+            title=printable(f"explore `{shlex.join(self.tested.protocol['command'])}`"),
+            verdict={MET: "met", FAILED: "violated"}.get(self.exit_code, "inconclusive"),
+            answer=answer if self.found or not self.errors else "",
+            warnings=[("no result", error) for error in self.errors],
+            lines=lines,
+            footer=f"creto-sim run {shlex.quote(str(self.path / _FILE))}"
+            if self.found and self.path
+            else "",
+        )
+
+    def save(self, folder: str | Path) -> Path:
+        """Write the scenario of the finding into a folder, and return its file."""
+        if self.scenario is None:
+            raise ValueError("the search has found nothing to save")
+        Path(folder).mkdir(parents=True, exist_ok=True)
+        plain = {key: value for key, value in self.scenario.items() if value != []}
+        heading = {"schema": plain["schema"], "title": f"Found by explore: {self.finding}"}
+        comments = [
+            f"creto-sim explore, seed {self.seed}",
+            *"\n".join(self._account()).splitlines(),
+        ]
+        text = scenario_text(heading | seen_from(Path(folder), plain), comments)
+        (file := Path(folder, _FILE)).write_text(text, encoding="utf-8", errors="replace")
+        return file

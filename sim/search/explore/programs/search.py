@@ -1,0 +1,151 @@
+"""Hand out the runs of a search of a program, and turn its first finding into an answer."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from sim.analysis.formatting import plural
+from sim.engine.programs.wire import NotRepeatable
+from sim.engine.stopping import graceful
+from sim.record.machine import cpu_time_ns
+from sim.scenario.model import Scenario
+from sim.search.die import Settings
+from sim.search.errors import Unworkable
+from sim.search.explore.programs.account import told
+from sim.search.explore.programs.nemesis import Nemesis
+from sim.search.explore.programs.result import ProgramExplored
+from sim.search.explore.programs.shrinking import MOST_RUNS, shrunk
+from sim.search.explore.programs.trials import ProgramFinding, ProgramUnderTest, under_test
+from sim.search.progress_file import ProgressFile
+from sim.search.work import RESUMED, Work, digest_of
+from sim.study.runner import warm_up
+from sim.study.workers import Supervisor
+
+_LEAST_SHRINKING_S = 60
+_Task = tuple[ProgramUnderTest, int, int]
+"""A program, the seed of the search, and the number of a run."""
+
+
+class _Ran(NamedTuple):
+    """What one run has tried, and its finding or else why it is not repeatable."""
+
+    counts: Counter[str]
+    plain: Settings
+    found: ProgramFinding | str | None
+
+
+def _run(task: _Task) -> _Ran:
+    began_ns, nemesis = cpu_time_ns(), Nemesis(*task)
+    found: ProgramFinding | str | None
+    try:
+        found = nemesis.run()
+    except NotRepeatable as error:
+        found = str(error)
+    counts = Counter({f"after {label}": count for label, count in nemesis.labels.items()})
+    counts.update(each["kind"] for each in (*nemesis.faults, *nemesis.plain.get("adversaries", ())))
+    counts.update(runs=1, cpu_ns=cpu_time_ns() - began_ns)
+    return _Ran(counts, nemesis.plain, found)
+
+
+@dataclass(slots=True)
+class _Runs:
+    """The runs of a search in their order; see `TaskSource`."""
+
+    tested: ProgramUnderTest
+    seed: int
+    work: Work
+    file: ProgressFile
+    counts: Counter[str] = field(default_factory=Counter)
+    given: int = 0
+    findings: dict[int, _Ran] = field(default_factory=dict)
+    errors: list[str] = field(default_factory=list)
+
+    def restore(self, kept: Any) -> None:
+        self.counts, self.given = Counter(kept["counts"]), int(kept["given"])
+
+    def next(self) -> _Task | None:
+        if self.findings or self.errors or self.work.is_late:
+            return None
+        self.given += 1
+        return self.tested, self.seed, self.given - 1
+
+    def done(self, task: _Task, result: _Ran) -> None:
+        self.counts.update(result.counts)
+        if result.found is not None:
+            self.findings[task[2]] = result
+        # After a finding, the same request starts again, to show whether the bug is still there.
+        counts, given = ({}, 0) if self.findings else (dict(self.counts), self.given)
+        self.file.write({"counts": counts, "given": given})
+        self.work.status(f"{plural(self.counts['runs'], 'run')} of the program")
+
+    def failed(self, task: _Task, reason: str) -> None:
+        self.errors.append(f"run {task[2]}: {reason}")
+
+
+def explore_program(
+    scenario: Scenario,
+    work: Work,
+    asked: Mapping[str, Any],
+    out: str | os.PathLike[str] | None,
+    *,
+    shorten: bool,
+) -> ProgramExplored:
+    """Search the program of a scenario until something breaks or the budget ends.
+
+    `asked` has the arguments of `sim.explore`. Raises AuthorError if the program does not work even
+    without faults, or is not repeatable.
+    """
+    kept = {key: asked[key] for key in ("seed", "nodes")}
+    if any(value for key, value in asked.items() if key not in kept):
+        raise Unworkable(
+            "a program's state cannot be copied: give only a budget, --seed or --nodes"
+        )
+    out, folder = RESUMED.get() or out, None
+    with work:
+        if out is not None:
+            place = Path(out, f"program-{digest_of(scenario, kept)[:8]}")
+            folder = work.begin("explore", place, scenario, **kept, shorten=shorten)
+        tested = under_test(scenario, asked["nodes"])
+        runs = _Runs(tested, asked["seed"], work, ProgressFile(folder))
+        runs.file.read(runs.restore)
+        with graceful() as stop:
+            supervisor = Supervisor(source=runs, slots=work.slots(warm=warm_up), work=_run)
+            supervisor.stop = lambda: stop.requested
+            supervisor.run()
+            result = ProgramExplored(tested, runs.seed, runs.counts, tuple(runs.errors), folder)
+            if runs.findings:
+                first = runs.findings[min(runs.findings)]
+                result = _explained(result, first, work, lambda: stop.requested or not shorten)
+        result = replace(result, interrupted=stop.requested)
+        work.cpu_s = result.cpu_s
+        if folder is None:
+            return result
+        files = [result.save(folder)] if result.found else []
+        return work.finish(result, *files, figure="", is_complete=result.found is not None)
+
+
+def _explained(
+    result: ProgramExplored, ran: _Ran, work: Work, stop: Callable[[], bool]
+) -> ProgramExplored:
+    """Add a finding to a result: shrunk, and then repeated as `creto-sim run` would run it."""
+    if not isinstance(ran.found, ProgramFinding):
+        raise NotRepeatable(ran.found)
+    work.say(f"{ran.found.monitor} after {plural(result.runs, 'run')}; shrinking its scenario")
+    until_s = time.monotonic() + max(_LEAST_SHRINKING_S, work.budget_s)
+
+    def is_over(count: int) -> bool:
+        work.status(f"shrinking: {count} of at most {MOST_RUNS} runs")
+        return stop() or time.monotonic() > until_s
+
+    for plain in (shrunk(result.tested, ran.plain, ran.found, is_over), ran.plain):
+        found, account = told(plain)
+        if found is not None:
+            return replace(result, found=found, scenario=plain, account=tuple(account))
+    lost = f"a finding did not recur, so the program may not be repeatable: {ran.found.text}"
+    return replace(result, errors=(*result.errors, lost))

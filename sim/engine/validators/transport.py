@@ -302,6 +302,10 @@ class Transport:
     that is one aggregate signature. `bounds` is the monitor that checks the effect of `limits`.
     """
 
+    ordered: dict[tuple[int, int, int], int] | None = None
+    """None if messages may overtake one another. Otherwise, when the last message of each
+    connection ends each stage."""
+
     def __init__(
         self,
         *,
@@ -364,9 +368,6 @@ class Transport:
         """Records single messages; None if nothing does."""
         self.cross_tunnel: Callable[[int, int, int, int], int] | None = None
         """`TunnelTraffic.cross`, or None if the scenario has no tunnels."""
-        self.ordered = False
-        """Whether no message overtakes an earlier one between the same two validators."""
-        self._latest_ns: dict[tuple[int, int, int], int] = {}
         self._region_count = traffic.regions
         self._limits, self._bounds = limits, bounds
         bounds.watch(limits, [node.validator for node in nodes])
@@ -605,7 +606,7 @@ class Transport:
                 sent.flow.offer(pair, size)
                 self.multiplied_bytes += size
                 self._schedule(source, target, pair, sent, departed, arrives + later_ns)
-        if self.ordered:
+        if self.ordered is not None:
             arrives = self._in_order(ARRIVING, source.id, target, arrives)
         volley = self._volley
         if volley is None or not sent.verified or not volley.add(to, departed, arrives):
@@ -615,7 +616,8 @@ class Transport:
         """Return when a message ends a stage, not before the one ahead of it on its connection."""
         lives = self.nodes[sender].life + receiver.life  # A crash ends the connection.
         key = (stage, sender * len(self.nodes) + receiver.id, lives)
-        self._latest_ns[key] = due_ns = max(due_ns, self._latest_ns.get(key, 0))
+        assert self.ordered is not None
+        self.ordered[key] = due_ns = max(due_ns, self.ordered.get(key, 0))
         return due_ns
 
     def _new_copy(
@@ -793,7 +795,7 @@ class Transport:
             done = cpu.serve_split(queue.now_ns, work)
         else:
             done = cpu.serve(queue.now_ns, work)
-        if self.ordered:
+        if self.ordered is not None:
             done = self._in_order(VERIFIED, sent.sender, node, done)
         if sent.subject is not None and done > queue.now_ns and event.life == node.life:
             pile = node.pile

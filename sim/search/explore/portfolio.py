@@ -80,8 +80,7 @@ def explore(
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
             file, or the values of a scenario's section `protocol`. A scenario's stakes are tried
-            too, if it has at most 13 validators and none is a quorum by itself. A scenario
-            with an external program takes only a budget, `seed` and `nodes`.
+            too, if it has at most 13 validators and none is a quorum by itself.
         minutes: The budget in minutes, if there is no `budget`.
         budget: The wall-clock time to search for, such as "10 min". The default is two minutes,
             except that trying all schedules of up to `faults` faults has no limit.
@@ -109,14 +108,12 @@ def explore(
     if minutes is None and (asked["faults"] is None or asked["strategies"] != (EXHAUSTIVE,)):
         minutes = 2
     work = Work(workers, progress, budget_of(budget, minutes), _problems(minutes, **asked))
-    values, scenario = parts_of(protocol)["protocol"], scenario_of(protocol)
-    if scenario.protocol.kind == "program":
+    if (scenario := scenario_of(protocol)).protocol.kind == "program":
         return explore_program(scenario, work, given, out, shorten=shorten)
-    request = _request(values, weights_of(scenario), **asked)
-    out, folder = RESUMED.get() or out, None
+    request = _request(parts_of(protocol)["protocol"], weights_of(scenario), **asked)
+    out, folder, limit = RESUMED.get() or out, None, work.budget_s / 60
     with work:
         if out is not None:
-            limit = work.budget_s / 60
             name = f"{short_name(request.protocol)}-{digest_of(scenario, asked)[:8]}"
             asked |= {"shorten": shorten, "minutes": None if request.is_finite else limit}
             folder = work.begin("explore", Path(out, name), scenario, **asked)

@@ -58,7 +58,9 @@ class WorstRequest:
                 found.append((name, f"must be at least {least}, and below 2^32"))
         if self.stake_ppm is not None and not 100 <= self.stake_ppm <= 900_000:
             found.append(("stake", "must be from 0.01 % to 90 %"))
-        if protocol != "creto" and "seats" not in self.powers:
+        if protocol == "program":
+            found.append("these attacks cannot read a program's messages: use `creto-sim explore`")
+        elif protocol != "creto" and "seats" not in self.powers:
             found.append(f"`{protocol}` has a fixed membership: grant the power `seats`")
         if protocol != "creto" and self.goal in ("censor", "isolate"):
             found.append(f"the goal `{self.goal}` needs the ledger of the main protocol")

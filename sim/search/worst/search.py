@@ -99,8 +99,6 @@ def worst(
     problems += request.problems(loaded.protocol.kind, has_dht=has_dht)
     if goal == "deny" and (loaded.agents is None or stake is not None or grant):
         problems.append("the goal `deny` needs a scenario with agents, and no stake or powers")
-    if loaded.protocol.kind == "program":
-        problems.append("these attacks cannot read a program's messages: use `creto-sim explore`")
     if loaded.sweep is not None:
         problems.append("the search takes one design at a time: remove `sweep`")
     with Work(workers, progress, budget, problems) as work:

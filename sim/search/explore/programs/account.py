@@ -31,9 +31,9 @@ class _Deed:
     def __str__(self) -> str:
         get = self.effect.get
         if get("do") == "persist":
-            return f"wrote `{get('name')[:_DATA_COLUMNS]}`"
+            return f"wrote `{self.effect['name'][:_DATA_COLUMNS]}`"
         if get("do") == "commit":
-            return f"committed `{get('data')[:_DATA_COLUMNS]}` at height {get('height')}"
+            return f"committed `{self.effect['data'][:_DATA_COLUMNS]}` at height {get('height')}"
         labels = [f"{name} {get(name)}" for name in ("height", "view") if get(name)]
         return f"sent {get('kind', 'a message')}" + f" ({', '.join(labels)})" * bool(labels)
 

@@ -311,6 +311,10 @@ class Transport:
     The builder sets `coding` or `overlay` if the scenario has coded blocks or a graph of peers.
     """
 
+    ordered: dict[tuple[int, int, int], int] | None = None
+    """None if messages may overtake one another. Otherwise, when the last message of each
+    connection ends each stage."""
+
     def __init__(
         self,
         *,
@@ -650,9 +654,19 @@ class Transport:
                 sent.flow.offer(pair, size)
                 self.multiplied_bytes += size
                 self._schedule(source, target, pair, sent, departed, arrives + later_ns)
+        if self.ordered is not None:
+            arrives = self._in_order(ARRIVING, source.id, target, arrives)
         volley = self._volley
         if volley is None or not sent.verified or not volley.add(to, departed, arrives):
             self._schedule(source, target, pair, sent, departed, arrives)
+
+    def _in_order(self, stage: int, sender: int, receiver: Node, due_ns: int) -> int:
+        """Return when a message ends a stage, not before the one ahead of it on its connection."""
+        lives = self.nodes[sender].life + receiver.life  # A crash ends the connection.
+        key = (stage, sender * len(self.nodes) + receiver.id, lives)
+        assert self.ordered is not None
+        self.ordered[key] = due_ns = max(due_ns, self.ordered.get(key, 0))
+        return due_ns
 
     def _new_copy(
         self, source: Node, target: Node, pair: int, sent: Transmission, departed: int
@@ -871,6 +885,8 @@ class Transport:
             done = cpu.serve_split(queue.now_ns, work)
         else:
             done = cpu.serve(queue.now_ns, work)
+        if self.ordered is not None:
+            done = self._in_order(VERIFIED, sent.sender, node, done)
         if sent.subject is not None and done > queue.now_ns and event.life == node.life:
             pile = node.pile
             if pile is None or pile.subject is not sent.subject or not pile.forms & sent.form:

@@ -30,6 +30,7 @@ from sim.scenario.sections.protocols import (
     Normal,
     OwnProtocol,
     PbftSettings,
+    ProgramSettings,
     Protocol,
     StreamletSettings,
     is_chained,
@@ -99,7 +100,7 @@ def _only(kind: str, has: str) -> str:
 
 @needs("protocol", "consensus")
 def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
-    if isinstance(protocol, Creto):
+    if isinstance(protocol, Creto | ProgramSettings):
         return
     has = dict(_CONSENSUS)
     if isinstance(protocol, StreamletSettings):
@@ -184,7 +185,8 @@ def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding
         if isinstance(protocol, Creto):
             continue
         shipped = isinstance(adversary, ValidatorAttack) and not isinstance(adversary, OwnAttack)
-        if shipped and kind not in (*ON_WORDS, "forking", "bad_chunks"):
+        is_available = kind in (*ON_WORDS, "forking", "bad_chunks") or protocol.kind == "program"
+        if shipped and not is_available:
             yield (
                 (*path, "kind"),
                 f"not available for `{protocol.kind}`, which supports: {', '.join(ON_WORDS)}",

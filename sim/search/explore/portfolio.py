@@ -18,6 +18,8 @@ from sim.search.errors import Problem, Unworkable
 from sim.search.explore.counterexample import Counterexample
 from sim.search.explore.judging import is_real, shortened
 from sim.search.explore.network import SmallNetwork
+from sim.search.explore.programs.result import ProgramExplored
+from sim.search.explore.programs.search import explore_program
 from sim.search.explore.result import Explored
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
@@ -80,7 +82,7 @@ def explore(
     shorten: bool = True,
     out: str | os.PathLike[str] | None = None,
     progress: SearchProgress = True,
-) -> Explored:
+) -> Explored | ProgramExplored:
     """Search a protocol for forks, stalls and livelocks within the fault model that it declares.
 
     The search stops at the first violation, shortens its schedule and explains it. Ctrl-C ends it
@@ -114,16 +116,17 @@ def explore(
     """
     asked: dict[str, Any] = {"seed": seed, "nodes": nodes, "paced": paced, "strategies": strategies}
     asked |= {"faults": faults, "views": views, "monitors": monitors, "epoch_blocks": epoch_blocks}
-    asked = _with_defaults(asked)
+    given, asked = asked, _with_defaults(asked)
     if minutes is None and (asked["faults"] is None or asked["strategies"] != (EXHAUSTIVE,)):
         minutes = 2
     work = Work(workers, progress, budget_of(budget, minutes), _problems(minutes, **asked))
-    values, scenario = parts_of(protocol)["protocol"], scenario_of(protocol)
+    if (scenario := scenario_of(protocol)).protocol.kind == "program":
+        return explore_program(scenario, work, given, out, shorten=shorten)
+    values = parts_of(protocol)["protocol"]
     request = _request(values, scenario if is_scenario(protocol) else None, **asked)
-    out, folder = RESUMED.get() or out, None
+    out, folder, limit = RESUMED.get() or out, None, work.budget_s / 60
     with work:
         if out is not None:
-            limit = work.budget_s / 60
             name = f"{short_name(request.protocol)}-{digest_of(scenario, asked)[:8]}"
             asked |= {"shorten": shorten, "minutes": None if request.is_finite else limit}
             folder = work.begin("explore", Path(out, name), scenario, **asked)

@@ -71,6 +71,11 @@ def test_changes_that_cannot_be_honoured_are_refused(kind, changes, error):
         sim.load_scenario(plain(kind, changes))
 
 
+def test_leader_reputation_is_refused_beside_changes():
+    with pytest.raises(ScenarioErrors, match="needs a fixed set"):
+        sim.load_scenario(plain() | {"consensus": {"leader_reputation": {}}})
+
+
 def test_a_message_without_a_height_is_an_error_of_the_protocol():
     with pytest.raises(ValueError, match="each message needs its block's height"):
         sim.explore(f"{WIDE}:WithoutHeights", nodes=5, strategies=["timed"], workers=0)

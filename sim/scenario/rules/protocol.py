@@ -140,8 +140,8 @@ def _no_ledger(
             yield (path,), _only(kind, has)
 
 
-@needs("protocol", "validators")
-def _changes(protocol: Protocol, validators: Validators) -> Iterator[Finding]:
+@needs("protocol", "validators", "consensus")
+def _changes(protocol: Protocol, validators: Validators, consensus: Consensus) -> Iterator[Finding]:
     if not validators.changes:
         return
     path, seen = ("validators", "changes"), set[tuple[int, int]]()
@@ -153,6 +153,8 @@ def _changes(protocol: Protocol, validators: Validators) -> Iterator[Finding]:
             "`tendermint`, or a protocol of your own that declares `reconfigurable = True`"
         )
         yield path, message
+    elif consensus.leader_reputation is not None:
+        yield ("consensus", "leader_reputation"), "needs a fixed set: remove `validators.changes`"
     for index, change in enumerate(validators.changes):
         if change.validator >= validators.count:
             yield (*path, index, "validator"), f"expected 0 to {validators.count - 1}"
@@ -167,7 +169,7 @@ def _changes(protocol: Protocol, validators: Validators) -> Iterator[Finding]:
 
 def _is_reconfigurable(protocol: Protocol) -> bool:
     try:
-        return rules_of(protocol)[0].reconfigurable
+        return protocol.kind != "program" and rules_of(protocol)[0].reconfigurable
     except (Exception, SystemExit):
         return True  # Loading the protocol reports this error at its line.
 

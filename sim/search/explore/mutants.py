@@ -19,7 +19,7 @@ from sim.analysis.formatting import percent, plural
 from sim.plots.simple import bars
 from sim.protocol.rules import AuthorError
 from sim.record.machine import versions
-from sim.scenario.sections.protocols import Creto, rules_of
+from sim.scenario.sections.protocols import rules_of
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.errors import Unworkable
 from sim.search.explore.mutator import Mutator, own_kind
@@ -163,9 +163,12 @@ def mutants(
     problems = [("seed", "must not be negative")] if seed < 0 else []
     work = Work(workers, progress, budget or "30 s", problems)
     work.deadline_s = float("inf")  # The budget limits each search, and not all together.
-    scenario, values = scenario_of(protocol), dict(parts_of(protocol)["protocol"])
-    if isinstance(scenario.protocol, Creto):
-        raise Unworkable("mutants need a protocol that is written as rules, which creto is not")
+    scenario = scenario_of(protocol)
+    if scenario.protocol.kind in ("creto", "program"):
+        raise Unworkable(
+            f"mutants need a protocol written as rules, not `{scenario.protocol.kind}`"
+        )
+    values = dict(parts_of(protocol)["protocol"])
     name, kind = short_name(values), values.pop("kind")
     rules = rules_of(scenario.protocol)[0]
     mutator = Mutator(rules, kind.sources if isinstance(kind, OwnKind) else ())

@@ -17,7 +17,6 @@ import sim
 from sim import load_scenario, open_run
 from sim.docs.notebook_data import (
     CAPACITY,
-    DAILY,
     FOLDER,
     FRAMES,
     PLAN,
@@ -248,7 +247,8 @@ def test_every_table_is_what_its_study_gives(name: str) -> None:
 @pytest.mark.parametrize("name", [CAPACITY, PLAN])
 def test_a_stored_search_is_of_the_main_job_as_it_is(name: str) -> None:
     stored = load_scenario(FOLDER / name / "scenario.yaml")
-    shipped = load_scenario(ROOT / "scenarios" / "million_agents.yaml", DAILY * (name == PLAN))
+    file = "million_agents_daily.yaml" if name == PLAN else "million_agents.yaml"
+    shipped = load_scenario(ROOT / "scenarios" / file)
     worded = stored.set(title=shipped.title, question=shipped.question)
     assert worded == shipped, _remedy(name)
 

@@ -429,8 +429,10 @@ def test_the_only_gateway_denies_service_by_passing_nothing_on(
     found = search(served_by([0]), tmp_path, "deny", seeds=1)
     assert found.best.price == (0.1, 1, 0, 0)
     assert "validators (1) pass no traffic on" in dict(found.card().lines)["how"]
+    assert "seats held from the start: used" in dict(found.card().lines)["powers"]
     assert shows("deny", found.scenario_file)
-    assert found.plot()
+    (axis,) = found.plot().axes
+    assert [10, 100 * found.best.mean("damage")] in axis.lines[1].get_xydata().tolist()
 
 
 def test_deny_tries_the_parts_that_a_scenario_has() -> None:
@@ -440,11 +442,36 @@ def test_deny_tries_the_parts_that_a_scenario_has() -> None:
             parts = {"adversaries": list(each.adversaries), "faults": list(each.faults)}
             attacked = sim.load_scenario(scenario | parts)
             found |= {part.kind for part in (*attacked.adversaries, *attacked.faults)}
-        return found - {"agent_spam", "registration_flood", "link_loss", "link_delay"}
+        return found - {"agent_spam", "registration_flood", "link_loss"}
 
     assert kinds(failover={}, transaction_fanout=2) == {"lying_host", "crash", "withhold_batches"}
     dht = {"routing": {"kind": "kademlia", "nodes": {"kind": "agents"}, "k": 2}}
-    assert kinds(directory=dht) == {"lookup_drop", "table_poisoning"}
+    assert kinds(directory=dht) == {"lookup_drop", "table_poisoning", "link_delay"}
+
+
+def test_spam_fills_the_token_that_it_pays_for() -> None:
+    scenario = sim.load_scenario(served_by([0], admission={"per_agent": {"token_size": "9 KiB"}}))
+    spam = [each.adversaries[0] for each in denials(scenario, 1) if not each.deed]
+    assert {each["size"] for each in spam} == {"9 KiB", "1 MiB"}
+
+
+def test_a_flood_is_priced_at_no_more_than_its_uplink_carries() -> None:
+    flood = {"kind": "peer_flood", "nodes": {"ids": [3]}, "what": "valid_votes", "every": "5 ms"}
+    network = {"bandwidth": "20 Mbit/s", "consensus_share": "50 %"}
+    scenario = {**TINY, "validators": {"count": 4, "placement": [WEST]}, "network": network}
+    attacked = sim.load_scenario(scenario | {"adversaries": [flood]})
+    outcome = run_job(Job(scenario=attacked, goal="halt", blocks=6, epoch_blocks=6))
+    assert outcome.bits_per_s == pytest.approx(10**7, rel=0.02)
+
+
+def test_the_cap_is_named_if_it_binds_once_an_identity_has_joined(tmp_path: Path) -> None:
+    def scope(count: int) -> dict[str, str]:
+        scenario = {**TINY, "validators": {"count": count, "placement": [WEST]}}
+        scenario["weights"] = {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"}
+        return dict(search(scenario, tmp_path / str(count), budget="0 s").scope)
+
+    assert "6 validators with 98.4 % of the stake only 90 % of the weight" in scope(6)["weight cap"]
+    assert "weight cap" not in scope(7)
 
 
 def test_a_window_stated_as_a_time_lengthens_the_runs() -> None:

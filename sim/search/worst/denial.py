@@ -52,8 +52,11 @@ def denials(scenario: Scenario, seed: int) -> Iterator[Denial]:
     """Yield the attacks that apply to a scenario with agents. The seed deals the stakes."""
     agents = scenario.agents
     assert agents is not None
+    quota = agents.admission.per_agent
     for count in sorted({max(1, agents.count // each) for each in _SPAMMERS}):
-        for what, size_bytes in _SPAM:
+        for what, least_bytes in _SPAM:
+            # A quota charges whole tokens, so the attacker fills at least one.
+            size_bytes = max(least_bytes, quota.token_size_bytes if quota else 0)
             spam = _flood("agent_spam", count) | {"what": what, "size": SIZE.format(size_bytes)}
             bits = 8 * count * _PER_S * size_bytes
             yield Denial(adversaries=(spam,), agents=count, bits_per_s=bits)
@@ -89,20 +92,19 @@ def _by_validators(scenario: Scenario, seed: int, flood: dict[str, Any]) -> Iter
         return
     own, late = {"ids": list(ids)}, DURATION.format(min(scenario.deadline_ns, _LATEST_NS))
     drop = {"kind": "link_loss", "from": own, "at": "0 s"}
-    moves: dict[str, dict[str, Any]] = {
-        "pass no traffic on": {"faults": (drop,)},
-        f"pass traffic on {late} late": {
-            "faults": ({**drop, "kind": "link_delay", "amount": late},)
-        },
-    }
+    moves: dict[str, dict[str, Any]] = {"pass no traffic on": {"faults": (drop,)}}
     if agents.transaction_relays or agents.transaction_fanout:
+        # The model never replaces a slow relay, so a delay would stall voters that could pull.
         moves["relay no batches"] = {"adversaries": ({"kind": "withhold_batches", "relays": own},)}
+    else:
+        delay = {**drop, "kind": "link_delay", "amount": late}
+        moves[f"pass traffic on {late} late"] = {"faults": (delay,)}
     if isinstance(agents.directory.routing, OneHop):
         lie = {"kind": "lying_host", "hosts": own, "lie": "deny"}
         moves["deny the records that they host"] = {"adversaries": (lie,)}
     if agents.failover is not None:
         crash = {"kind": "crash", "nodes": own, "at": "0 s"}
-        moves["force a failover while the registry is flooded"] = {"faults": (crash,), **flood}
+        moves["crash while its agents flood the registry"] = {"faults": (crash,), **flood}
     stake_ppm = sum(dealt[who] for who in ids) * PPM // sum(dealt)
     for deed, move in moves.items():
         yield Denial(deed=deed, validators=len(ids), stake_ppm=stake_ppm, **move)

@@ -25,7 +25,7 @@ class CostAxis(NamedTuple):
 
 BY_STAKE = CostAxis("stake_percent", "attacker's share of all stake (%)", " %", "validators")
 BY_NODES = CostAxis("identities", "attacker's DHT identities", "", "agents")
-BY_SPAMMERS = CostAxis("spammers", "spamming agents", "", "validators")
+BY_SPAMMERS = CostAxis("spammers", "attacker's agents", "", "validators")
 _TICKS = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 50, 100, 200, 500, 1_000, 10_000, 100_000)
 
 
@@ -41,12 +41,14 @@ def draw(
     ax: Axes | None = None,
 ) -> Figure:
     """Draw all attacks that were tried as dots, and the best one on each network."""
-    figure, (axis,) = new_figure(caption, 1, size=(7.6, 3.8), ax=ax)
-    columns = (cost.column, "damage_percent")
-    # Attacks without stake have no place on a logarithmic axis.
+    columns, count = (cost.column, "damage_percent"), len(tried)
+    # Attacks that cost nothing of this kind have no place on a logarithmic axis.
     tried, curve = (
         f if f.is_empty() else f.filter(pl.col(cost.column) > 0) for f in (tried, curve)
     )
+    if count > len(tried):
+        caption += f"; {count - len(tried):,} at 0 on this axis not shown"
+    figure, (axis,) = new_figure(caption, 1, size=(7.6, 3.8), ax=ax)
     if not tried.is_empty():
         axis.plot(*(tried[name] for name in columns), ".", color=FAINT, label="other attacks")
     parts = [] if curve.is_empty() else curve.partition_by(cost.network)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from operator import le
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -92,7 +92,8 @@ class Attempt:
         """The powers beyond stake that the attack uses."""
         used = {
             "partition": any(each["kind"] == "twins" and each["cut"] for each in self.adversaries),
-            "seats": any(each.get("nodes", {}).get("seated") for each in self.adversaries),
+            "seats": bool(self.deed and self.stake)
+            or any(each.get("nodes", {}).get("seated") for each in self.adversaries),
             "corruption": any(each["kind"] == "adaptive_corruption" for each in self.adversaries),
             "dht": self.agents > 0,
         }
@@ -279,7 +280,8 @@ class Worst(Answer):
         goal, best = self.request.goal, self.best
         title = f"What it takes to {GOALS[goal] if best is None else best.aim(goal)}"
         price: float | None = None if best is None else best.spammers
-        if goal == "deny":
+        worst = best or max(self.tried, key=lambda each: each.mean("damage"), default=None)
+        if goal == "deny" and not (worst and worst.stake):
             return draw(
                 self.frame("tried"), self.frame(), title, caption, price, BY_SPAMMERS, ax=ax
             )
@@ -299,7 +301,7 @@ class Worst(Answer):
         used = () if shown is None else shown.powers
         powers = [
             f"{words}: {'used' if name in used else 'not used'}"
-            if name in self.request.powers
+            if name in (*self.request.powers, *used)
             else f"{words}: not granted"
             for name, words in POWERS.items()
         ]
@@ -407,15 +409,20 @@ def _unstaked_text(tried: Sequence[Attempt]) -> str:
 def _cap_lines(scenario: Scenario) -> list[tuple[str, str]]:
     """Return what the cap on weight does to the price, if it holds the largest validators down."""
     stakes = genesis_stakes(scenario.validators)
-    capped = held_by_cap(scenario, stakes)
+    capped, when = held_by_cap(scenario, stakes), ""
+    if not capped:
+        # A few equal validators lose nothing to the cap until a smaller one joins.
+        stakes, when = [*stakes, scenario.ledger.min_stake], " once one identity has joined"
+        joined = replace(scenario.validators, count=len(stakes))
+        capped = held_by_cap(replace(scenario, validators=joined), stakes)
     if not capped:
         return []
     stake = share_text(sum(stakes[who] for who in capped) / sum(stakes))
     weight = share_text(sum(capped.values()) / PPM)
     text = (
         f"`weights.cap` leaves {plural(len(capped), 'validator')} with {stake} of the stake only "
-        f"{weight} of the weight. The rest goes to the others, so an attacker's identities weigh "
-        "more than their stake, which lowers the price."
+        f"{weight} of the weight{when}. The rest goes to the others, so an attacker's identities "
+        "weigh more than their stake, which lowers the price."
     )
     return [("weight cap", text)]
 
@@ -428,7 +435,7 @@ def scope_of(
     if strategy.request.goal == "deny":
         untried = (
             "whatever is not named above, such as spam at other rates or at chosen gateways, "
-            "gateways that drop traffic but keep voting, and a halt"
+            "gateways that drop traffic but keep voting, relays that delay batches, and a halt"
         )
         return (*(("tried", text) for _, text in alone), ("not tried", untried))
     if any(each.reached for each in unstaked) and not strategy.tried:

@@ -260,7 +260,11 @@ class _Run:
             lost = burned(world.ledger, self._chain.tip, attackers) / staked
             jailed_until = world.ledger.state(self._chain.tip).books.stake.jailed_until
             jailed = sum(jailed_until[who] > 0 for who in attackers)
-        sent_bytes = sum(world.nodes[who].uplink.sent_bytes for who in attackers)
+        # An uplink counts bytes when it accepts them, and a flood queues more than can leave.
+        sent_bits = sum(
+            max(0, 8 * up.sent_bytes - up.backlog_ns(world.now_ns) * up.bits_per_s // SECOND_NS)
+            for up in (world.nodes[who].uplink for who in attackers)
+        )
         duration = DURATION.format(max(world.now_ns, 10**8))
         return AttackOutcome(
             reached=expect is not None,
@@ -271,7 +275,7 @@ class _Run:
             level=epochs[-1].level,
             burned=lost,
             jailed=jailed,
-            bits_per_s=8 * sent_bytes * SECOND_NS // max(1, world.now_ns),
+            bits_per_s=sent_bits * SECOND_NS // max(1, world.now_ns),
             proof=expect and {"duration": duration, **more, "expect": expect},
         )
 

@@ -449,6 +449,18 @@ def test_deny_tries_the_parts_that_a_scenario_has() -> None:
     assert kinds(directory=dht) == {"lookup_drop", "table_poisoning", "link_delay"}
 
 
+def test_service_that_is_late_anyway_has_no_price_and_no_damage(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sim.search.worst.denial._SPAM", [("messages", 256)])
+    load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "200 /s"}}}
+    scenario = served_by([0, 1], workload=load) | {"request_deadline": "100 ms"}
+    found = search(scenario, tmp_path, "deny", seeds=1)
+    assert (found.tried, found.exit_code) == ((), 3)
+    assert found.answer().startswith("There is no answer")
+    assert "reached without any attack" in found.errors[0]
+
+
 def test_spam_fills_the_token_that_it_pays_for() -> None:
     scenario = sim.load_scenario(served_by([0], admission={"per_agent": {"token_size": "9 KiB"}}))
     spam = [each.adversaries[0] for each in denials(scenario, 1) if not each.deed]

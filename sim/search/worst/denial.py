@@ -104,7 +104,7 @@ def _by_validators(scenario: Scenario, seed: int, flood: dict[str, Any]) -> Iter
         moves["deny the records that they host"] = {"adversaries": (lie,)}
     if agents.failover is not None:
         crash = {"kind": "crash", "nodes": own, "at": "0 s"}
-        moves["crash while its agents flood the registry"] = {"faults": (crash,), **flood}
+        moves["crash during a flood of the registry"] = {"faults": (crash,), **flood}
     stake_ppm = sum(dealt[who] for who in ids) * PPM // sum(dealt)
     for deed, move in moves.items():
         yield Denial(deed=deed, validators=len(ids), stake_ppm=stake_ppm, **move)

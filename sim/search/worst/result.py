@@ -398,9 +398,9 @@ def _unstaked_text(tried: Sequence[Attempt]) -> str:
             f"agent_spam with up to {spam[-1].means}: up to {damage} of the honest transactions "
             "or messages were late or lost."
         )
-        others = ((each, share_text(each.mean("damage"))) for each in tried if each.deed)
-        parts += [f"{_doers(each)} {each.deed}: {damage}." for each, damage in others]
-    elif corrupted := [each for each in tried if not each.agents]:
+    others = ((each, share_text(each.mean("damage"))) for each in tried if each.deed)
+    parts += [f"{_doers(each)} {each.deed}: {damage}." for each, damage in others]
+    if corrupted := [each for each in tried if "corruption" in each.powers]:
         damage = share_text(corrupted[-1].mean("damage"))
         parts.append(f"Corruption alone did {damage} damage on {corrupted[-1].network}.")
     return " ".join(parts)

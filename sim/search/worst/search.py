@@ -205,7 +205,9 @@ def _stored(
 
     best, folder, file = strategy.confirmed, work.path, work.path / "attack.yaml"
     answer, curve = next(iter(attempts([best])), None), attempts(strategy.curve)
-    unstaked = tuple(map(Attempt.unstaked, powers.tried))
+    # A run that failed has measured no damage, and is reported as an error only.
+    judged = (each for each in powers.tried if not any(run.error for run in each.outcomes))
+    unstaked = tuple(map(Attempt.unstaked, judged))
     file.unlink(missing_ok=True)
     if powers.confirmed is not None:
         answer = Attempt.unstaked(powers.confirmed)

@@ -433,6 +433,7 @@ def test_the_only_gateway_denies_service_by_passing_nothing_on(
     assert shows("deny", found.scenario_file)
     (axis,) = found.plot().axes
     assert [10, 100 * found.best.mean("damage")] in axis.lines[1].get_xydata().tolist()
+    assert axis.get_xlim() == pytest.approx((4, 25))
 
 
 def test_deny_tries_the_parts_that_a_scenario_has() -> None:

@@ -61,6 +61,9 @@ def draw(
     axis.set(xscale="log", ylim=(0, 105), title=title)
     axis.set(xlabel=cost.label, ylabel="damage (%)")
     low, high = axis.get_xlim()
+    if high < 1.01 * low:
+        # All attacks cost the same, which would leave the axis without any width.
+        low, high = axis.set_xlim(low / 2.5, high * 2.5)
     ticks = [tick for tick in _TICKS if low <= tick <= high]
     axis.set_xticks(ticks, [f"{tick:g}" for tick in ticks])
     axis.tick_params(which="minor", labelbottom=False)

@@ -137,8 +137,7 @@ class Falsehoods(Tactic):
                 value = block_name(history, self._recent([*history.proposals], b""))
             elif not is_fixed:
                 proofs = [each.slot for each in history.support.values() if each.block == parent]
-                kept = [each for each in said.message.proof if isinstance(each, Word)]
-                proof = (*map(certificate_name, proofs), *name_of(history, tuple(kept)))
+                proof = (*map(certificate_name, proofs), *self._of_true_proof(said))
             to = self.but(said.by) if self.chance(0.6) else to
         if self.chance(0.15):
             proof = name_of(history, said.message.proof) if proof is None else proof
@@ -147,6 +146,11 @@ class Falsehoods(Tactic):
         else:
             yield replace(history.round, said.slot, said.by, to, value, proof)
             yield from self._keep_votes_back(said, to)
+
+    def _of_true_proof(self, proposal: Said) -> Any:
+        """Name what a false proposal keeps of the true proof: its messages, or all of it."""
+        proof, whole = proposal.message.proof, self.chance(0.5)
+        return name_of(self.history, tuple(e for e in proof if whole or isinstance(e, Word)))
 
     def _keep_votes_back(self, proposal: Said, to: list[int] | None) -> Iterator[Step]:
         """Withhold votes for the true block from those who get a false one, or they would count."""

@@ -11,7 +11,7 @@ from random import Random
 from types import NoneType, UnionType
 from typing import Any, get_args, get_origin
 
-from sim.protocol.words import YES, Certificate, Word
+from sim.protocol.words import YES, Certificate
 from sim.search.explore.falsehoods import Falsehoods, blank
 from sim.search.explore.history import PROPOSAL, REPORT, History, Said, Slot
 from sim.search.explore.schedule import Step
@@ -63,8 +63,7 @@ class Takeover(Falsehoods):
         history, word = self.history, said.message
         rival = block_name(history, self._parent, "new block on")
         if said.role == PROPOSAL:
-            proof = self._certificates_of_parent()
-            proof += [name_of(history, each) for each in word.proof if isinstance(each, Word)]
+            proof = [*self._certificates_of_parent(), *self._of_true_proof(said)]
             proof += [self._certificate()] * self.chance(0.3)
             yield replace(said.round, said.slot, said.by, None, rival, tuple(proof))
             yield from self._keep_votes_back(said, None)

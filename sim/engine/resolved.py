@@ -101,8 +101,8 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
         first = ledger.next_epoch(ledger.genesis_block).parameters
         core = partial(Validator, parameters=consensus_parameters(scenario), ledger=ledger)
     elif isinstance(scenario.protocol, protocols.ProgramSettings):
-        resilience = scenario.protocol.resilience
-        electorate = Electorate(genesis, leader_seed(chance), "weighted", resilience)
+        model = scenario.protocol.fault_model()
+        electorate = Electorate(genesis, leader_seed(chance), "weighted", model)
         program = ProgramHost(scenario.protocol, electorate)
         core, first = program.core, electorate.pinned
     else:

@@ -149,7 +149,8 @@ def _regions(whole: CloudDeployment) -> pl.DataFrame:
         reached = [other.region for other in whole.reached(site)]
         everywhere = len(reached) == len(whole.sites)
         shown = "all regions" if everywhere else ", ".join(reached) or "no region"
-        counts = (site.zones, site.validators, site.validators * site.vcpus)
+        of_edges = site.edges * site.edge_machine.vcpus if site.edge_machine else 0
+        counts = (site.zones, site.validators, site.validators * (site.vcpus + of_edges))
         rows.append((site.region, site.block, shown, *counts))
     columns = ["region", "network", "sends to", "zones", "validators", "vCPUs"]
     return pl.DataFrame(rows, columns, orient="row")

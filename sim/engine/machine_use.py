@@ -24,6 +24,7 @@ from sim.record.folder.runs import NotRecorded
 from sim.record.metrics.outcomes import Tables
 from sim.record.tables.definitions import table_of
 from sim.scenario.model import Scenario
+from sim.scenario.sizing import provider_uses
 
 WARM_UP_SHARE = 0.2
 """Share of a run that is left out: caches fill, queues settle (Law, "Simulation Modeling and
@@ -273,6 +274,16 @@ class MachineAccount:
         sums = sent.group_by(ends).agg(pl.sum("bytes")).drop_nulls().collect()
         most = max((size for source, to, size in sums.iter_rows() if source != to), default=0)
         return float(8 * most * SECOND_NS / span_ns)
+
+    def provider_uses(self, first: int | None = None) -> Iterator[tuple[str, str, float]]:
+        """Yield each limit of a provider in words, with a region and the share of it in use."""
+        machines, (inside, span_ns) = self.machines(first), self.seconds(first)
+        by_connections = sorted(machines, key=lambda node: machines[node].connections)
+        connections = {self.regions[node]: machines[node].connections for node in by_connections}
+        sent = self.tables("traffic").filter(inside, pl.col("lane") != "agents", outcome="offered")
+        sums = sent.group_by("source_region", "destination_region").agg(pl.sum("bytes")).collect()
+        rates = {(at, to): 8e9 * size / max(1, span_ns) for at, to, size in sums.iter_rows()}
+        return provider_uses(self.scenario, connections, rates)
 
     @cached_property
     def overloads(self) -> list[MachineOverload]:

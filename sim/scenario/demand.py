@@ -153,6 +153,24 @@ def at_mean(scenario: Scenario) -> Scenario:
     return _held(scenario, mean)
 
 
+def at_fullest(scenario: Scenario, span_ns: int) -> Scenario:
+    """Return the scenario with every rate at its highest mean over any period of this length.
+
+    Bursts are random, so the period has one burst of the mean length more than on average.
+    """
+
+    def mean(arrivals: Varying) -> float:
+        if isinstance(arrivals, LoadTable):
+            return read_load(arrivals).highest_mean_nhz(span_ns)
+        if isinstance(arrivals, Bursts):
+            usual, share = mean_rate_per_s(arrivals, scenario) * 1e9, arrivals.burst_ns / span_ns
+            return usual + (arrivals.burst_rate_nhz - usual) * min(1, share)
+        angle = math.pi * span_ns / arrivals.period_ns
+        return arrivals.rate_nhz * (1 + arrivals.amplitude_ppm / PPM * abs(math.sin(angle)) / angle)
+
+    return _held(scenario, mean)
+
+
 def busiest_times(scenario: Scenario) -> list[BusiestTime]:
     """Return the busiest time of the whole network, and then those of regions that peak later.
 
@@ -207,13 +225,18 @@ def _when(arrivals: Varying, angle: float) -> str:
         load = read_load(arrivals)
         at_ns = load.edges_ns[load.rates_nhz.index(max(load.rates_nhz))]
         at_ns = at_ns * (arrivals.speed_micro or PPM) // PPM
-        return f"{DURATION.approximate(at_ns, 3)} into the window of {arrivals.short_name}"
+        return f"{_elapsed(at_ns)} into the window of {arrivals.short_name}"
     ahead_ns = round(angle / math.tau * arrivals.period_ns) if arrivals.clock else 0
     at_ns = (arrivals.peak_ns - ahead_ns) % arrivals.period_ns
     if arrivals.period_ns != _DAY_NS:
-        return f"{DURATION.approximate(at_ns, 3)} into each cycle"
+        return f"{_elapsed(at_ns)} into each cycle"
     hours, minutes = divmod(at_ns // (60 * SECOND_NS), 60)
     return f"at {hours:02}:{minutes:02}{' UTC' if arrivals.clock else ''}"
+
+
+def _elapsed(time_ns: int) -> str:
+    hours = time_ns / SECOND_NS / 3600
+    return f"{round(hours, 1):g} h" if hours >= 1 else DURATION.approximate(time_ns, 3)
 
 
 def peak_words(scenario: Scenario) -> Iterator[str]:

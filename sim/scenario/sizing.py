@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from sim.protocol.units import SECOND_NS
-from sim.scenario.demand import at_mean, busiest_times
+from sim.scenario.demand import at_fullest, at_mean, busiest_times
 from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
@@ -47,6 +47,10 @@ BASE_MEMORY_BYTES = 4 * GIB
 ASSUMED = (
     "An assumed type is the provider's smallest general-purpose one that has the simulated "
     "bandwidth and cores; `validators.machine` names another."
+)
+EDGES_ASSUMED = (
+    "Edge gateways are counted and billed, but not simulated: the hop to their validator takes no "
+    "time, and they never fail on their own. Latency and availability are therefore too good."
 )
 _USUAL_FAMILIES = ("aws:m6i.", "az:Standard_D")
 """The general-purpose families from which a type is assumed, on Azure those of version 5."""
@@ -129,8 +133,9 @@ def kept_bytes(scenario: Scenario, growth: Growth) -> float:
 def _expected_bytes(scenario: Scenario) -> float:
     """Return the most that a disk will hold. A history of less than a day may be all peak."""
     retention_ns = (scenario.validators.disk or Disk()).retention_ns or 0
-    growth = expected_growth(scenario, at_peak=retention_ns < DAY_S * SECOND_NS)
-    return kept_bytes(scenario, growth)
+    if retention_ns < DAY_S * SECOND_NS:
+        return kept_bytes(scenario, expected_growth(scenario, at_peak=True))
+    return kept_bytes(scenario, expected_growth(at_fullest(scenario, retention_ns)))
 
 
 def volume_gib(scenario: Scenario) -> int:
@@ -179,6 +184,12 @@ def provider_uses(
     for region, rate in gateway_bits_per_s({} if has_own_link else rates).items():
         if (most := provider_limit(region, "gateway_bits_per_s")) < math.inf:
             yield f"limit of {most / 1e9:g} Gbit/s per VPN gateway", region, rate / most
+
+
+def exceeded(uses: Iterable[tuple[str, str, float]]) -> list[str]:
+    """Name the busiest region that exceeds each limit of `provider_uses`."""
+    over = {name: (at, used) for name, at, used in sorted(uses, key=lambda e: e[2]) if used > 1}
+    return [f"{at} needs {used * 100:.0f} % of the {name}" for name, (at, used) in over.items()]
 
 
 def local_disk_bytes(scenario: Scenario, machine: Machine | None) -> int:
@@ -318,8 +329,13 @@ def shortfalls(scenario: Scenario) -> list[str]:
         if group.machine is not None
         for lack in _lacks(group.machine, group.simulated, memory)
     ]
-    bought = volumes(scenario)
-    for group in groups:
+    return list(dict.fromkeys(found + volume_shortages(scenario)))
+
+
+def volume_shortages(scenario: Scenario) -> list[str]:
+    """Return a sentence for each machine type that cannot attach its volumes."""
+    found, bought = [], volumes(scenario)
+    for group in fleet(scenario):
         if (machine := group.machine) and not local_disk_bytes(scenario, machine):
             own = bought[group.region.partition(":")[0]]
             found.append(volume_shortage(own, most_volumes(machine), machine.name))
@@ -328,11 +344,9 @@ def shortfalls(scenario: Scenario) -> list[str]:
 
 def machine_warnings(scenario: Scenario) -> list[str]:
     """Return the warnings about the machines and disks that a scenario states."""
-    validators, groups = scenario.validators, []
+    validators = scenario.validators
     named = [each.machine for each in hardware_of(scenario.network, validators) if each.machine]
     found = []
-    if named or validators.disk is not None:
-        groups = fleet(scenario)
     asked = validators.workers.consensus + validators.workers.agents
     for machine in dict.fromkeys(named):
         if machine.cores < asked:
@@ -352,14 +366,17 @@ def machine_warnings(scenario: Scenario) -> list[str]:
     found = [
         f"validators.machine: {text}" for text in found + (shortfalls(scenario) if named else [])
     ]
-    if groups:
-        size, kept = disk_bytes(scenario, groups), _expected_bytes(scenario)
+    return found + [f"validators.disk: {text}" for text in full_disk(scenario)]
+
+
+def full_disk(scenario: Scenario) -> Iterator[str]:
+    """Say so if the disks that a scenario states cannot hold its history."""
+    validators = scenario.validators
+    if validators.disk or any(each.machine for each in hardware_of(scenario.network, validators)):
+        size, kept = disk_bytes(scenario, fleet(scenario)), _expected_bytes(scenario)
         if kept > size:
-            found.append(
-                f"validators.disk: a validator keeps about {kept / GIB:,.0f} GiB, but its disk has "
-                f"{size / GIB:,.0f} GiB"
-            )
-    return found
+            has = f"its disk has {size / GIB:,.0f} GiB"
+            yield f"a validator keeps about {kept / GIB:,.0f} GiB, but {has}"
 
 
 def fleet_lines(groups: Iterable[MachineGroup]) -> list[str]:

@@ -82,6 +82,14 @@ class LoadProfile:
         """Return the mean rate between two times."""
         return (self.integral(end_ns) - self.integral(begin_ns)) / (end_ns - begin_ns)
 
+    def highest_mean_nhz(self, span_ns: int) -> float:
+        """Return the highest mean of any period of this length. It begins or ends at an edge."""
+        edges, sums = np.array(self.edges_ns, float), np.array(self._sums, float)
+        begins = np.concatenate([edges, edges - span_ns])
+        turns, within = np.divmod([begins, begins + span_ns], edges[-1])
+        before, after = turns * sums[-1] + np.interp(within, edges, sums)
+        return float((after - before).max() / span_ns)
+
     def highest_nhz(self, end_ns: int) -> int:
         """Return the highest rate before a time."""
         return max(self.rates_nhz[: bisect_left(self.edges_ns, end_ns)])

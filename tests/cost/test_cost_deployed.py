@@ -216,6 +216,10 @@ def test_edge_gateways_take_over_the_connections_and_the_servers_for_agents(tmp_
     bill = bill_of(edged)
     assert bill.by_item()["edge gateways"] == pytest.approx(16 * 730 * 0.192)
     assert bill.fleet_lines[-1].startswith("16 x az:Standard_D4s_v5")
+    assert sizing.EDGES_ASSUMED in bill.notes
+    exported = sim.export_plans(edged, tmp_path / "plans", run=run)
+    assert exported.frame()["vCPUs"].item() == 4 * 16 + 16 * 4
+    assert sizing.EDGES_ASSUMED in (tmp_path / "plans/README.md").read_text(encoding="utf-8")
     with pytest.raises(ValueError, match="there is no validator in aws:us-east-2"):
         scenario.set({"agents.edge_gateways": {OHIO: 1}})
 

@@ -12,6 +12,7 @@ import pytest
 import sim
 from sim.analysis.cost.bill import priced
 from sim.analysis.cost.usage import Usage
+from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits
 from sim.scenario import demand, sizing
 from sim.scenario.notes.offered import longitude_udeg
 from sim.search.plan.request import request_of
@@ -60,13 +61,38 @@ def test_each_kind_of_profile_has_its_mean_its_peak_and_a_named_time(tmp_path: P
     for arrivals, mean, peak, when in (
         (daily(), 10_000, 18_000, "at 12:00"),
         (bursts, 4_000, 22_000, "during a burst"),
-        (table(tmp_path), 400, 900, "into the window of load.csv"),
+        (table(tmp_path), 400, 900, "1 h into the window of load.csv"),
     ):
         scenario = network(arrivals)
         (busiest,) = demand.busiest_times(scenario)
         assert demand.rates(demand.at_mean(scenario)) == pytest.approx({"transaction": mean})
         assert demand.rates(busiest.scenario) == pytest.approx({"transaction": peak})
         assert busiest.when.endswith(when)
+
+
+def test_a_disk_holds_the_busiest_period_that_is_as_long_as_its_history(tmp_path: Path) -> None:
+    """The busiest day of the week has 1 + 0.8 sin(pi / 7) / (pi / 7) = 1.773 times the mean."""
+    bursts = {"kind": "bursts", "rate": "1 /s", "burst_rate": "5 /s", "calm": "18 h"}
+    for arrivals, hours, rate in (
+        (daily(), 48, 10_000),
+        (daily(period="7 d"), 24, 17_734),
+        (bursts | {"burst": "6 h"}, 24, 4_000 + (10_000 - 4_000) / 4),
+        (table(tmp_path), 26, (8 * 1_200 + 900 + 200) / 26),
+    ):
+        fullest = demand.at_fullest(network(arrivals), hours * 3600 * 10**9)
+        assert demand.rates(fullest) == pytest.approx({"transaction": rate}, rel=1e-4)
+    weekly = network(daily(period="7 d")).set({"validators.disk.retention": "1 d"})
+    needed_gib = 17_734 * 5_120 * 86_400 / 2**30
+    assert sizing.volume_gib(weekly) == pytest.approx(1.25 * needed_gib, rel=0.01)
+
+
+def test_export_measures_the_machines_at_the_peak(tmp_path: Path) -> None:
+    scenario = network(table(tmp_path), agents=100).set(duration="2 s")
+    offered = pilot_limits(scenario).account.tables("traffic").collect()
+    offered = offered.filter(lane="agents", kind="transaction", outcome="offered")
+    assert offered["messages"].sum() == pytest.approx(2 * 900, rel=0.1)
+    limits = stored_limits(scenario, sim.run(scenario, tmp_path, progress=False))
+    assert "Its load may be below the peak 1 h into" in measured_use(scenario, limits)["in use"][0]
 
 
 def test_every_region_is_tested_within_two_per_cent_of_its_own_peak() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from math import inf
 from typing import Any
 
 import pytest
@@ -106,6 +107,42 @@ def test_two_edge_gateways_for_each_validator_hold_three_million_connections(tmp
     assert plan.best.evidence[-1].metrics["connections"] == pytest.approx(375_000, rel=0.01)
     assert plan.best.cost.items["edge gateways"] == pytest.approx(8 * 730 * 0.384)
     assert sim.open_plan(plan.path).best_scenario().agents.edges_in("az:eastus") == 2
+
+
+@pytest.mark.slow
+def test_edge_gateways_meet_a_stated_limit_and_the_page_says_what_they_omit(tmp_path) -> None:
+    """Each validator has 250 agents, and an edge gateway takes 90 of them."""
+    scenario = network(["az:eastus"], 1_000, "0.1 /s").set({"validators.max_connections": 100})
+    assert "--edge-gateways" in planned(scenario, tmp_path).answer()[2]
+    plan = planned(scenario, tmp_path, edge_gateways=True)
+    assert plan.best.deployment.edges == (("az:eastus", 3),)
+    assert sizing.EDGES_ASSUMED in (plan.path / "report.html").read_text(encoding="utf-8")
+
+
+@pytest.mark.slow
+def test_a_range_includes_the_price_and_the_headroom_needs_larger_disks(tmp_path) -> None:
+    """A day of 100 transactions per second is 41 GiB, and of the blocks, at two per second, 3.7 GiB."""
+    scenario = network(["aws:us-east-1"], 100, "1 /s").set({"validators.disk.retention": "10 d"})
+    ranges = {"validators.disk.retention": "60 d..90 d"}
+    plan = planned(scenario, tmp_path, headroom="50%", ranges=ranges)
+    together, history, _ = plan.best.cost.ranges
+    assert together[1] <= plan.best.cost.usd < history[1]
+    cautions = " ".join(plan.wording().cautions())
+    assert "has 600 GiB" in cautions
+    assert "grow to 900 GiB" in cautions
+
+
+@pytest.mark.slow
+def test_a_capacity_beyond_the_limits_of_providers_and_disks_says_so(tmp_path, monkeypatch) -> None:
+    limits = {"connections": 20}
+    monkeypatch.setattr(sizing, "provider_limit", lambda _, name: limits.get(name, inf))
+    disk = {"retention": "30 d", "size": "300 GiB", "write_per_second": "1 MB"}
+    scenario = network(["az:eastus"], 100, "1 /s").set({"validators.disk": disk})
+    found = sim.capacity(scenario, "agents", precision=100, out=tmp_path, workers=0, progress=False)
+    beyond = dict(found.facts())["cannot be bought"]
+    assert "% of the limit of 20 connections per machine" in beyond
+    assert beyond.endswith("but its disk has 300 GiB")
+    assert sim.open_capacity(found.path).answer()[1] == f"That cannot be bought: {beyond}."
 
 
 def test_slower_blocks_also_write_fewer_certificates() -> None:

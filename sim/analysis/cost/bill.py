@@ -154,6 +154,8 @@ class MonthlyCosts(Displayed):
         notes = (
             [sizing.ASSUMED] if any(g.is_assumed and bool(g.machine) for g in self.machines) else []
         )
+        if sizing.edge_fleet(self.scenario):
+            notes.append(sizing.EDGES_ASSUMED)
         if peak := next(demand.peak_words(self.scenario), ""):
             notes.append(
                 "The load changes with time, and the bill is for its mean. The machines must carry "
@@ -301,11 +303,7 @@ def _unused(prices: Prices, scenario: Scenario, lines: Sequence[BillLine]) -> It
 def _beyond_limits(scenario: Scenario, usage: Usage) -> list[str]:
     """Report the busiest region that exceeds each of its provider's limits."""
     uses = sizing.provider_uses(scenario, usage.connections, usage.peak_rates())
-    over = {name: (at, used) for name, at, used in sorted(uses, key=lambda e: e[2]) if used > 1}
-    return [
-        f"This deployment cannot be bought: {region} needs {used * 100:.0f} % of the {name}."
-        for name, (region, used) in over.items()
-    ]
+    return [f"This deployment cannot be bought: {each}." for each in sizing.exceeded(uses)]
 
 
 def too_few_cores(

@@ -13,6 +13,7 @@ from sim.engine.probe import Probe
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import Run, RunError
 from sim.scenario import sizing
+from sim.scenario.demand import busiest_times
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import estimate
 
@@ -22,8 +23,9 @@ apply in every installation, so that the plan does not depend on it."""
 
 
 def pilot_limits(scenario: Scenario) -> RunLimits | None:
-    """Return the limits of a short run without faults and attacks; None if it would take long."""
-    calm = replace(scenario, faults=(), adversaries=(), monitors=None, sweep=None, expect=())
+    """Return the limits of a short run at the peak without faults; None if it would take long."""
+    busiest = busiest_times(scenario)[0].scenario
+    calm = replace(busiest, faults=(), adversaries=(), monitors=None, sweep=None, expect=())
     pilot = replace(calm, duration_ns=min(scenario.duration_ns, _PILOT_NS))
     cost = estimate(pilot)
     if cost.compiled_s > _MOST_COMPILED_S or cost.interpreted_s > _MOST_INTERPRETED_S:
@@ -52,4 +54,8 @@ def measured_use(scenario: Scenario, limits: RunLimits | None) -> dict[str, list
     lasted = time_text(limits.account.ended_ns)
     faults = "with" if limits.account.scenario.faults else "without"
     used = f"In a run of {lasted} {faults} faults, the busiest validators needed {limits.needs}."
+    peak, run = busiest_times(scenario)[0], limits.account.scenario
+    if peak.when:
+        is_held = (run.agents, run.clients) == (peak.scenario.agents, peak.scenario.clients)
+        used += f" Its load {'was' if is_held else 'may be below'} the peak {peak.when}."
     return {"in use": [used, *limits.unlimited], "warning": small}

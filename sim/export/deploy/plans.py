@@ -117,6 +117,8 @@ def sizes(scenario: Scenario) -> dict[str, list[str]]:
     machines = sizing.fleet_lines(groups) + [f"{line}, as edge gateways" for line in edges]
     if any(group.is_assumed for group in groups):
         machines.append(sizing.ASSUMED)
+    if edges:
+        machines.append(sizing.EDGES_ASSUMED)
     types = Counter(region for region, _ in dict.fromkeys((g.region, g.machine) for g in groups))
     mixed = [
         f"{region} has several machine types; its plan uses the largest for all validators."

@@ -15,7 +15,7 @@ import polars as pl
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.diagnosis.limits import lane_remark, unlimited_link
 from sim.analysis.formatting import amount, in_words, plural, rounded, time_text
-from sim.scenario import demand
+from sim.scenario import demand, sizing
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.capacity.plot import draw
 from sim.search.capacity.resources import WHOLE, amount_text, grows, peaks_text, turned
@@ -60,7 +60,7 @@ class Capacity(SearchResult, Answer):
         return f"{title_of(self.scenario)}: {plan.of}, {runs}"
 
     def answer(self) -> list[str]:
-        """Return up to three sentences: the limit, how the scenario fails there, and the cause."""
+        """Return the limit, whether it can be bought, how the scenario fails there, and why."""
         of, edge = self.plan.of, self.bracket
         own = amount_text(of, self.own)
         if edge.held is None:
@@ -84,7 +84,17 @@ class Capacity(SearchResult, Answer):
         elif self.bottleneck is not None:
             busiest = self.bottleneck.description
             cause = f"No bottleneck was confirmed; the busiest resource is the {busiest}"
-        return [f"{text}." for text in (limit, failure, cause) if text]
+        beyond = self._beyond_limits()
+        beyond = beyond and f"That cannot be bought: {beyond}"
+        return [f"{text}." for text in (limit, beyond, failure, cause) if text]
+
+    def _beyond_limits(self) -> str:
+        """Say which limits of providers and disks the capacity exceeds. Trials apply none."""
+        if (trial := self.trial(self.bracket.held)) is None:
+            return ""
+        made = turned(self.scenario, self.plan.of, trial.amount)
+        found = max((run.beyond_limits for run in trial.runs), key=len, default=())
+        return "; ".join((*found, *sizing.volume_shortages(made), *sizing.full_disk(made)))
 
     def _in_requests(self, held: int) -> str:
         """Give a load or a population that held as agents and as mean requests per second."""
@@ -115,6 +125,8 @@ class Capacity(SearchResult, Answer):
         """Return the findings as (label, text): the capacity, labelled "knee", then the others."""
         of, edge = self.plan.of, self.bracket
         facts = [("knee", self._limit())]
+        if beyond := self._beyond_limits():
+            facts.append(("cannot be bought", beyond))
         if self.headroom is not None:
             more, own = "at least " if edge.failed is None else "", amount_text(of, self.own)
             share = f"{self.headroom * 100:+.0f} %"
@@ -124,6 +136,8 @@ class Capacity(SearchResult, Answer):
         if (failed := self.trial(edge.failed)) is not None:
             facts.append(("fails by", "; ".join(failed.missed[:MOST_MISSED])))
         facts += [*self._bottleneck_facts(), *self._unlimited()]
+        if sizing.edge_fleet(self.scenario):
+            facts.append(("note", sizing.EDGES_ASSUMED))
         if latencies := "; ".join(self._latencies()):
             facts.append(("block latency", latencies))
         if short := [t for t in self.trials if t.is_short(self.plan.duration_ns)]:

@@ -23,6 +23,7 @@ from sim.analysis.utilisation import (
 from sim.record.folder.runs import Run
 from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.model import Scenario
+from sim.scenario.sizing import exceeded
 from sim.search.capacity import resources
 from sim.search.capacity.resources import Resource
 from sim.search.capacity.trend import (
@@ -63,6 +64,8 @@ class TrialRun:
     simulated_ns: int | None = None
     between_clouds_bits_per_s: int | None = None
     """The most traffic from one cloud provider to another, if nothing limits it."""
+    beyond_limits: tuple[str, ...] = ()
+    """The limits of providers that the run exceeds, and does not apply."""
 
 
 LATENCIES = tuple(name for name in TrialRun.__dataclass_fields__ if name.endswith(("0_ns", "9_ns")))
@@ -154,6 +157,7 @@ def trial_of(run: Run, asked: Scenario, amount: int, setting: str, root: Path) -
             **{name: r.metrics.get(name) for name in LATENCIES},
             simulated_ns=r.simulated_ns,
             between_clouds_bits_per_s=round(own.account.between_clouds_bits_per_s()),
+            beyond_limits=tuple(exceeded(own.account.provider_uses())),
         )
         for r, own in zip((each.result for each in stored), limits, strict=True)
     )

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from sim.analysis.formatting import time_text
 from sim.scenario.model import Scenario
+from sim.scenario.sizing import disk_bytes, fleet, volume_gib
 from sim.search.plan import pauses, tolerance
 from sim.search.plan.records import DemandPlan, Option, PlanRequest, TestedLoad
 from sim.search.plan.search import scenarios_for
@@ -16,6 +17,7 @@ from sim.search.plan.variants import (
     government_regions,
     unreachable_share,
 )
+from sim.world.cloud.machines import GIB
 
 _FEATURES = {
     "agents.transaction_relays": "transactions are sent once per region and relayed inside it",
@@ -39,7 +41,9 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
     """Yield the cautions about the best deployment of a demand, which must have one."""
     assert plan.best is not None
     best = plan.best
-    made = deployed(scenarios_for(scenario, request, plan.name)[1], best.deployment)
+    usual, made = (
+        deployed(s, best.deployment) for s in scenarios_for(scenario, request, plan.name)
+    )
     if losses := [test for test in best.evidence if test.lost]:
         share = max(tolerance.places(made, request.survive).values())
         yield from filter(None, [tolerance.quorum_caveat(made, share)])
@@ -48,6 +52,11 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
     else:
         yield "The plan does not provide for the loss of a zone, region or provider."
     yield from _unlimited(made, best)
+    if (larger := volume_gib(made)) > (billed := disk_bytes(usual, fleet(usual)) // GIB):
+        yield (
+            f"The price has {billed:,} GiB for each validator's history. If the headroom is used "
+            f"for good, that must grow to {larger:,} GiB."
+        )
     changed = {key for key, _, after in plan.changes if after != "none"}
     if needed := dict.fromkeys(words for key, words in _FEATURES.items() if key in changed):
         yield f"The plan relies on what the scenario does not have: {'; '.join(needed)}."

@@ -18,7 +18,7 @@ from sim.engine.validators.servers import LEADER, WHOLE
 from sim.protocol.units import PPM
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
-from sim.scenario.sizing import BASE_MEMORY_BYTES, memory_bytes, provider_uses, volumes
+from sim.scenario.sizing import BASE_MEMORY_BYTES, memory_bytes, volumes
 from sim.search.capacity.resources import ceiling_ppm
 from sim.search.plan.records import FULL, Limit
 from sim.search.plan.variants import STAGES, agents_of
@@ -133,16 +133,10 @@ def limits_of(account: MachineAccount, first: int) -> Iterator[Limit]:
 def provider_limits(account: MachineAccount, first: int) -> Iterator[Limit]:
     """Yield the use of what the providers limit although runs do not: see `world.cloud.limits`."""
     scenario, machines = account.scenario, account.machines(first)
-    by_connections = sorted(machines, key=lambda node: machines[node].connections)
-    connections = {account.regions[node]: machines[node].connections for node in by_connections}
-    inside, span_ns = account.seconds(first)
-    sent = account.tables("traffic").filter(inside, pl.col("lane") != "agents", outcome="offered")
-    sums = sent.group_by("source_region", "destination_region").agg(pl.sum("bytes")).collect()
-    rates = {(source, to): 8e9 * size / span_ns for source, to, size in sums.iter_rows()}
-    for name, region, used in provider_uses(scenario, connections, rates):
+    for name, region, used in account.provider_uses(first):
         yield Limit(name, region, used, "fixed")
     written, bought = machines[0].written_bytes_per_s, volumes(scenario)
-    for region in connections:
+    for region in dict.fromkeys(account.regions):
         own = bought[region.partition(":")[0]]
         used = written / (own.number * own.most_bytes_per_s)
         yield Limit("write rate of the volumes", region, used, "fixed")

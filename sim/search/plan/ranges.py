@@ -81,11 +81,14 @@ def bill_ranges(
         return bill.total_usd + (share - 1) * bill.assumed_usd
 
     ends = {key: both for key, *both in request.ranges}
-    corners = [usd(dict(zip(ends, values, strict=True))) for values in product(*ends.values())]
-    each = []
+    expected, each = usd({}), []
     for key, both in ends.items():
         low, high = sorted(usd({key: end}) for end in both)
         each.append((f"{key}: {' to '.join(both)}", low, high))
+        if not low <= expected <= high:
+            both.append("")  # The scenario's own value lies outside its range, and counts too.
+    chosen = (zip(ends, values, strict=True) for values in product(*ends.values()))
+    corners = [usd({key: end for key, end in pairs if end}) for pairs in chosen]
     return (TOGETHER, min(corners), max(corners)), *sorted(each, key=lambda row: row[1] - row[2])
 
 

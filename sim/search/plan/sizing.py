@@ -99,9 +99,8 @@ def _edges_of(scenario: Scenario) -> tuple[tuple[str, int], ...]:
 
 def with_ample_edges(scenario: Scenario) -> Scenario:
     """Return the scenario of a pilot in which no limit on connections holds anything back."""
-    return with_edges(
-        scenario, ((region, _AMPLE_EDGES) for region in scenario.validators.regions())
-    )
+    made = replace(scenario, validators=replace(scenario.validators, max_connections=None))
+    return with_edges(made, ((region, _AMPLE_EDGES) for region in made.validators.regions()))
 
 
 def with_needed_edges(scenario: Scenario, pilots: Iterable[list[MachineWork]]) -> Scenario:

@@ -153,7 +153,7 @@ class Wording:
         if reasons:
             count = own if own in reasons else max(reasons)
             yield f"{count} validators fail: {reasons[count]}."
-            if "connections" in reasons[count] and not self.request.edge_gateways:
+            if "connection" in reasons[count] and not self.request.edge_gateways:
                 yield "`--edge-gateways` adds machines that hold the agents' connections."
         if not self.plan.is_exhaustive:
             yield "The search gave up after too many candidates had failed."

@@ -158,6 +158,16 @@ class MachineAccount:
         blocks = self.tables("blocks").filter(status="committed")
         return blocks.group_by(second=second).agg(written=size.sum())
 
+    def _first_of(self, station: str, first: int | None, end: int | None = None) -> int:
+        """Return the first second of a period. A disk's warm-up lasts beyond the first commit."""
+        first = self.first if first is None else first
+        disk = self.scenario.validators.disk
+        if station != "disk" or not (disk and disk.write_per_second_bytes):
+            return first
+        began = self._written.select(pl.min("second")).collect().item() or 0
+        later = max(first, began + self.step_s)
+        return later if self.seconds(later, end)[1] >= SECOND_NS else first
+
     @cached_property
     def _stations(self) -> pl.LazyFrame:
         words = pl.col("class", "lane").cast(pl.String)
@@ -206,10 +216,13 @@ class MachineAccount:
 
     def uses(self, first: int | None = None, end: int | None = None) -> list[ResourceUse]:
         """Return the use of each resource that did anything in a period."""
-        inside, span_ns = self.seconds(first, end)
-        sums = self.rows.filter(inside).group_by(_KEYS).agg(pl.sum("busy_ns", "served"))
+        inside, whole_ns = self.seconds(first, end)
+        on_disk, disk_ns = self.seconds(self._first_of("disk", first, end), end)
+        rows = self.rows.filter(pl.when(pl.col("class") == "disk").then(on_disk).otherwise(inside))
+        sums = rows.group_by(_KEYS).agg(pl.sum("busy_ns", "served"))
         found = []
         for station, lane, node, busy_ns, served in sums.sort(_KEYS).collect().iter_rows():
+            span_ns = disk_ns if station == "disk" else whole_ns
             used_ppm = busy_ns * PPM // (self.servers.at(station, lane, node) * span_ns)
             rates = busy_ns / span_ns, used_ppm, served * SECOND_NS / span_ns
             found.append(ResourceUse(station, lane, node, *rates))
@@ -306,7 +319,7 @@ class MachineAccount:
         edges = np.minimum(np.arange(len(used) + 1) * step_ns, self.ended_ns)
         lag_ns = np.concatenate(([0], np.cumsum((np.array(used) - 1) * np.diff(edges))))
         behind_ns = lag_ns - np.minimum.accumulate(lag_ns)
-        is_lasting = lag_ns[-1] > lag_ns[self.first // self.step_s]
+        is_lasting = lag_ns[-1] > lag_ns[self._first_of(station, None) // self.step_s]
         patience_ns = 0 if is_lasting else _PATIENCE_NS.get(station, _USUAL_PATIENCE_NS)
         if not len(late := np.flatnonzero(behind_ns > patience_ns)):
             return []

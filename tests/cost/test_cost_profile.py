@@ -12,6 +12,7 @@ import pytest
 import sim
 from sim.analysis.cost.bill import priced
 from sim.analysis.cost.usage import Usage
+from sim.engine.machine_use import MachineAccount
 from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits
 from sim.scenario import demand, sizing
 from sim.scenario.notes.offered import longitude_udeg
@@ -84,6 +85,16 @@ def test_a_disk_holds_the_busiest_period_that_is_as_long_as_its_history(tmp_path
     weekly = network(daily(period="7 d")).set({"validators.disk.retention": "1 d"})
     needed_gib = 17_734 * 5_120 * 86_400 / 2**30
     assert sizing.volume_gib(weekly) == pytest.approx(1.25 * needed_gib, rel=0.01)
+
+
+def test_a_short_run_overloads_a_disk_that_is_a_tenth_too_slow(tmp_path: Path) -> None:
+    """1,000 transactions per second and their blocks are 5.17 MB, but the first commit is late."""
+    slow = {"consensus.min_block_interval": "500 ms", "validators.disk.write_per_second": "4700 kB"}
+    scenario = network({"kind": "poisson", "rate": "10 /s"}, agents=100).set(slow)
+    account = MachineAccount(scenario, sim.run(scenario, tmp_path, progress=False).table)
+    (disk,) = (use for use in account.uses() if use.station == "disk")
+    assert disk.used_ppm == pytest.approx(1_100_000, rel=0.07)
+    assert [each.station for each in account.overloads] == ["disk"]
 
 
 def test_export_measures_the_machines_at_the_peak(tmp_path: Path) -> None:

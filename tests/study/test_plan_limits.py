@@ -121,7 +121,7 @@ def test_edge_gateways_meet_a_stated_limit_and_the_page_says_what_they_omit(tmp_
 
 @pytest.mark.slow
 def test_a_range_includes_the_price_and_the_headroom_needs_larger_disks(tmp_path) -> None:
-    """A day of 100 transactions per second is 41 GiB, and of the blocks, at two per second, 3.7 GiB."""
+    """A day of 100 transactions per second is 41 GiB, and of two blocks per second 3.7 GiB."""
     scenario = network(["aws:us-east-1"], 100, "1 /s").set({"validators.disk.retention": "10 d"})
     ranges = {"validators.disk.retention": "60 d..90 d"}
     plan = planned(scenario, tmp_path, headroom="50%", ranges=ranges)

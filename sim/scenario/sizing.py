@@ -49,8 +49,9 @@ ASSUMED = (
     "bandwidth and cores; `validators.machine` names another."
 )
 EDGES_ASSUMED = (
-    "Edge gateways are counted and billed, but not simulated: the hop to their validator takes no "
-    "time, and they never fail on their own. Latency and availability are therefore too good."
+    "Edge gateways are not simulated: the hop to their validator takes no time, and they never "
+    "fail on their own, so latency and availability are too good. Their type is assumed, with a "
+    "core for each `ingress` and `egress` server."
 )
 _USUAL_FAMILIES = ("aws:m6i.", "az:Standard_D")
 """The general-purpose families from which a type is assumed, on Azure those of version 5."""

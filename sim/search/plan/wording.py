@@ -244,6 +244,9 @@ class Wording:
             f"{provider} machines": f"{option.fleet[name]} x {short_name(name)}"
             for provider, name in deployment.machines
         }
+        if self.request.edge_gateways or deployment.edges:
+            edges = sum(n for name, n in option.fleet.items() if AS_EDGES in name)
+            machines["edge gateways"] = str(edges)
         pace_ns = deployment.block_interval_ns
         return {
             "per month": money(option.cost),

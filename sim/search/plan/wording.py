@@ -153,7 +153,7 @@ class Wording:
         if reasons:
             count = own if own in reasons else max(reasons)
             yield f"{count} validators fail: {reasons[count]}."
-            if "connections" in reasons[count] and not self.request.edge_gateways:
+            if "connection" in reasons[count] and not self.request.edge_gateways:
                 yield "`--edge-gateways` adds machines that hold the agents' connections."
         if not self.plan.is_exhaustive:
             yield "The search gave up after too many candidates had failed."
@@ -244,6 +244,9 @@ class Wording:
             f"{provider} machines": f"{option.fleet[name]} x {short_name(name)}"
             for provider, name in deployment.machines
         }
+        if self.request.edge_gateways or deployment.edges:
+            edges = sum(n for name, n in option.fleet.items() if AS_EDGES in name)
+            machines["edge gateways"] = str(edges)
         pace_ns = deployment.block_interval_ns
         return {
             "per month": money(option.cost),

@@ -1,4 +1,4 @@
-"""The programs that `creto-sim new --program` writes, from the templates in `programs/`."""
+"""The programs that `new --program` writes, from the templates in `programs/`."""
 
 from __future__ import annotations
 

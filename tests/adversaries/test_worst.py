@@ -125,8 +125,8 @@ def test_an_attack_is_told_in_plain_sentences() -> None:
 def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -> None:
     network = full_network(sim.load_scenario(TINY))
     space = space_for(network, "censor", "partition", "seats", "corruption")
-    # Triggers compose the first two, and the third attacks only HotStuff.
-    assert space.not_tried() == ["sleeper", "level_then_silence", "forking"]
+    # The first needs coded blocks, triggers compose the next two, and the last is for HotStuff.
+    assert space.not_tried() == ["bad_chunks", "sleeper", "level_then_silence", "forking"]
     for kind, variants in space.moves.items():
         for number in range(len(variants)):
             plan = {**ALONE, **alone(kind, number), "second/corrupts": True}

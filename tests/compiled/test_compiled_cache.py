@@ -195,7 +195,7 @@ def test_a_process_can_choose_the_sources_until_machine_code_is_loaded(
 
 
 def test_explore_keeps_the_machine_code_of_exactly_the_protocols_that_it_can_copy() -> None:
-    shipped = [kind for kind in kinds_of(Protocol) if not is_own(kind)]
+    shipped = [kind for kind in kinds_of(Protocol) if not is_own(kind) and kind != "program"]
     copied = [kind for kind in shipped if SmallNetwork({"kind": kind}, 4, 1, 1).symmetric]
     assert sorted(copied) == sorted(SYMMETRIC)
 

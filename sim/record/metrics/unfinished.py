@@ -94,7 +94,7 @@ def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
     it. The empty blocks that close an epoch are left out: they are not meant to be committed.
     """
     end_ns = ended_ns(tables) or 0
-    blocks = tables("blocks").filter(pl.col("status") != "tail", pl.col("proposer") >= 0)
+    blocks = tables("blocks").filter(pl.col("status") != "tail", pl.col("proposer").ne_missing(-1))
     lasted = blocks.filter(pl.col("quorum_committed_ns") >= 0, status="committed")
     both = blocks.join(
         lasted.select("height", had_ns="quorum_committed_ns"), on="height", how="left"

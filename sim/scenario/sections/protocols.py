@@ -276,7 +276,7 @@ class Tcp:
     `TCP_NODELAY`."""
     max_window_bytes: Annotated[int, size("1460 B", "1 GiB")] | None = None
     """Most unacknowledged data on one connection, which therefore carries at most this much per
-    round trip. `creto-sim fit --cost window` finds it. Default: no limit."""
+    round trip. `fit` with `--cost window` finds it. Default: no limit."""
 
 
 @settings

@@ -370,7 +370,7 @@ def fuzz(
     means, began_s = Work(workers, progress, budget, wrong), time.monotonic()
     parts = None if protocol is None else parts_of(protocol)
     if parts and parts["protocol"]["kind"] == "program":
-        raise Unworkable("fuzz cannot read a program's messages: use `creto-sim explore --budget`")
+        raise Unworkable("fuzz cannot read a program's messages: use `explore` with a budget")
     scenarios = [] if protocol is None else [scenario_of(protocol)]
     name = (
         f"{short_name(parts['protocol']) if parts else 'creto'}-{digest_of(*scenarios, asked)[:8]}"

@@ -113,7 +113,11 @@ def block_latencies(data: RunData) -> pl.DataFrame:
     proposed, certified = pl.col("proposed_ns"), pl.col("certified_ns")
     blocks = (
         data.table("blocks")
-        .filter(pl.col("quorum_committed_ns") >= 0, pl.col("proposer") >= 0, status="committed")
+        .filter(
+            pl.col("quorum_committed_ns") >= 0,
+            pl.col("proposer").ne_missing(-1),
+            status="committed",
+        )
         .select(
             "height",
             "epoch",

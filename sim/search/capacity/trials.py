@@ -180,7 +180,7 @@ def _latency(run: Run, replicate: int) -> tuple[int | None, int | None]:
     """Return the steady-state mean latency of blocks, and half the width of its interval."""
     if run.state != "complete" or "blocks" not in run.tables():
         return None, None
-    blocks = run.table("blocks", replicate=replicate).filter(pl.col("proposer") >= 0)
+    blocks = run.table("blocks", replicate=replicate).filter(pl.col("proposer").ne_missing(-1))
     blocks = blocks.filter(pl.col("quorum_committed_ns") >= 0)
     taken = blocks.sort("proposed_ns").select(pl.col("quorum_committed_ns") - pl.col("proposed_ns"))
     try:

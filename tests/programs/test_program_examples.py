@@ -6,6 +6,7 @@ The tests that need a compiler or a library are slow. `.ci/run` runs them all.
 import shutil
 from collections.abc import Callable
 from importlib.metadata import version
+from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
 
@@ -122,6 +123,23 @@ def test_the_search_finds_crashes_and_stalls(
     found = sim.explore(file, budget="10 min", workers=0, shorten=False, progress=False)
     assert found.finding == finding
     assert told(dict(found.scenario))[0] == found.found
+
+
+def test_a_twin_that_fails_is_no_finding(starter: Starter, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sim.search.work.Work.is_late", property(lambda _: next(late)))
+    late = chain([False] * 2, repeat(True))
+    broken = {"protocol.twin": {"command": ["python", "-c", "raise SystemExit(3)"]}}
+    scenario = sim.load_scenario(starter("python"), broken)
+    found = sim.explore(scenario, budget="10 min", workers=0, progress=False)
+    assert (found.finding, found.exit_code, found.runs) == ("", 3, 1)
+    (error,) = found.errors
+    assert "exited with code 3\n  the twin of validator" in error
+
+
+def test_a_search_that_could_try_no_fault_is_refused(starter: Starter) -> None:
+    model = {"protocol.synchrony": "200 ms", "protocol.byzantine": False}
+    with pytest.raises(ValueError, match="only twins are tried"):
+        sim.explore(sim.load_scenario(starter("python"), model), progress=False)
 
 
 def test_the_scenario_of_a_run_repeats_every_reply(starter: Starter) -> None:

@@ -48,6 +48,8 @@ class ProgramHost:
         """Called with each block when it is first committed."""
         self.listener: Callable[[ProgramCore, Json, list[Json]], None] | None = None
         """Called with each event and the effects that answer it."""
+        self.answering: int | None = None
+        """The validator whose event is being answered. It remains if the program fails on it."""
         self.submitted: dict[str, PayloadRef] = {}
         self.kinds: dict[str, type[Packet]] = {}
         self.replies: dict[int, list[bytes]] = {}
@@ -141,6 +143,7 @@ class ProgramCore:
         if asked is None:
             return []
         asked["node"], asked["now"] = self._node, now_ns
+        self.host.answering = self.me
         reply, effects = self._channel.ask(asked, self.name)
         self.host.replies.setdefault(self.me, []).append(hashlib.sha256(reply).digest())
         try:
@@ -148,6 +151,7 @@ class ProgramCore:
             out = self._translated(effects)
         except ProgramFault as fault:
             raise self._channel.error(str(fault), asked, self.name) from None
+        self.host.answering = None
         if self.host.listener is not None:
             self.host.listener(self, asked, effects)
         return out

@@ -123,7 +123,7 @@ def _compared(one: bytes, other: bytes) -> list[str]:
     return [
         f"one reply: {'...' * bool(skipped)}{_shown(one[skipped:])}",
         f"the other: {'...' * bool(skipped)}{_shown(other[skipped:])}",
-        "The usual causes are clocks, random numbers and the order of maps.",
+        "The usual causes are clocks, random numbers, the order of maps and uninitialised memory.",
     ]
 
 

@@ -106,6 +106,8 @@ class ProgramExplored(Answer):
             ("effort", f"{self.cpu_s:,.1f} s of CPU time, including the program's"),
         ]
         answer = "Nothing broke. The runs are a random sample, so this proves nothing about others."
+        if not self.runs:
+            answer = "No run has finished. The same command with a larger budget continues."
         if self.found is not None:
             answer = f"Found {self.finding}. Numbers before a verb are validators."
             lines[:0] = [("account", "\n".join(self._account())), ("finding", self.found.text)]

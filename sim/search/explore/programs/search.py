@@ -21,7 +21,12 @@ from sim.search.explore.programs.account import told
 from sim.search.explore.programs.nemesis import Nemesis
 from sim.search.explore.programs.result import ProgramExplored
 from sim.search.explore.programs.shrinking import MOST_RUNS, shrunk
-from sim.search.explore.programs.trials import ProgramFinding, ProgramUnderTest, under_test
+from sim.search.explore.programs.trials import (
+    TWIN_ERROR,
+    ProgramFinding,
+    ProgramUnderTest,
+    under_test,
+)
 from sim.search.progress_file import ProgressFile
 from sim.search.work import RESUMED, Work, digest_of
 from sim.study.runner import warm_up
@@ -65,6 +70,8 @@ class _Runs:
     given: int = 0
     findings: dict[int, _Ran] = field(default_factory=dict)
     errors: list[str] = field(default_factory=list)
+    twin_error: str = ""
+    """The first failure of a twin. Its run has no result, but the search goes on."""
 
     def restore(self, kept: Any) -> None:
         self.counts, self.given = Counter(kept["counts"]), int(kept["given"])
@@ -76,6 +83,10 @@ class _Runs:
         return self.tested, self.seed, self.given - 1
 
     def done(self, task: _Task, result: _Ran) -> None:
+        if isinstance(result.found, ProgramFinding) and result.found.monitor == TWIN_ERROR:
+            text = f"runs in which a twin fails are left out, as run {task[2]}: {result.found.text}"
+            self.twin_error = self.twin_error or text
+            return
         self.counts.update(result.counts)
         if result.found is not None:
             self.findings[task[2]] = result
@@ -118,7 +129,8 @@ def explore_program(
             supervisor = Supervisor(source=runs, slots=work.slots(warm=warm_up), work=_run)
             supervisor.stop = lambda: stop.requested
             supervisor.run()
-            result = ProgramExplored(tested, runs.seed, runs.counts, tuple(runs.errors), folder)
+            errors = tuple(filter(None, [*runs.errors, runs.twin_error]))
+            result = ProgramExplored(tested, runs.seed, runs.counts, errors, folder)
             if runs.findings:
                 first = runs.findings[min(runs.findings)]
                 result = _explained(result, first, work, lambda: stop.requested or not shorten)

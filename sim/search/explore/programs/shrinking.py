@@ -8,7 +8,12 @@ from typing import Any
 from sim.scenario.model import validate
 from sim.scenario.notes.fault_model import excesses
 from sim.search.die import Settings, time_text
-from sim.search.explore.programs.trials import ProgramFinding, ProgramUnderTest, run_trial
+from sim.search.explore.programs.trials import (
+    ProgramFinding,
+    ProgramUnderTest,
+    doubled_in,
+    run_trial,
+)
 from sim.search.fuzz.shrink import minimise
 from sim.settings.quantities import DURATION
 
@@ -64,9 +69,8 @@ def _is_fair(tested: ProgramUnderTest, plain: Settings, start: Settings) -> bool
     if scenario is None or excesses(scenario):
         return False
     count = scenario.validators.count
-    doubled = [each for attack in plain.get("adversaries", ()) for each in attack["nodes"]["ids"]]
     fits = count == start["validators"]["count"] or "settings" not in tested.protocol
-    return fits and len(doubled) <= tested.model.tolerated(count)
+    return fits and len(doubled_in(plain)) <= tested.model.tolerated(count)
 
 
 def _heals(plain: Settings, start: Settings) -> bool:

@@ -26,6 +26,8 @@ from sim.settings.fields import to_plain
 
 ERROR = "error"
 """Takes the place of a monitor's name if the program exited, hung or broke the wire protocol."""
+TWIN_ERROR = "error of a twin"
+"""The same in a validator that runs as twins. It is faulty, so this breaks no promise."""
 MOST_VALIDATORS = 13
 _CALM_S = 60
 _LEAST_DELAY_MS = 10
@@ -78,6 +80,8 @@ def under_test(scenario: Scenario, nodes: int | None) -> ProgramUnderTest:
     """Run a scenario's program without faults, to learn its pace. May raise Unworkable."""
     program, count = scenario.protocol, scenario.validators.count
     assert isinstance(program, ProgramSettings)
+    if program.synchrony_ns is not None and not program.fault_model().byzantine:
+        raise Unworkable("with `synchrony` only twins are tried, and `byzantine: false` bars them")
     smallest = max(3, program.resilience + 1)
     sizes: tuple[int, ...] = (smallest, smallest, count if count <= MOST_VALIDATORS else smallest)
     if nodes or program.settings:  # Settings such as a quorum may fit only the scenario's number.
@@ -137,7 +141,8 @@ def run_trial(
     except NotRepeatable:
         raise
     except AuthorError as error:
-        return ProgramFinding(ERROR, world.env.now, str(error))
+        monitor = TWIN_ERROR if host.answering in doubled_in(plain) else ERROR
+        return ProgramFinding(monitor, world.env.now, str(error))
     finally:
         world.end_program()
     if first is None:
@@ -145,6 +150,11 @@ def run_trial(
     text = "; ".join(filter(None, [str(first), explanation_of(world, [first]).stall]))
     height = first.proof["height"] if first.monitor == "agreement" else 0
     return ProgramFinding(first.monitor, first.time_ns, text, height)
+
+
+def doubled_in(plain: Mapping[str, Any]) -> list[int]:
+    """Return the validators that run as twins in a scenario of the search."""
+    return [each for attack in plain.get("adversaries", ()) for each in attack["nodes"]["ids"]]
 
 
 def _violations(world: Replicate) -> Iterator[Violation | None]:

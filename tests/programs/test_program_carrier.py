@@ -104,6 +104,14 @@ def test_a_transaction_counts_once_when_a_quorum_has_committed_it() -> None:
     assert metrics["block_latency_p50_ns"] is metrics["timeouts"] is None
 
 
+def test_a_validator_gets_the_batches_that_it_missed_when_it_restarts() -> None:
+    """Its batch is due at 250 ms, and no other is due between its restart and the end."""
+    crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "100 ms", "until": "800 ms"}
+    events = events_of(scenario("pass", clients={"rate": "4 /s"}, faults=[crash]))
+    told = [(e["event"], e["now"] // MS) for e in events if e["node"] == 0]
+    assert told == [("start", 0), ("start", 800), ("submit", 800)]
+
+
 def test_the_latency_of_a_transaction_is_that_of_the_links() -> None:
     relay = """
         if on == "submit":
@@ -127,6 +135,18 @@ def test_only_ordered_links_keep_the_order(ordered: bool) -> None:
     numbers = [int(e["data"]) for e in events if e["event"] == "message"]
     assert sorted(numbers) == list(range(50))
     assert (numbers == sorted(numbers)) == ordered
+
+
+def test_a_duplicate_overtakes_nothing_on_an_ordered_link() -> None:
+    burst = """
+        for number in range(50 * (on == "start" and me == 0)):
+            emit("send", to=1, data=str(number))
+    """
+    twice = {"kind": "duplicate", "probability": "100 %", "from": {"ids": [0]}}
+    network = {"delays": {"kind": "normal", "mean": "50 ms", "deviation": "10 ms"}}
+    events = events_of(scenario(burst, {"ordered": True}, network=network | {"rules": [twice]}))
+    numbers = [int(e["data"]) for e in events if e["event"] == "message"]
+    assert (len(numbers), list(dict.fromkeys(numbers))) == (100, list(range(50)))
 
 
 @pytest.mark.parametrize(("at", "kept"), [("500 us", ["early"]), ("2 ms", ["early", "late"])])

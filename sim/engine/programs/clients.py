@@ -39,17 +39,21 @@ class ProgramClients(ClientPayload):
         self._driver.env.at(due_ns, self._full_batch, ref)
 
     def _full_batch(self, ref: PayloadRef) -> None:
-        driver, count = self._driver, len(self._regions)
+        count = len(self._regions)
         # The two copies of a twin get every other batch, so that their proposals differ.
         copy, self._batches = self._batches // count % 2, self._batches + 1
         self._open[ref] = None
         event = PayloadReady((ref,), copy * SECOND_COPY_OFFSET)
         self._unsent.setdefault(ref.gateway, []).append(event)
-        for gateway in [each for each in self._unsent if driver.nodes[each].up]:
-            for event in self._unsent.pop(gateway):
-                driver.handle(driver.nodes[gateway], event)
+        self.submit(ref.gateway)
         gateway = (ref.gateway + 1) % count
         self._schedule(gateway, ref.first if gateway else ref.last + 1)
+
+    def submit(self, gateway: int) -> None:
+        """Hand a validator the batches that wait for it, unless it is down."""
+        node = self._driver.nodes[gateway]
+        for event in self._unsent.pop(gateway, ()) if node.up else ():
+            self._driver.handle(node, event)
 
     def commit(self, block: Block, now_ns: int) -> None:
         for ref in block.payload:

@@ -647,6 +647,9 @@ class Transport:
                 self.lose(self._new_copy(source, target, pair, sent, departed), "link_rule")
                 return
             arrives += verdict.extra_ns
+        if self.ordered is not None:
+            arrives = self._in_order(ARRIVING, source.id, target, arrives)
+        if verdict is not None:
             if verdict.corrupted:
                 sent = sent.corrupted()
             for later_ns in verdict.copies_ns:
@@ -654,8 +657,6 @@ class Transport:
                 sent.flow.offer(pair, size)
                 self.multiplied_bytes += size
                 self._schedule(source, target, pair, sent, departed, arrives + later_ns)
-        if self.ordered is not None:
-            arrives = self._in_order(ARRIVING, source.id, target, arrives)
         volley = self._volley
         if volley is None or not sent.verified or not volley.add(to, departed, arrives):
             self._schedule(source, target, pair, sent, departed, arrives)

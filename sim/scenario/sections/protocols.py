@@ -184,8 +184,8 @@ class ProgramSettings:
     settings: ClassSettings | None = None
     """Values that the program gets with each start of a validator. Default: none."""
     resilience: Annotated[int, Count(1, 12)] = 3
-    """The total weight exceeds this multiple of f: 3 for n >= 3f + 1, and 2 for Raft. A block
-    counts as committed once all but f have committed it."""
+    """The total weight exceeds this multiple of f: 3 for n >= 3f + 1, and 2 for Raft. A
+    transaction is confirmed once all but f have committed it."""
     byzantine: Annotated[bool, Flag()] | None = None
     """Whether the f faulty validators may do more than crash. Default: they may, unless
     `resilience` is 2 or less without `synchrony`."""
@@ -196,7 +196,7 @@ class ProgramSettings:
     """Whether the program claims to keep its promises when a validator restarts."""
     ordered: Annotated[bool, Flag()] = False
     """Whether the messages from one validator to another arrive in the order in which they were
-    sent, as over TCP. Faults can still lose or duplicate some."""
+    sent, as over TCP. Faults can still lose some, or repeat them later."""
     twin: ProgramTwin | None = None
     """What the second copies in the attack `twins` run. Default: the same as the validators."""
     run_twice: Annotated[bool, Flag()] = True

@@ -14,10 +14,11 @@ from sim.api.running import resume_study
 from sim.plots.style import save_figure
 from sim.record.folder.runs import Run, RunError
 from sim.record.folder.store import write_text
+from sim.record.folder.stored_scenario import log
 from sim.search.answer import Answer
 from sim.search.capacity.store import is_capacity, open_capacity
 from sim.search.plan.result import is_plan, open_plan
-from sim.search.request import read_request
+from sim.search.request import code_of_request, read_request
 from sim.search.stored import StoredAnswer, open_stored, read_search
 from sim.search.work import RESUMED, SearchProgress, Workers
 
@@ -84,6 +85,8 @@ def resume(
         raise RunError(f"{found.path}: this search cannot be resumed; repeat its command")
     function = getattr(sys.modules["sim"], _RESUMABLE[found.kind])
     scenarios, named = read_request(found.path, stored["request"])
+    if not (code := code_of_request(found.path, stored["request"])).is_own:
+        log.warning("search %s (not signed by you): about to %s", found.path.name, code)
     more: dict[str, Any] = {"budget": budget or stored.get("budget"), "workers": workers}
     more |= {"progress": progress, "out": found.path.parent}
     accepted = inspect.signature(function).parameters

@@ -210,7 +210,7 @@ def test_a_killed_search_resumes_without_repeating_its_runs(place):
     assert len(keys) == len(set(keys)) == sim.open(folder).frame().height
 
 
-def test_resuming_asks_about_code_and_refuses_a_changed_file(place):
+def test_resuming_asks_about_code_and_refuses_a_changed_file(place, monkeypatch, caplog):
     Path("own.py").write_text(
         "from sim.protocol.baselines.pbft import Pbft\n\n\nclass Own(Pbft):\n    pass\n"
     )
@@ -223,7 +223,10 @@ def test_resuming_asks_about_code_and_refuses_a_changed_file(place):
     with (copy / "scenario.yaml").open("a") as file:
         file.write("# changed\n")
     assert "is not the file that the search has used" in invoke("resume", copy).stderr
-    assert invoke("resume", folder, "--budget", "1 h", "--workers", "0").exit_code == 0
+    monkeypatch.setattr("sim.search.request.is_signed", lambda *_: False)
+    resumed = invoke("resume", folder, "--budget", "1 h", "--workers", "0")
+    assert resumed.exit_code == 0
+    assert "(not signed by you): about to execute" in resumed.stderr + caplog.text
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"format": "creto-sim-search/1", "kind": 1}'])

@@ -82,10 +82,9 @@ def plan(
     """
     loaded = scenario_of(scenario)
     asked: dict[str, Any] = {"headroom": headroom.text if isinstance(headroom, Share) else headroom}
-    asked |= {"survive": survive, "keep_validators": keep_validators}
+    asked |= {"survive": survive, "keep_validators": keep_validators, "replicates": replicates}
     asked |= {"min_validators": min_validators, "min_per_region": min_per_region}
-    asked |= {"keep_government": keep_government, "ranges": ranges, "replicates": replicates}
-    asked |= {"edge_gateways": edge_gateways}
+    asked |= {"keep_government": keep_government, "ranges": ranges, "edge_gateways": edge_gateways}
     request = request_of(loaded, {"low": low, "expected": agents, "high": high}, **asked)
     with Work(workers, progress, budget) as work, suppress(OutOfTime):
         table = price_table(prices)

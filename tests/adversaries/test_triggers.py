@@ -54,6 +54,8 @@ def attacked(folder: Path, kind: str, **changes: Any) -> Ran:
             "twins": {"nodes": {"ids": [0, 1]}},
         }.get(kind, {})
         world = HOTSTUFF if kind == "forking" else world
+        if kind == "bad_chunks":
+            world["consensus"] |= {"dissemination": {"kind": "coded"}}
     attack = {key: value for key, value in attack.items() if key != "start"} | changes
     return ran(folder, **{**world, "duration": "1200 ms", "adversaries": [attack]})
 

@@ -60,8 +60,8 @@ def test_the_whole_protocol_is_compiled() -> None:
     protocol = {
         f"sim.protocol.{path.stem}"
         for path in (cache.PACKAGE / "protocol").glob("*.py")
-        # Users subclass these.
-        if path.stem not in ("__init__", "rules", "dag_rules", "words", "invariant")
+        # Users subclass these, and so do the labels of their programs.
+        if path.stem not in ("__init__", "rules", "dag_rules", "words", "invariant", "packets")
     }
     assert protocol <= set(cache.MODULES)
 

@@ -88,6 +88,9 @@ def test_a_small_bill_agrees_with_hand_arithmetic(tmp_path: Path) -> None:
         # Each region of AWS has a tunnel to each other region, and Azure has one gateway.
         "tunnels": 730 * (4 * 0.05 + 0.49),
         "clusters": 2 * (730 * (0.1 + 5 * 3 * 0.01) + 1) + 730 * 0.025 + 5,
+        # Transactions pass a load balancer once, and messages twice.
+        "load balancers": 730 * (2 * 0.0225 + 0.025)
+        + (copy + 2 * messages) * (0.75 * 0.006 + 0.25 * 0.005),
     }
     assert found.by_item() == pytest.approx(by_hand, rel=0.05)
     millions = 800 * MONTH_S / 1e6

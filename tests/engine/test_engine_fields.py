@@ -503,6 +503,8 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
 def excused(kind: type[Any], name: str) -> bool:
     if kind.__name__.endswith(("Table", "TableFile", "Incidents", "GraphFile", "Underlay")):
         return True  # Tables are read when the scenario is loaded; see the tests of their readers.
+    if kind.__name__ in ("ProgramSettings", "ProgramTwin", "StakeChange"):
+        return True  # See tests/programs and tests/explore/test_validator_changes.py.
     return name == "kind" or name in NOT_THE_ENGINE_S.get(kind.__name__, ())
 
 
@@ -543,6 +545,8 @@ def test_every_parameter_of_the_protocol_is_read(tmp_path: Path) -> None:
     falling = {"initial_level": 1, "cooldown_epochs": 1, "stability": {"latency": "50 ms"}}
     worlds = [BUSY, {"duration": "4 s", "ledger": {"min_signed": "50 %"}, "quorum": falling}]
     worlds.append({"duration": "4 s"})
+    reputation = {"protocol": {"kind": "tendermint"}, "consensus": {"leader_reputation": {}}}
+    worlds.append({"duration": "1 s", **reputation})
     assert names(unread_fields(tmp_path, kinds, read_elsewhere, worlds)) == ""
 
 

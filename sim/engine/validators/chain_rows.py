@@ -112,8 +112,7 @@ class ChainRows:
         self.sizes = sizes
         self.pauses = pauses
         self._chained = chained
-        self._rows = rows
-        self._row = rows.append_row
+        self._rows, self._row = rows, rows.append_row
         self._regions = regions
         self._honest = honest
         self._ledger = ledger

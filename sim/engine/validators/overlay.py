@@ -7,7 +7,7 @@ ordinary message of the transport, so it waits for the same links and is counted
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from sim.engine.validators.node import Node
 from sim.engine.validators.transmission import Transmission
@@ -19,7 +19,7 @@ from sim.world.network.graphs import LinkGraph
 if TYPE_CHECKING:
     from sim.engine.validators.transport import Transport
 
-NO_ROUTE: Final = "no_route"
+NO_ROUTE = "no_route"
 """The reason for dropping a message to a validator that no open path leads to."""
 
 

@@ -23,7 +23,7 @@ from sim.scenario.loading.library import shipped
 from sim.search.answer import FAILED, MET, Answer
 from sim.search.errors import Unworkable
 from sim.search.explore.portfolio import explore
-from sim.search.explore.result import Explored
+from sim.search.explore.programs.result import ProgramExplored
 from sim.search.progress_file import ProgressFile, budget_of
 from sim.search.work import RESUMED, SearchProgress, Work, Workers, digest_of
 from sim.settings.own import OwnKind
@@ -245,7 +245,7 @@ def _searches_of(progress: Any, minutes: float) -> list[FlawSearch]:
 def _search(flaw: Flaw, seed: int, minutes: float, workers: Workers, *, mended: bool) -> FlawSearch:
     kind = flaw.kind(mended=mended)
     ran = explore(kind, minutes, seed=seed, workers=workers, progress=False, shorten=False)
-    assert isinstance(ran, Explored)
+    assert not isinstance(ran, ProgramExplored)
     if ran.interrupted:
         raise KeyboardInterrupt  # A search that was cut short must not count as a miss.
     return FlawSearch(flaw, seed, ran.finding, ran.strategy, ran.seconds, ran.cpu_s, ran.schedules)

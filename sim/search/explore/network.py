@@ -314,7 +314,7 @@ class SmallNetwork:
         """
         if not self.model.crashes_with_equivocation and (liars := liars_of(schedule)):
             weights = self.weights or (1,) * self.size
-            faulty = sum(weights[each] for each in {*liars, *faulty_of(schedule)})
+            faulty = sum(weights[each] for each in sorted({*liars, *faulty_of(schedule)}))
             if faulty > self.model.tolerated(sum(weights)):
                 return True
         by_heads = self.model.tolerated(self.size) + self.model.crashes(self.size)

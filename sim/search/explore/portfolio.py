@@ -122,8 +122,8 @@ def explore(
     work = Work(workers, progress, budget_of(budget, minutes), _problems(minutes, **asked))
     if (scenario := scenario_of(protocol)).protocol.kind == "program":
         return explore_program(scenario, work, given, out, shorten=shorten)
-    values = parts_of(protocol)["protocol"]
-    request = _request(values, scenario if is_scenario(protocol) else None, **asked)
+    own = scenario if is_scenario(protocol) else None
+    request = _request(parts_of(protocol)["protocol"], own, **asked)
     out, folder, limit = RESUMED.get() or out, None, work.budget_s / 60
     with work:
         if out is not None:
@@ -131,11 +131,13 @@ def explore(
             asked |= {"shorten": shorten, "minutes": None if request.is_finite else limit}
             folder = work.begin("explore", Path(out, name), scenario, **asked)
         result = _searched(request, work, workers, folder, shorten)
-        if out is None:
-            return result
-        if result.counterexample is not None:
-            result.save(out)
-        return work.finish(result, figure="explore", is_complete=result.is_complete)
+        return result if out is None else _stored(result, work, out)
+
+
+def _stored(result: Explored, work: Work, out: str | os.PathLike[str]) -> Explored:
+    if result.counterexample is not None:
+        result.save(out)
+    return work.finish(result, figure="explore", is_complete=result.is_complete)
 
 
 def _searched(

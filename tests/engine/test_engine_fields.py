@@ -545,8 +545,8 @@ def test_every_parameter_of_the_protocol_is_read(tmp_path: Path) -> None:
     falling = {"initial_level": 1, "cooldown_epochs": 1, "stability": {"latency": "50 ms"}}
     worlds = [BUSY, {"duration": "4 s", "ledger": {"min_signed": "50 %"}, "quorum": falling}]
     worlds.append({"duration": "4 s"})
-    reputation = {"protocol": {"kind": "tendermint"}, "consensus": {"leader_reputation": {}}}
-    worlds.append({"duration": "1 s", **reputation})
+    rules = {"protocol": {"kind": "tendermint"}, "quorum": None, "duration": "1 s"}
+    worlds.append(rules | {"consensus": {"leader_reputation": {}, "epoch_blocks": None}})
     assert names(unread_fields(tmp_path, kinds, read_elsewhere, worlds)) == ""
 
 

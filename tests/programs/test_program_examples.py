@@ -165,9 +165,9 @@ def test_searches_that_read_messages_refuse_a_program(starter: Starter) -> None:
     file = starter("python")
     with pytest.raises(ValueError, match="cannot be copied"):
         sim.explore(file, faults=1)
-    with pytest.raises(ValueError, match="use `creto-sim explore"):
+    with pytest.raises(ValueError, match="use `explore` with a budget"):
         sim.fuzz(file, runs=1)
-    with pytest.raises(ValueError, match="use `creto-sim explore"):
+    with pytest.raises(ValueError, match="use `explore` with a budget"):
         sim.worst(file, goal="halt", stake="30 %")
 
 

@@ -59,7 +59,7 @@ class WorstRequest:
         if self.stake_ppm is not None and not 100 <= self.stake_ppm <= 900_000:
             found.append(("stake", "must be from 0.01 % to 90 %"))
         if protocol == "program":
-            found.append("these attacks cannot read a program's messages: use `creto-sim explore`")
+            found.append("worst cannot read a program's messages: use `explore` with a budget")
         elif protocol != "creto" and "seats" not in self.powers:
             found.append(f"`{protocol}` has a fixed membership: grant the power `seats`")
         if protocol != "creto" and self.goal in ("censor", "isolate"):

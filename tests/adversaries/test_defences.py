@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -64,6 +65,31 @@ def test_a_repeated_message_costs_what_a_new_one_does(
     traffic = ran(tmp_path, **short).rows("traffic")
     monkeypatch.setattr(Transmission, "carries", lambda *_: False)
     assert ran(tmp_path, **short).rows("traffic") == traffic
+
+
+@pytest.mark.parametrize(("verify", "factor"), [("1600 us", 1), ("800 us", 2)])
+def test_a_flooder_gets_its_share_of_a_slowed_cpu_too(
+    verify: str, factor: int, tmp_path: Path
+) -> None:
+    """Validator 4 has a quarter of the stake, and six other flooders have 1 % each."""
+    regions = {WEST: 4, "aws:us-east-1": 1, "aws:us-west-2": 6}
+    stakes = {"kind": "listed", "amounts": [1_725_000] * 4 + [2_500_000] + [100_000] * 6}
+    victim, flooders = {"ids": [0]}, {"ids": list(range(4, 11))}
+    flood = {"kind": "peer_flood", "what": "valid_votes", "every": "10 ms", "victims": victim}
+    run = ran(
+        tmp_path,
+        duration="5 s",
+        validators={**NETWORK["validators"], "placement": regions, "stake": stakes},
+        consensus={"min_block_interval": "300 ms", "timer_base": "500 ms", **FAIR},
+        signatures={"kind": "custom", "size": "1 KiB", "sign": "100 us", "verify": verify},
+        faults=[{"kind": "slow_node", "nodes": victim, "factor": factor, "at": "0 s"}],
+        adversaries=[{**flood, "nodes": flooders}],
+    )
+    served = Counter[str]()
+    for row in run.rows("traffic", kind="late_votes", outcome="delivered", destination_region=WEST):
+        if row["second"] >= 2 and row["source_region"] != WEST:
+            served[row["source_region"]] += row["messages"]
+    assert served["aws:us-east-1"] / served.total() == pytest.approx(0.25, abs=0.05)
 
 
 def test_a_flooded_validator_keeps_up_and_is_not_punished(tmp_path: Path) -> None:

@@ -261,6 +261,16 @@ def test_slow_checks_of_transactions_are_put_down_to_the_slowdown(tmp_path: Path
     assert blamed(found) == {("faults", 1, "slow_node")}
 
 
+def test_a_slow_relay_is_blamed_for_late_transactions_and_not_the_timer(tmp_path: Path) -> None:
+    regions = BASE["validators"]["placement"]
+    workload = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.2 /s"}}}
+    agents = {"count": 300, "placement": regions, "workload": workload, "transaction_relays": {}}
+    late = fault("link_delay", amount="3 s", **{"from": {"ids": [0]}})
+    found = diagnosed(tmp_path, duration="6 s", agents=agents, faults=[late])
+    assert blamed(found) == {("faults", 0, "link_delay")}
+    assert any("waited for batches" in each.summary for each in found.incidents)
+
+
 def test_a_throttle_is_not_blamed_if_the_other_links_are_full_too(tmp_path: Path) -> None:
     """Each validator must send 6 x 857 x 512 B, or 21 Mbit, per second."""
     found = diagnosed(

@@ -264,6 +264,8 @@ class Situation:
         nodes: tuple[int, ...] = ()
         if not lossy.any():
             clause = f"{links} delayed messages by {time_text(int(delays.max()))}"
+            if 2 * self.conduct.value("waited", "transactions").max() >= self._timer_ns:
+                clause += ", and voters waited for batches in transit instead of pulling them"
         elif passes[lossy].any():
             lost = shares_text(1 - passes[lossy].mean())[0]
             fate = "delayed" if cause.kind in ("delay", "link_delay", "link_reordering") else "lost"
@@ -325,6 +327,8 @@ class Situation:
         kinds = ("withhold_batches", *(_MORE_LOAD if full else ()))
         found = [s for s in self._recent if s.kind in kinds or self._fills(s)]
         strong = [s.cause for s in found if self._is_strong(s) and not self._is_full_anyway(s)]
+        # Voters wait for a batch that is in transit, so one slow link can hold up all of them.
+        strong += [c for c, on in self._links.items() if 2 * on.delay_ns.max() >= self._timer_ns]
         return strong or [Cause("resource", load.node, load.resource) for load in full[:1]]
 
     def _fills(self, spell: Spell) -> bool:

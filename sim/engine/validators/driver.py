@@ -393,20 +393,24 @@ class Driver(MessageReceiver):
 
     def _request_payload(self, node: Node, effect: RequestPayload) -> None:
         now = self.queue.now_ns
-        if not effect.refs:
+        if effect.refs:
+            self._await_payload(node, effect, now)
+        else:
             refs = self.payload.new_refs(node.id, now)
             self._answers.append((node, PayloadReady(refs, effect.request_id)))
-            return
+
+    def _await_payload(self, node: Node, effect: RequestPayload, since_ns: int) -> None:
+        now = self.queue.now_ns
         ready = self.payload.ready_ns(node.id, effect.refs, now)
         if ready <= now:
             self._answers.append((node, PayloadReady(effect.refs, effect.request_id)))
             return
-        self._pauses.waited(node.id, "transactions", ready - now)
+        self._pauses.awaited_transactions(node.id, since_ns, ready)
         if ready < NEVER:
-            self._later(node, ready, self._request_payload_again, effect)
+            self._later(node, ready, self._request_payload_again, (effect, since_ns))
 
-    def _request_payload_again(self, node: Node, effect: RequestPayload) -> None:
-        self._request_payload(node, effect)
+    def _request_payload_again(self, node: Node, asked: tuple[RequestPayload, int]) -> None:
+        self._await_payload(node, asked[0], asked[1])
         self._answer(self.queue.now_ns)
 
     def _request_blocks(self, node: Node, effect: RequestBlocks) -> None:

@@ -15,7 +15,7 @@ from sim.engine.validators.node import Node, core_of
 from sim.engine.validators.transmission import Transmission
 from sim.protocol.limits import OVER_SHARE, Limits
 from sim.protocol.peer_defences import SHUT_OUT, StakeShares
-from sim.protocol.units import SECOND_NS
+from sim.protocol.units import PPM, SECOND_NS
 from sim.world.network.stations import Lane
 
 if TYPE_CHECKING:
@@ -149,7 +149,7 @@ class FairCpu(FairQueue):
         return self.node.cpu.backlog_ns(self.events.now_ns)
 
     def per_second(self) -> int:
-        return self.node.cpu.workers * SECOND_NS
+        return max(1, self.node.cpu.workers * SECOND_NS * PPM // self.node.cpu.slowdown_ppm)
 
     def serve(self, work: PeerWork, amount: int, *, is_last: bool) -> None:
         if is_last:

@@ -64,6 +64,10 @@ class PauseRows:
             key = (node, "waited", what)
             self._values[key] = max(wait_ns, self._values.get(key, 0))
 
+    def awaited_transactions(self, node: int, since_ns: int, until_ns: int) -> None:
+        """Note a wait for a block's transactions. Only its part after the last commit counts."""
+        self.waited(node, "transactions", until_ns - max(since_ns, self._commit_ns))
+
     def held(self, node: int, what: str, wait_ns: int, now_ns: int) -> None:
         """Note that a disk, a key service or an attack holds back a validator's message."""
         if wait_ns > self.shortest_wait_ns:

@@ -19,7 +19,7 @@ from sim.export import openmetrics
 from sim.export.deploy import plans
 from sim.export.deploy.checks import CHECKS
 from sim.export.deploy.files import PlanFile
-from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits
+from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits, stored_rates
 from sim.export.report import controls
 from sim.live.deployed import only_simulated
 from sim.plots.simple import bars
@@ -31,6 +31,7 @@ from sim.study.progress import RunStatus
 from sim.world.cloud.deployment import CloudDeployment
 
 _QUOTA = "Each region needs a quota for its vCPUs. The plans' README.md says how to ask for it."
+_SMALLEST = "They have the smallest size. Name a run with --run to get those of its bill."
 
 
 def evidence(
@@ -109,8 +110,9 @@ def export_plans(
     Args:
         scenario: A scenario, the path of a file, a shipped name or a dict.
         out: The folder for the plans.
-        run: A run of the scenario, whose load the machines are checked against. The default is a
-            run of three simulated seconds, if that is quick.
+        run: A run of the scenario, whose load the machines are checked against and the tunnels
+            are sized for. By default, a run of three simulated seconds checks the machines, if
+            that is quick, and the tunnels have the smallest size.
 
     Raises:
         ValueError: The scenario cannot be deployed, or `out` holds other files.
@@ -118,12 +120,15 @@ def export_plans(
     """
     loaded, folder = load_scenario(scenario), Path(out)
     limits = None if run is None else stored_limits(loaded, open_run(run))
+    rates = None if run is None else stored_rates(open_run(run))
     try:
-        regions, written = _regions(plans.deployment(loaded)), plans.write(loaded, folder)
+        whole, written = plans.deployment(loaded, rates), plans.write(loaded, folder, rates)
     except (FileExistsError, ValueError) as error:
         raise Unworkable(str(error)) from None
     found = {"quota": [_QUOTA], **plans.sizes(loaded)}
-    used = measured_use(loaded, limits or pilot_limits(loaded))
+    if rates is None and any(map(whole.tunnelled, whole.sites)):
+        found["tunnels"] = [_SMALLEST]
+    regions, used = _regions(whole), measured_use(loaded, limits or pilot_limits(loaded))
     texts = [(label, "\n".join(each)) for label, each in (*found.items(), *used.items()) if each]
     if keys := only_simulated(loaded):
         texts.append(("left out", f"{', '.join(keys)}: can only be simulated"))

@@ -88,8 +88,8 @@ def export(
         typer.Option(
             "--run",
             metavar="RUN",
-            help="A run of the scenario, whose load the machines are checked against. Default: a "
-            "run of three simulated seconds, if that is quick.",
+            help="A run of the scenario, whose load checks the machines and sizes the tunnels. "
+            "Default: three simulated seconds check the machines, if that is quick.",
         ),
     ] = None,
     to: OldOut = None,

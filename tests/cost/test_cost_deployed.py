@@ -180,6 +180,35 @@ def test_each_region_has_the_tunnels_balancer_and_machines_of_its_bill(deployed)
         assert types | {each["vmSize"] for each in pools} == {n.split(":")[1] for n in billed}
 
 
+def test_several_tunnels_to_a_region_are_exported_and_billed_with_a_transit_gateway(tmp_path):
+    """3 Gbit/s and a quarter more take three tunnels, and a gateway of 5 Gbit/s on Azure."""
+    scenario = network([OHIO, EAST, TEXAS])
+    flows = {(OHIO, EAST): 3e9 / 8, (EAST, OHIO): 1e8, (OHIO, TEXAS): 1e6, (EAST, TEXAS): 1e6}
+    bill = bill_of(scenario, {("batches", *pair): rate for pair, rate in flows.items()})
+    usd = bill.frame().filter(item="tunnels", region=OHIO)["usd"].sum()
+    assert usd == pytest.approx(730 * (4 + 5) * 0.05 + (3e9 / 8 + 1.01e8) * PER_MONTH * 0.02)
+    write(scenario, tmp_path, {pair: 10 * rate for pair, rate in flows.items()})
+    types = [each["Type"] for each in resources(tmp_path / "aws/us-east-2.template.json")]
+    kinds = ("VPNConnection", "TransitGateway", "TransitGatewayAttachment", "VPNGateway")
+    assert [types.count(f"AWS::EC2::{kind}") for kind in kinds] == [4, 1, 1, 0]
+    azure = json.loads((tmp_path / "azure/eastus.template.json").read_text())
+    assert azure["parameters"]["gateway-size"]["defaultValue"] == "VpnGw4AZ"
+    assert "- aws:us-east-2: 4 tunnels" in (tmp_path / "README.md").read_text()
+
+
+def test_plans_from_a_run_have_the_tunnels_of_its_bill(tmp_path: Path) -> None:
+    """Half of 2.6 Gbit/s of transactions go to each of two validators in the other cloud."""
+    sections = {"duration": "2 s", "validators": {"count": 4, "placement": [OHIO, EAST]}}
+    sections["clients"] = {"rate": "20000 /s", "size": "16 KiB", "batches": {"size": "2 MB"}}
+    scenario = sim.load_scenario(sections)
+    run = sim.run(scenario, tmp_path, progress=False)
+    assert "smallest size" in str(sim.export_plans(scenario, tmp_path / "plain"))
+    assert "smallest size" not in str(sim.export_plans(scenario, tmp_path / "sized", run=run))
+    hours = sim.cost(run).frame().filter(region=OHIO, item="tunnels")["quantity"][0]
+    types = [each["Type"] for each in resources(tmp_path / "sized/aws/us-east-2.template.json")]
+    assert types.count("AWS::EC2::VPNConnection") == hours / 730 > 1
+
+
 def test_a_load_balancer_is_billed_for_both_directions_or_for_its_connections() -> None:
     bill = bill_of(network([OHIO, EAST]), {("agents", EAST, EAST): 1e6})
     sent = 1_500 * 10 * 5_120 * PER_MONTH

@@ -41,6 +41,8 @@ UNITS = {
     "internet": "GiB",
     "peering": "GiB",
     "tunnel": "hour",
+    "attachment": "hour",
+    "transit": "GiB",
     "cluster": "hour",
     "endpoint": "hour",
     "balancer": "hour",

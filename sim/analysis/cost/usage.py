@@ -17,7 +17,7 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run, RunError
 from sim.scenario.demand import peak_factor
 from sim.scenario.model import Scenario
-from sim.scenario.sizing import Growth
+from sim.scenario.sizing import VOLUME_MARGIN, Growth
 from sim.world.cloud.limits import RegionRates
 
 K = TypeVar("K")
@@ -56,6 +56,10 @@ class Usage:
             if lane != TO_AGENTS:
                 rates[source, target] += 8 * rate * (1 if lane == "consensus" else self.peak_factor)
         return rates
+
+    def tunnel_rates(self) -> RegionRates:
+        """Return the traffic for which tunnels are bought: the peak and a margin."""
+        return {pair: VOLUME_MARGIN * rate for pair, rate in self.peak_rates().items()}
 
 
 def measured(run: Run, point: int = 0, replicate: int | None = None) -> Usage:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from sim.analysis.cost.bill import too_few_cores
+from sim.analysis.cost.usage import measured
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import time_text
 from sim.analysis.results import shown_replicate, stored_scenario
@@ -16,6 +17,7 @@ from sim.scenario import sizing
 from sim.scenario.demand import busiest_times
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import estimate
+from sim.world.cloud.limits import RegionRates
 
 _PILOT_NS, _MOST_COMPILED_S, _MOST_INTERPRETED_S = 3 * SECOND_NS, 3.0, 10.0
 """A pilot simulates this time, and only if it is estimated to take no more than this. Both limits
@@ -41,6 +43,13 @@ def stored_limits(scenario: Scenario, run: Run) -> RunLimits:
     if simulated.validators.regions() != scenario.validators.regions():
         raise RunError(f"{run.path}: this run has other validators than the scenario")
     return RunLimits.of(run, simulated, stored.result)
+
+
+def stored_rates(run: Run) -> RegionRates | None:
+    """Return the traffic for which a run's bill buys tunnels, or None if it recorded none."""
+    if run.is_collected or (stored := shown_replicate(run)) is None:
+        return None
+    return measured(run, stored.result.point).tunnel_rates()
 
 
 def measured_use(scenario: Scenario, limits: RunLimits | None) -> dict[str, list[str]]:

@@ -30,6 +30,7 @@ from sim.world.cloud.deployment import (
     default_blocks,
     default_replica,
 )
+from sim.world.cloud.limits import RegionRates, tunnel_counts, tunnel_units
 from sim.world.cloud.machines import GIB, Machine
 from sim.world.cloud.settings import Clouds
 from sim.world.cloud.zones import zone_count, zone_ids
@@ -45,8 +46,10 @@ class PlanRefused(Exception):
         self.findings = findings
 
 
-def deployment(scenario: Scenario) -> CloudDeployment:
+def deployment(scenario: Scenario, rates: RegionRates | None = None) -> CloudDeployment:
     """Return the deployment of a scenario, with default cloud settings if it has no `clouds`.
+
+    Tunnels are sized for `rates`, and without them have the smallest size.
 
     Raises ValueError for a region of an unsupported provider or without the machine type, and for a
     key service that should sign votes but has no ML-DSA-87 keys.
@@ -62,6 +65,7 @@ def deployment(scenario: Scenario) -> CloudDeployment:
     copies.update(clouds.replicas)
     groups = sizing.fleet(scenario)
     edges = {group.region: group.machine for group in sizing.edge_fleet(scenario)}
+    tunnels, units = tunnel_counts(rates or {}), tunnel_units(rates or {})
     sites = []
     for region, count in regions.items():
         custody = _signing(clouds, region)
@@ -79,6 +83,8 @@ def deployment(scenario: Scenario) -> CloudDeployment:
             is_arm=machine.is_arm,
             edges=scenario.agents.edges_in(region) if scenario.agents else 0,
             edge_machine=edges.get(region),
+            tunnels=tuple((to, n) for to, n in tunnels.get(region, {}).items() if n > 1),
+            tunnel_units=units.get(region, 1),
         )
         sites.append(site)
     return CloudDeployment(
@@ -180,13 +186,13 @@ def _read_me(scenario: Scenario, whole: CloudDeployment, made: Sequence[PlanFile
     return PlanFile("README.md", "how to use the plans, and what was checked", f"{text}\n")
 
 
-def write(scenario: Scenario, folder: Path) -> list[PlanFile]:
-    """Write the plans of a scenario below `folder`, and return them.
+def write(scenario: Scenario, folder: Path, rates: RegionRates | None = None) -> list[PlanFile]:
+    """Write the plans of a scenario below `folder`, with tunnels for `rates`, and return them.
 
     Raises PlanRefused or ValueError before anything is written, and FileExistsError if a file
     exists with other content. An existing README.md is left alone.
     """
-    whole = deployment(scenario)
+    whole = deployment(scenario, rates)
     made = [*kubernetes_plans(scenario, whole), *monitoring(scenario), *plans(whole)]
     guide = _read_me(scenario, whole, made)
     mine = folder / guide.path

@@ -40,6 +40,8 @@ class Site:
     validators sign themselves. `machine` is the provider's name of the validators' machine type,
     `workers` the number of CPUs that a validator requests on it, and `vcpus` the number it has.
     Each validator has `edges` edge gateways of the type `edge_machine` in its zone.
+    `tunnels` has the number of tunnels to the regions that need more than one, and `tunnel_units`
+    the multiples of 1.25 Gbit/s that the site rents for all of them.
     """
 
     region: str
@@ -54,6 +56,12 @@ class Site:
     is_arm: bool = False
     edges: int = 0
     edge_machine: Machine | None = None
+    tunnels: tuple[tuple[str, int], ...] = ()
+    tunnel_units: int = 1
+
+    def tunnels_to(self, other: Site) -> int:
+        """Return the number of tunnels to a site that it cannot peer with."""
+        return dict(self.tunnels).get(other.region, 1)
 
     @property
     def provider(self) -> str:

@@ -66,19 +66,28 @@ def volumes_for(place: str, gib: int, bytes_per_s: float = 0) -> Volumes:
     return min(found, key=lambda each: each.number, default=Volumes("volume", 1, gib))
 
 
-def _tunnelled(rates: RegionRates) -> dict[str, list[tuple[float, float]]]:
+def _tunnelled(rates: RegionRates) -> dict[str, dict[str, tuple[float, float]]]:
     """Return what each region sends to and receives from each region that it cannot peer with."""
-    found = defaultdict[str, list[tuple[float, float]]](list)
+    found = defaultdict[str, dict[str, tuple[float, float]]](dict)
     for here, there in sorted({*rates, *(pair[::-1] for pair in rates)}):
         are_known = all(region.partition(":")[0] in PROVIDERS for region in (here, there))
         if are_known and partition_of(here) != partition_of(there):
-            found[here].append((rates.get((here, there), 0), rates.get((there, here), 0)))
+            found[here][there] = (rates.get((here, there), 0), rates.get((there, here), 0))
     return found
 
 
 def gateway_bits_per_s(rates: RegionRates) -> dict[str, float]:
     """Return what all tunnels of each region carry together, in the busier direction."""
-    return {at: max(map(sum, zip(*ends, strict=True))) for at, ends in _tunnelled(rates).items()}
+    ends = _tunnelled(rates)
+    return {at: max(map(sum, zip(*ends[at].values(), strict=True))) for at in ends}
+
+
+def tunnel_counts(rates: RegionRates) -> dict[str, dict[str, int]]:
+    """Return how many tunnels of 1.25 Gbit/s carry the traffic of each region with each other."""
+    return {
+        here: {there: max(1, ceil(max(end) / TUNNEL_BITS_PER_S)) for there, end in ends.items()}
+        for here, ends in _tunnelled(rates).items()
+    }
 
 
 def tunnel_units(rates: RegionRates) -> dict[str, int]:
@@ -86,10 +95,7 @@ def tunnel_units(rates: RegionRates) -> dict[str, int]:
 
     AWS sells each tunnel. Azure sells one gateway for all tunnels, in sizes that double.
     """
-    units = {
-        region: sum(max(1, ceil(max(end) / TUNNEL_BITS_PER_S)) for end in ends)
-        for region, ends in _tunnelled(rates).items()
-    }
+    units = {region: sum(counts.values()) for region, counts in tunnel_counts(rates).items()}
     for region, rate in gateway_bits_per_s(rates).items():
         if provider_limit(region, "gateway_bits_per_s") < inf:
             units[region] = 2 ** ceil(log2(max(1, rate / TUNNEL_BITS_PER_S)))

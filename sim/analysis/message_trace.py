@@ -14,6 +14,7 @@ import polars as pl
 
 from sim.analysis.replicate import RunData
 from sim.record.folder.runs import Run
+from sim.record.metrics.unfinished import DOWN_KINDS
 from sim.scenario.model import Scenario
 
 Kind: TypeAlias = Literal[
@@ -35,8 +36,6 @@ Kind: TypeAlias = Literal[
 ]
 
 NOBODY = -1
-DOWN_KINDS = ("crash", "amnesia_crash", "zone_outage", "region_outage", "provider_outage")
-"""The kinds of faults that take a validator down."""
 
 
 class ReplayEvent(NamedTuple):

@@ -208,7 +208,7 @@ class ValidatorAttack:
     def relays_to(self, me: int, peers: list[int]) -> list[int]:
         """Return those of `peers` to which attacker `me` passes on the messages of others.
 
-        This concerns coded chunks and a mesh with a `graph`.
+        This concerns trees, gossip, meshes and coded chunks.
         """
         return [] if self.withholds_for_good(me) == "everything" else peers
 

@@ -141,8 +141,8 @@ class BadChunks(ValidatorAttack):
 
     It needs `consensus.dissemination: {kind: coded}`. Withheld chunks cost nothing while enough
     others arrive, and otherwise a repair. Every receiver refuses an inconsistent block with the
-    reason `bad_coding`, so its view times out. No attacker is convicted, and safety is never
-    affected.
+    reason `bad_coding`, so its view times out, unless the protocol fetches it whole. No attacker is
+    convicted, and safety is never affected.
     """
 
     kind: Literal["bad_chunks"]

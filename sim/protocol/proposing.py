@@ -130,17 +130,19 @@ def _drop_committed(chain: Chain, pool: Mempool) -> bool:
 
 
 def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Operation, ...]:
-    """Choose a block's stake operations: at most one per validator, each valid on `parent`."""
+    """Choose a block's stake operations: at most one per validator, each valid on `parent`.
+
+    If there are too many, the oldest go first, so that no validators can crowd out the others.
+    """
     _drop_committed(chain, pool)
     chosen: dict[ValidatorId, Operation] = {}
-    for key in sorted(pool.operations):
+    for key, operation in pool.operations.items():
         if len(chosen) >= limit:
             break
-        operation = pool.operations[key]
         if key[0] in chosen or chain.ledger.check_operation(parent.id, operation) is not None:
             continue
         chosen[key[0]] = operation
-    return tuple(chosen.values())
+    return tuple([chosen[validator] for validator in sorted(chosen)])
 
 
 def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Evidence, ...]:
@@ -158,8 +160,9 @@ def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
     recent = chain.ledger.state(parent.id).tally.recent
     if not pool.votes or not recent:
         return ()
-    credited = {credit.block: credit.voters for credit in recent}
-    credited[parent.id] = chain.high_qc.signers
+    # A vote that names a block with another view would earn no credit, and only fill the block.
+    credited = {(credit.block, credit.view): credit.voters for credit in recent}
+    credited[parent.id, parent.view] = chain.high_qc.signers
     oldest = recent[0].view
     new: dict[int, list[Vote]] = {}
     for voter in sorted(pool.votes):
@@ -167,6 +170,6 @@ def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
         for vote in list(votes.values()):
             if vote.view < oldest:
                 del votes[vote.view]
-            elif not credited.get(vote.block, -1) >> voter & 1:
+            elif not credited.get((vote.block, vote.view), -1) >> voter & 1:
                 new.setdefault(vote.view, []).append(vote)
     return tuple([vote for view in sorted(new) for vote in new[view]][:limit])

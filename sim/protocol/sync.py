@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 from sim.protocol.chain import Chain
-from sim.protocol.effects import Dropped, Effect, RequestBlocks, Send
+from sim.protocol.effects import Dropped, Effect, RequestBlocks, Send, SetTimer
 from sim.protocol.gate import Refused, VerifiedBlock
 from sim.protocol.messages import (
     BlocksRequest,
@@ -14,10 +14,13 @@ from sim.protocol.messages import (
     Message,
     Proposal,
 )
-from sim.protocol.types import BlockId, CertificateRef, ValidatorId
+from sim.protocol.pacemaker import ConsensusParameters, drawn_by_weight
+from sim.protocol.types import BlockId, CertificateRef, ValidatorId, digest
 
 ANYTHING = b""
 """As `wanted`, this asks for the peer's highest certified block."""
+SYNC_TIMER = "sync"
+"""The purpose of the timer after which `ask_by_weight` is due."""
 ORPHANS = 16
 """Maximum number of proposals that are kept while their parent is fetched."""
 _USELESS_REQUESTS = 4
@@ -32,6 +35,9 @@ class Sync:
     __slots__ = (
         "_above",
         "_asked_ns",
+        "_by_weight",
+        "_draw_ns",
+        "_is_drawing",
         "_me",
         "_peer",
         "_pulls",
@@ -43,9 +49,14 @@ class Sync:
         "paused",
     )
 
-    def __init__(self, me: ValidatorId, retry_ns: int) -> None:
+    def __init__(self, me: ValidatorId, parameters: ConsensusParameters) -> None:
         self._me = me
-        self._retry_ns = retry_ns
+        self._retry_ns = parameters.timer_base_ns
+        self._by_weight = parameters.sync_by_weight
+        self._draw_ns = self._retry_ns // 4
+        """The wait before the next draw. It doubles, so that slow downloads are seldom repeated."""
+        self._is_drawing = False
+        """Whether the timer for `ask_by_weight` runs."""
         self._asked_ns: int | None = None
         self._above = 0
         self._peer = me
@@ -83,9 +94,10 @@ class Sync:
             return
         awaited = self._asked_ns is not None and now_ns - self._asked_ns < self._retry_ns
         asked = self.in_vain.get(peer, 0)
-        if peer == self._me or (
-            awaited and self.in_vain.get(self._peer, 0) <= asked + _USELESS_REQUESTS
-        ):
+        if peer == self._me:
+            return
+        if awaited and self.in_vain.get(self._peer, 0) <= asked + _USELESS_REQUESTS:
+            self._draw_later(chain, out)
             return
         self._asked_ns, self._peer, self.in_vain[peer] = now_ns, peer, asked + 1
         floor = self.floor
@@ -93,6 +105,26 @@ class Sync:
             floor = max(chain.epoch.root_height, chain.tree.final.height - self.depth)
         self._above = floor
         out.append(RequestBlocks(peer, wanted, floor, chain.epoch.epoch))
+
+    def _draw_later(self, chain: Chain, out: list[Effect]) -> None:
+        if self._by_weight and not self._is_drawing:
+            self._is_drawing = True
+            out.append(SetTimer((chain.epoch.epoch, 0, SYNC_TIMER), self._draw_ns))
+            self._draw_ns = min(2 * self._draw_ns, self._retry_ns)
+
+    def ask_by_weight(self, chain: Chain, now_ns: int, out: list[Effect]) -> None:
+        """Request blocks from a member that is drawn by weight, beside the outstanding request.
+
+        Any peer can obtain that request by claiming to be ahead, and enough identities can hold it
+        for ever. They get no more of these draws than their share of the weight.
+        """
+        self._is_drawing, epoch = False, chain.epoch
+        peer = drawn_by_weight(epoch, digest("sync", epoch.beacon, self._me, now_ns))
+        if peer != self._me and not self.paused:
+            above = max(epoch.root_height, chain.tree.final.height)
+            out.append(RequestBlocks(peer, next(iter(chain.pending), ANYTHING), above, epoch.epoch))
+        if chain.pending:
+            self._draw_later(chain, out)
 
     def answered(self, sender: ValidatorId, response: BlocksResponse) -> bool:
         """Return whether a response answers the outstanding request, and if so clear that.

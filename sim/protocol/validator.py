@@ -103,7 +103,7 @@ from sim.protocol.state_sync.messages import (
 )
 from sim.protocol.state_sync.of_chain import ChainSource, install
 from sim.protocol.state_sync.service import StateSync
-from sim.protocol.sync import ANYTHING, Sync, answer, check_response, concerns
+from sim.protocol.sync import ANYTHING, SYNC_TIMER, Sync, answer, check_response, concerns
 from sim.protocol.types import (
     QC,
     TC,
@@ -200,7 +200,7 @@ class Validator:
         """Reset the state that a crash loses: everything except the chain."""
         parameters = self.parameters
         self.pool = Mempool(refs=parameters.mempool_refs, operations=parameters.mempool_operations)
-        self.sync = Sync(self.me, parameters.timer_base_ns)
+        self.sync = Sync(self.me, parameters)
         self.state_sync = StateSync(self.me, parameters)
         self._early: dict[ValidatorId, list[Message]] = {}
         self._last_replies: dict[ValidatorId, tuple[int, int]] = {}
@@ -334,6 +334,8 @@ class Validator:
             # peer that sent the first of them.
             if self._early:
                 self.sync.ask(number, ANYTHING, self.chain, self._now_ns, out)
+        elif purpose == SYNC_TIMER:
+            self.sync.ask_by_weight(self.chain, self._now_ns, out)
         elif purpose == "poll":
             # Only the timer of the latest poll counts, so that polls do not multiply.
             if number == self._polls:
@@ -819,7 +821,7 @@ class Validator:
         self.pool.votes.clear()
         self._join_epoch()
         self._last_replies.clear()
-        self.sync = Sync(self.me, self.parameters.timer_base_ns)
+        self.sync = Sync(self.me, self.parameters)
         self._start_epoch(out)
         self._poll(out)
         # Process the messages of this epoch that arrived before its proof.
@@ -829,7 +831,7 @@ class Validator:
                 self._receive(sender, held, out)
 
     def _poll(self, out: list[Effect]) -> None:
-        """If this validator has no voting weight, poll for blocks, as it gets no broadcasts."""
+        """If this validator has no voting weight, poll for blocks, as it may get no broadcasts."""
         if self.is_member:
             return
         self._sync_from_member(out)
@@ -948,7 +950,7 @@ class Validator:
             self._enter_epoch(out)
         else:
             # Within an epoch the record of what was signed stays, so no view is voted in twice.
-            self.sync = Sync(self.me, self.parameters.timer_base_ns)
+            self.sync = Sync(self.me, self.parameters)
             self._progressed(out)
         self.sync.ask(sender, ANYTHING, chain, self._now_ns, out)
 

@@ -16,9 +16,9 @@ from sim.engine.image import read_image, write_image
 from sim.engine.loop import Loop
 from sim.engine.probe import Probe
 from sim.engine.validators.draws import FEW
+from sim.engine.validators.message_trace import MessageTrace
 from sim.engine.validators.pacing import Pacing
 from sim.engine.validators.peer_limits import limits_of
-from sim.engine.validators.transport import MessageTrace
 from sim.record.tables.recorder import NullRecorder
 from tests.engine.worlds import EAST, EUROPE, MS, WEST, crash, scenario
 from tests.release.validator_worlds import owned

@@ -70,6 +70,24 @@ def test_messages_go_around_what_is_lost(trouble: Any, tmp_path: Path) -> None:
     assert hops(run, 5)[:3] == [(5, 6), (6, 0), (0, 1)]
 
 
+@pytest.mark.parametrize("kind", ["tree", "gossip", "mesh"])
+def test_a_silent_validator_forwards_nothing(kind: str, tmp_path: Path) -> None:
+    silent = [0, 2, 6]
+    sections = {"duration": "100 ms", "validators": {"count": 10}, "signatures": FREE}
+    sections |= {"consensus": {"dissemination": {"kind": kind, "fanout": 2}}}
+    sections |= {"record": {"detail": "messages"}}
+    attack = [{"kind": "silent", "nodes": {"ids": silent}}]
+    calm, attacked = (
+        ran(tmp_path, **sections, adversaries=each).rows("messages", kind="proposal", view=1)
+        for each in ([], attack)
+    )
+    if kind == "mesh":  # Its rows are whole paths, which now go around the silent validators.
+        assert max(row["ended_ns"] for row in attacked) > 1.2 * max(r["ended_ns"] for r in calm)
+    else:
+        assert {row["source"] for row in calm} & {*silent}
+        assert not {row["source"] for row in attacked} & {*silent}
+
+
 def test_an_edge_limits_the_bandwidth_and_pauses_add_to_its_latency(tmp_path: Path) -> None:
     run = over(tmp_path, RING.replace("1 2 10ms", "1 2 10ms 200kbit/s"))
     wire_ms = run.rows("messages", kind="proposal", view=1)[0]["size_bytes"] * 8 / 200

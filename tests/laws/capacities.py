@@ -82,7 +82,7 @@ def no_station_works_longer_than_the_run(case: Case, die: Die) -> Claims:
 @law()
 def no_message_is_faster_than_its_lane(case: Case, die: Die) -> Claims:
     """The consensus messages of each uplink and downlink fit into its lane, one after another."""
-    if case.draft.get("consensus.dissemination.kind") == "mesh":
+    if case.records_whole_paths:
         return  # The rows of a mesh are whole paths, and do not say which links they took.
     rows = case.table("messages").filter(ARRIVED, pl.col("source") != pl.col("destination"))
     # The copies that a duplicating link adds have left their sender only once.

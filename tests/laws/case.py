@@ -49,6 +49,12 @@ class Case:
     def metrics(self) -> Mapping[str, int | None]:
         return self.probe.metrics
 
+    @property
+    def records_whole_paths(self) -> bool:
+        """Whether a row of `messages` is a path through a mesh, and not one of its hops."""
+        how = self.draft.get("consensus.dissemination", {})
+        return how.get("kind") == "mesh" and "graph" not in how
+
     @cached_property
     def regions(self) -> list[str]:
         """The region of each validator."""

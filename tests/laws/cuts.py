@@ -23,7 +23,7 @@ def no_message_crosses_a_cut(case: Case, die: Die) -> Claims:
     """No message arrives that was sent over a cut link, or by or to a crashed validator."""
     if (reach := Reach(case)).is_whole:
         return
-    is_mesh = case.draft.get("consensus.dissemination.kind") == "mesh"
+    is_mesh = case.records_whole_paths
     rows = case.table("messages").filter(ARRIVED)
     for source, target, kind, sent_ns, ended_ns in rows.select(
         "source", "destination", "kind", "sent_ns", "ended_ns"

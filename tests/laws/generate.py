@@ -235,6 +235,11 @@ def _incident(die: Die, everyone: list[int], end_ms: int) -> Settings:
     }
 
 
+def _coded_or_graph(die: Die, draft: Draft) -> None:
+    if die.chance(8):
+        draft.settings["consensus"]["dissemination"] = die.fill(RANGES["overlays"])
+
+
 def _attacks(die: Die, draft: Draft) -> None:
     everyone, end_ms = validators_of(draft), milliseconds(draft.get("duration"))
     attacks = []
@@ -268,4 +273,14 @@ def _saturation(die: Die, draft: Draft) -> None:
         settings["agents"] |= {"count": 40, "placement": draft.get("validators.placement")}
 
 
-_PARTS = (_chain, _published_rules, _places, _links, _load, _machines, _faults, _attacks)
+_PARTS = (
+    _chain,
+    _published_rules,
+    _places,
+    _links,
+    _coded_or_graph,
+    _load,
+    _machines,
+    _faults,
+    _attacks,
+)

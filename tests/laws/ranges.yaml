@@ -20,6 +20,11 @@ dissemination:
   - {kind: tree, fanout: 2}
   - {kind: gossip, fanout: 3}
   - {kind: mesh, fanout: 3}
+overlays:
+  - {kind: coded, chunks: 8, redundancy: 2}
+  - {kind: coded, chunks: 12, redundancy: 1.5, relays: evenly}
+  - {kind: mesh, graph: {generator: small_world, degree: 2, rewired: 20 %}}
+  - {kind: mesh, graph: {generator: scale_free, degree: 2}}
 
 network:
   bandwidth: [10 Mbit/s, 50 Mbit/s, 200 Mbit/s, 1 Gbit/s]

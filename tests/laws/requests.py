@@ -86,7 +86,7 @@ def nothing_is_faster_than_the_network(case: Case, die: Die) -> Claims:
         return
     rows = case.table("messages").filter(ARRIVED, pl.col("source") != pl.col("destination"))
     took = (pl.col("ended_ns") - pl.col("departed_ns")).min()
-    is_mesh = case.draft.get("consensus.dissemination.kind") == "mesh"
+    is_mesh = case.records_whole_paths
     for source, target, took_ns in rows.group_by("source", "destination").agg(took).iter_rows():
         least_ns = least_delay_ns(case, regions[source], regions[target])
         if not (is_mesh and "latencies.csv" in case.draft.files):  # A detour may be faster.

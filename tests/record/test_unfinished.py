@@ -19,6 +19,7 @@ from sim.record.metrics.outcomes import OUTCOMES, Outcomes, RequestCounts, Table
 from sim.record.metrics.unfinished import backlog, block_times, longest_gap_ns, stalled_since_ns
 from sim.record.tables.definitions import table_of
 from sim.settings.quantities import AtLeast
+from tests.engine.worlds import ran
 
 S = SECOND_NS
 EVENTS = ("offered", "delivered", "stored", "released")
@@ -135,6 +136,15 @@ def test_orphans_take_until_the_block_in_their_place() -> None:
     ended, ages = block_times(tables_of(ending=[{"time_ns": 40 * S}], blocks=blocks))
     assert ended == {1 * S: 2, 5 * S: 1}
     assert ages == {33 * S: 1}
+
+
+def test_a_block_that_was_lost_with_its_proposer_does_not_wait(tmp_path: Path) -> None:
+    lost = {"kind": "crash", "at": "0 s", "nodes": {"ids": [2, 5]}}
+    sections = {"duration": "3 s", "validators": {"count": 7}, "faults": [lost]}
+    sections |= {"consensus": {"epoch_blocks": None}, "quorum": None}
+    run = ran(tmp_path, protocol={"kind": "mysticeti"}, **sections)
+    assert {row["proposer"] for row in run.rows("blocks", status="pending")} >= {2, 5}
+    assert 0 < run.metric("block_latency_p99_ns") < 2 * S
 
 
 def test_unanswered_requests_are_the_newest_admitted_ones_and_those_that_failed() -> None:

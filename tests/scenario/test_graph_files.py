@@ -49,6 +49,9 @@ ONE_EDGE = {
     "spaced units": "a  b 5 ms 8 Mbit/s",
     "csv": 'To,From,Latency (ms),bandwidth_mbps\n"b",a,5,8\n',
     "tsv": "source\ttarget\tdelay\tbw\na\tb\t5000 us\t0.008 Gbps\n",
+    "ends a and b": "a,b,latency_us,bandwidth (MB/s)\na,b,5000,1\n",
+    "mean ping": "id,node_a,node_b,avg_ping_ms,bw_mbps\n7,a,b,10,8\n",
+    "mean latency": "from,to,latency_mean_ms,bw\na,b,5,8 Mbit/s\n",
     "networkx": "a b {'latency': '5 ms', 'bandwidth_kbps': 8e3}",
 }
 SHADOW = """graph [
@@ -155,6 +158,16 @@ def test_nodes_are_matched_by_name_or_in_natural_order_and_give_their_stakes(
     assert peers is not None
     assert list(peers[0]) == [1, 2]
     assert data_notes(asked)[-1].endswith("validator 0 is `n9`; attributes not used: stake")
+    misspelt = mesh(nx.relabel_nodes(ring, {"n9": "N9"}))
+    with pytest.raises(ScenarioErrors, match="but not `N9`; no node is named `n9`"):
+        sim.load_scenario(BASE | more | {"consensus": misspelt})
+
+
+def test_stakes_with_decimals_keep_their_proportions() -> None:
+    ring = nx.cycle_graph(4)
+    nx.set_node_attributes(ring, dict(enumerate([0.4, 0.25, 0.2, 0.15])), "stake")
+    asked = sim.load_scenario(BASE | {"consensus": mesh(ring), "ledger": {"min_stake": 1}})
+    assert asked.validators.stake.amounts == (40, 25, 20, 15)
 
 
 def test_a_run_keeps_its_graphs(tmp_path: Path) -> None:

@@ -7,9 +7,14 @@ import pytest
 import sim
 
 AGENTS = {
-    **{"aws:ap-southeast-1": "15 %", "aws:ap-south-1": "30 %", "aws:ap-northeast-1": "15 %"},
-    **{"aws:sa-east-1": "5 %", "az:australiaeast": "10 %", "az:brazilsouth": "15 %"},
-    **{"az:southafricanorth": "5 %", "az:uaenorth": "5 %"},
+    "aws:ap-southeast-1": "15 %",
+    "aws:ap-south-1": "30 %",
+    "aws:ap-northeast-1": "15 %",
+    "aws:sa-east-1": "5 %",
+    "az:australiaeast": "10 %",
+    "az:brazilsouth": "15 %",
+    "az:southafricanorth": "5 %",
+    "az:uaenorth": "5 %",
 }
 DAILY = {"kind": "diurnal", "amplitude": "80 %", "peak": "20 h", "clock": "local"}
 SCENARIO = {

@@ -18,7 +18,6 @@ from numpy.typing import NDArray
 
 from sim.analysis.diagnosis.recorded import Recorded
 from sim.analysis.diagnosis.wording import Cause
-from sim.analysis.message_trace import DOWN_KINDS
 from sim.analysis.stats.intervals import F64
 from sim.engine.attacks.sybils import with_numbered_attackers
 from sim.engine.faults.resolve import fault_injections, fault_key, link_rules
@@ -26,6 +25,7 @@ from sim.engine.genesis import census_of, validator_regions
 from sim.faults.base import Injection
 from sim.faults.kinds import Incidents, LinkFault, Outage, Partition
 from sim.record.metrics.outcomes import few
+from sim.record.metrics.unfinished import DOWN_KINDS
 from sim.scenario.geography import network_tables
 from sim.world.chance import Chance
 from sim.world.network.links import DUPLICATE, FOREVER_NS, PPB, LinkRule, NodeGroup

@@ -47,6 +47,8 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
         happened += (
             f"; {plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"
         )
+    elif stored.result.metrics.get("stake_slashed"):
+        happened += "; stake was slashed for downtime"
     why = _why_collected(stored) if run.is_collected else _why(stored, found)
     if worst is not None and worst.kind == "pause":
         why += f"{', but' if stored.result.verdict == 'met' and not found else ';'} "

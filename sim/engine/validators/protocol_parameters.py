@@ -96,6 +96,7 @@ def consensus_parameters(scenario: Scenario) -> ConsensusParameters:
         consensus,
         timer_max_ns=consensus.longest_timer_ns,
         leader_window=consensus.leader_reputation.blocks if consensus.leader_reputation else 0,
+        sync_by_weight=consensus.fair_queueing is not None,
         state_sync=_state_sync_parameters(scenario),
     )
 

@@ -27,11 +27,11 @@ import numpy as np
 from sim.compiled.arrays import IS_PACKED, append, i64, in_order, vec
 from sim.engine.event_queue import QueuedEvent
 from sim.engine.loop import Loop
-from sim.engine.row_stream import RowStream
 from sim.engine.validators.ballots import Pile, Subjects, pile_for
 from sim.engine.validators.coding import Coding
 from sim.engine.validators.draws import FEW, LOSS_BITS, LOSS_MASK, SenderDraws
 from sim.engine.validators.fair_queues import FairQueues
+from sim.engine.validators.message_trace import MessageTrace
 from sim.engine.validators.node import Node
 from sim.engine.validators.overlay import NO_ROUTE, Flooding, Overlay
 from sim.engine.validators.pacing import Pacing
@@ -50,7 +50,7 @@ from sim.protocol.messages import (
 )
 from sim.protocol.peer_defences import SHUT_OUT, ShutOuts
 from sim.protocol.units import PPM
-from sim.protocol.words import Again, BlockWord, Word
+from sim.protocol.words import Again, BlockWord
 from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh, Star, Tree
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel
@@ -62,6 +62,7 @@ from sim.world.network.tables import NetworkTables
 from sim.world.recent import RecentOfEach
 
 _PACKET_BYTES: Final = 1460
+_NO_HOP: Final = -1
 _VERIFIED_KEPT: Final = 256
 """Certificates that a node remembers as verified; an older one is verified again."""
 
@@ -195,77 +196,6 @@ class Volley(QueuedEvent):
         return [self._copy(to) for to in receivers if self._departed_ns[to] > now_ns]
 
 
-NOWHERE = -1
-"""Stands for the epoch or view of a message that has none, and for a next hop that is missing."""
-
-
-class MessageTrace:
-    """Records each message that is in flight at some time in a window, including its ends.
-
-    Its memory is bounded by the messages in flight.
-    """
-
-    def __init__(self, rows: RowStream, from_ns: int, to_ns: int) -> None:
-        self._row = rows.append_row
-        self._from_ns = from_ns
-        self._to_ns = to_ns
-        self._open: dict[QueuedCopy, tuple[int, int, int]] = {}
-        """For each copy in flight: its sender, when it was queued, and when it left."""
-
-    def sent(self, copy: QueuedCopy, source: Node, now_ns: int, departed_ns: int) -> None:
-        """Note that a message for one receiver is handed to its sender's uplink."""
-        if now_ns <= self._to_ns:
-            self._open[copy] = (source.id, now_ns, departed_ns)
-
-    def ended(self, copy: QueuedCopy, now_ns: int, outcome: str, reason: str = "") -> None:
-        """Write the row of a message that has reached its receiver, or never will."""
-        noted = self._open.pop(copy, None)
-        if noted is None or now_ns < self._from_ns:
-            return
-        source, sent_ns, departed_ns = noted
-        message = copy.transmission.message
-        epoch, view = about(message)
-        self._row(
-            "messages",
-            sent_ns=sent_ns,
-            departed_ns=departed_ns,
-            ended_ns=now_ns,
-            source=source,
-            destination=copy.receiver.id,
-            origin=copy.transmission.sender,
-            kind=copy.transmission.flow.name,
-            epoch=epoch,
-            view=view,
-            size_bytes=copy.transmission.size_bytes,
-            outcome=outcome,
-            reason=reason,
-        )
-
-    def finish(self, now_ns: int) -> None:
-        """Write the rows of the messages that are still in flight when the run ends."""
-        for copy in list(self._open):
-            self.ended(copy, now_ns, "in_flight")
-
-
-def about(message: Message) -> tuple[int, int]:
-    """Return the epoch and view of a message, with NOWHERE for one that it does not have.
-
-    For a message with several votes or blocks, these are taken from the first.
-    """
-    if isinstance(message, Word):
-        return min(message.height, 1 << 62), min(message.view, 1 << 62)
-    if isinstance(message, Again):
-        return NOWHERE, NOWHERE
-    part: Any = message[0]
-    if type(part) is tuple:
-        part = part[0] if part else message
-    if hasattr(part, "qc"):
-        part = part.qc
-    if not hasattr(part, "epoch"):
-        part = message
-    return getattr(part, "epoch", NOWHERE), getattr(part, "view", NOWHERE)
-
-
 def repair_ns(loss_ppb: int, size_bytes: int, delay_ns: int, bits: int) -> int:
     """Return the delay of retransmitting lost packets, since the transport is reliable.
 
@@ -386,6 +316,10 @@ class Transport:
 
     # -- leaving ------------------------------------------------------------------------------
 
+    def _pair(self, source: Node, target: Node) -> int:
+        """Return the index under which `traffic` counts the two validators' regions."""
+        return source.region * self.traffic.regions + target.region
+
     def sign(self, node: Node) -> int:
         """Return when a signature that `node` starts now is done; at once with a key service."""
         node.sequence = number = node.sequence + 1
@@ -466,7 +400,7 @@ class Transport:
 
     def withhold(self, source: Node, to: int, sent: Transmission, reason: str) -> None:
         """Count a reply or a forwarded copy that is never sent."""
-        pair = source.region * self.traffic.regions + self.nodes[to].region
+        pair = self._pair(source, self.nodes[to])
         sent.flow.offer(pair, 0)
         self.traffic.lost(reason, sent.flow, pair, 0)
         if reason == OVER_SHARE and self._fair:
@@ -490,15 +424,15 @@ class Transport:
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
         if self.overlay is not None:
             sent.way, to = to, self._next_hop(self.overlay, source, sent, to)
-        if to != NOWHERE:
+        if to != _NO_HOP:
             self.depart(source, to, sent, source.uplink.send(ready_ns, sent.size_bytes, to))
 
     def _next_hop(self, overlay: Overlay, node: Node, sent: Transmission, to: int) -> int:
-        """Return the next validator on the way to `to`. If it is NOWHERE, the message is lost."""
+        """Return the next validator on the way to `to`. If it is _NO_HOP, the message is lost."""
         hop = overlay.next_hop(node, to)
         if hop is None:
             self.withhold(node, to, sent, NO_ROUTE)
-        return NOWHERE if hop is None else hop
+        return _NO_HOP if hop is None else hop
 
     def depart(self, source: Node, to: int, sent: Transmission, departed: int) -> None:
         """Put a copy on the network, whose last bit leaves the uplink at `departed`."""
@@ -578,7 +512,9 @@ class Transport:
         ruled = mesh.ruled_ns(self.links, self._regions, number, now) if self._ruled else None
         if ruled is not None:
             hops += ruled
-        delays = mesh.arrivals_ns(source.id, hops, [node.up for node in self.nodes])
+        relaying = [node.up and bool(node.relays_to([source.id], now)) for node in self.nodes]
+        relaying[source.id] = source.up
+        delays = mesh.arrivals_ns(source.id, hops, relaying)
         draws = self._draws[source.id]
         for to, delay in enumerate(delays):
             if to != source.id and delay < UNREACHED:
@@ -588,7 +524,7 @@ class Transport:
             elif to != source.id and ruled is not None:
                 self.multiplied_bytes += size
                 target = self.nodes[to]
-                pair = source.region * self.traffic.regions + target.region
+                pair = self._pair(source, target)
                 sent.flow.offer(pair, size)
                 self.lose(self._new_copy(source, target, pair, sent, ready_ns), "link_rule")
 
@@ -633,7 +569,7 @@ class Transport:
         """
         target = self.nodes[to]
         size = sent.size_bytes
-        pair = source.region * self.traffic.regions + target.region
+        pair = self._pair(source, target)
         sent.flow.offer(pair, size)
         if sent.risk and bits & LOSS_MASK < sent.risk:
             delay += self.retransmission(source.region, target.region, size, delay, bits)
@@ -744,7 +680,7 @@ class Transport:
     def rebuilt(self, node: Node, whole: Transmission, sent_ns: int) -> QueuedCopy:
         """Return the copy of a message that `node` makes from its chunks. It has no bytes."""
         source = self.nodes[whole.sender]
-        pair = source.region * self.traffic.regions + node.region
+        pair = self._pair(source, node)
         whole.flow.offer(pair, 0)
         event = QueuedCopy(self, node, pair, whole, RECEIVED)
         if self.trace is not None:
@@ -839,7 +775,7 @@ class Transport:
             return True
         else:
             self._count_delivery(event)
-            if (hop := self._next_hop(overlay, node, sent, sent.way)) != NOWHERE:
+            if (hop := self._next_hop(overlay, node, sent, sent.way)) != _NO_HOP:
                 self.forward(node, sent, node.relays_to([hop], self.queue.now_ns))
         return False
 
@@ -936,7 +872,7 @@ class Transport:
             targets = gossip_peers(
                 self._members, node.id, relay.fanout, self._order_key, relay.message
             )
-        self.forward(node, sent, targets)
+        self.forward(node, sent, node.relays_to(targets, self.queue.now_ns))
 
     def forward(self, node: Node, sent: Transmission, targets: list[int]) -> None:
         """Pass on another validator's message, within that origin's share of the uplink."""

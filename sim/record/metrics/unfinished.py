@@ -18,6 +18,8 @@ from sim.record.metrics.outcomes import ended_ns as ended_ns
 from sim.record.metrics.outcomes import flows as flows
 from sim.settings.quantities import AtLeast
 
+DOWN_KINDS = ("crash", "amnesia_crash", "zone_outage", "region_outage", "provider_outage")
+"""The kinds of faults that take a validator down."""
 _USUAL_GAPS = 10
 """A chain has stalled when it waits for this many usual gaps between commits."""
 
@@ -92,10 +94,17 @@ def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
 
     A latency ends when a quorum has committed the block or, for an orphan, the block that replaced
     it. The empty blocks that close an epoch are left out: they are not meant to be committed.
+    Nor is a block of a DAG waiting if it was lost with its proposer, and later ones were committed.
     """
     end_ns = ended_ns(tables) or 0
     blocks = tables("blocks").filter(pl.col("status") != "tail", pl.col("proposer").ne_missing(-1))
     lasted = blocks.filter(pl.col("quorum_committed_ns") >= 0, status="committed")
+    faults = few(tables("faults").filter(pl.col("kind").cast(pl.String).is_in(DOWN_KINDS)))
+    downs = Counter(faults.filter(event="begin")["node"])
+    if down := list(downs - Counter(faults.filter(event="end")["node"])):
+        latest_ns = pl.col("proposed_ns").filter(status="committed").max().fill_null(-1)
+        is_lost = pl.col("proposer").is_in(down) & (pl.col("proposed_ns") < latest_ns)
+        blocks = blocks.filter(~(is_lost & (pl.col("status") == "pending")))
     both = blocks.join(
         lasted.select("height", had_ns="quorum_committed_ns"), on="height", how="left"
     )

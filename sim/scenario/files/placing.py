@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import fields, replace
+from decimal import Decimal
 from functools import cache, partial
 from typing import Any
 
 from sim.scenario.files.roster import Roster, RosterEntry, RosterPlacement
-from sim.scenario.files.validator_file import read_roster
+from sim.scenario.files.validator_file import read_roster, whole_units
 from sim.scenario.geography import region_named
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import (
@@ -23,7 +24,7 @@ from sim.settings.errors import Finding, Key
 from sim.settings.fields import to_plain
 from sim.settings.reading import MISSING
 from sim.settings.table_files import MAX_ERRORS, TableErrors, TableFile, table_findings
-from sim.world.network.graphs import GraphFile, Underlay, read_graph
+from sim.world.network.graphs import STAKE_UNITS, GraphFile, Underlay, read_graph
 from sim.world.network.latency_tables import place_name
 from sim.world.network.regions import known_regions, point_name
 
@@ -76,7 +77,8 @@ def _from_graphs(
     if isinstance(source, GraphFile) and "stake" not in stated:
         stakes = [own.get("stake", 0) for own in read_graph(source).nodes.values()]
         if any(stakes) and len(stakes) == len(validators.regions()):
-            amounts = tuple(stakes[: validators.count])
+            given = [Decimal(stake) / STAKE_UNITS for stake in stakes[: validators.count]]
+            amounts = tuple(whole_units(given)[0])
             validators = replace(validators, stake=GraphStake(kind="listed", amounts=amounts))
     return validators
 

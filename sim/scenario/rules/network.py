@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import numpy as np
@@ -13,7 +13,7 @@ from sim.scenario.rules.rulebook import Finding, inside, needs
 from sim.scenario.sections.chain import Consensus, NetworkSettings, Validators
 from sim.scenario.sections.dissemination import Mesh
 from sim.settings.quantities import plural
-from sim.settings.table_files import table_findings
+from sim.settings.table_files import folded, table_findings
 from sim.world.agents.settings import Diurnal
 from sim.world.network.graphs import GeneratedGraph, GraphFile, Underlay, read_graph
 from sim.world.network.latency_tables import LatencyTable, read_latencies, read_places
@@ -69,6 +69,15 @@ def _pairs_have_delays(
                     yield (*path, "clock"), f"`{name}` has no coordinates, and so no local time"
 
 
+def _unmatched_names(nodes: set[str], names: Sequence[str]) -> Iterator[Finding]:
+    """Yield an error if only some nodes have validators' names, since order would then decide."""
+    if nodes != set(names) and {*map(folded, nodes)} & {*map(folded, names)}:
+        strangers = ", ".join(f"`{name}`" for name in sorted(nodes - set(names))[:5])
+        absent = ", ".join(f"`{name}`" for name in sorted(set(names) - nodes)[:5])
+        text = f"some nodes have the names of validators, but not {strangers}"
+        yield (*_MESH, "graph", "file"), text + (f"; no node is named {absent}" if absent else "")
+
+
 @needs("consensus", "validators")
 def _mesh_has_a_graph(consensus: Consensus, validators: Validators) -> Iterator[Finding]:
     if not isinstance(mesh := consensus.dissemination, Mesh):
@@ -87,6 +96,8 @@ def _mesh_has_a_graph(consensus: Consensus, validators: Validators) -> Iterator[
                 f"has {nodes:,} nodes for {count:,} validators; a graph of peers needs one for "
                 "each, and a graph of the underlying network belongs in `network.delays`",
             )
+        elif not errors:
+            yield from _unmatched_names(set(read_graph(graph)), validators.labels.get("name", ()))
     elif isinstance(graph, GeneratedGraph):
         if graph.degree >= count:
             yield (*place, "degree"), f"is not below the number of validators, {count}"

@@ -263,7 +263,10 @@ def _consensus(die: Die, on: list[str], count: int, *, over: bool) -> Settings:
     if "dissemination" in on and count > 4:
         way = die.pick(("tree", "gossip"))
         least = 2 if way == "tree" else 3
-        consensus["dissemination"] = {"kind": way, "fanout": die.whole(least, count - 1)}
+        fanout = die.whole(least, count - 1)
+        consensus["dissemination"] = {"kind": way, "fanout": fanout}
+        if way == "tree" and fanout >= count - 2:  # Such a tree would be all but a star.
+            consensus["dissemination"] = {"kind": "coded", "chunks": 2 * count}
     if die.chance(10):
         consensus |= {"sync_blocks": die.whole(1, 4)}
     if over and die.chance(70):

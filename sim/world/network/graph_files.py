@@ -24,8 +24,8 @@ from sim.text import LINE_END, TextError, decoded
 
 MAX_GRAPH_NODES, MAX_EDGES, MAX_GRAPH_BYTES = 5_000, 200_000, 16 << 20
 _ENDS = {
-    "source": ("source", "from", "src", "origin", "node1", "u"),
-    "target": ("target", "to", "dst", "dest", "destination", "node2", "v"),
+    "source": ("source", "from", "src", "origin", "node1", "nodea", "u", "a"),
+    "target": ("target", "to", "dst", "dest", "destination", "node2", "nodeb", "v", "b"),
 }
 
 
@@ -214,7 +214,8 @@ class GraphText:
             cells = _cells(row, line)
             words = [folded(cell.text) for cell in cells]
             roles = [next((r for r in _ENDS if word in _ENDS[r]), None) for word in words]
-            if not self.edges and set(roles) >= set(_ENDS) and words != ["u", "v"]:
+            is_edge = words in (["u", "v"], ["a", "b"], ["b", "a"]) or re.search(r"\W\d", row)
+            if not self.edges and set(roles) >= set(_ENDS) and not is_edge:
                 header = [role or cell.text for role, cell in zip(roles, cells, strict=True)]
                 continue
             if len(cells) > len(header):

@@ -30,8 +30,12 @@ if TYPE_CHECKING:
 
 LinkGraph: TypeAlias = "nx.DiGraph[Any]"
 
+_TYPICAL = "(?:avg|average|mean|median|p50)"
+STAKE_UNITS = 10**9
+"""Stakes are read in billionths."""
 _ROLES = {
-    "delay_ns": r"latency|delay|one.?way(?:.?(?:latency|delay))?|(?P<trip>rtt)",
+    "delay_ns": rf"(?:{_TYPICAL}.?)?(?:latency|delay|one.?way(?:.?(?:latency|delay))?"
+    rf"|(?P<trip>rtt|ping))(?:.?{_TYPICAL})?",
     "bits_per_s": r"bandwidth|bw|capacity",
     "loss_ppb": r"(?:packet.?)?loss",
     "host_bits_per_s": r"(?:host.?)?bandwidth(?:.?(?:up|down))?",
@@ -42,7 +46,7 @@ _RANGES = {
     "delay_ns": (0, 300 * 10**9, "a delay from 0 to 5 min"),
     "bits_per_s": (10**3, 10**15, "a bandwidth from 1 kbit/s to 1000 Tbit/s"),
     "loss_ppb": (0, 5 * 10**8, "a probability from 0 to 0.5"),
-    "stake": (0, 10**15, "a stake from 0 to 10^15"),
+    "stake": (0, 10**15 * STAKE_UNITS, "a stake from 0 to 10^15"),
 }
 
 
@@ -186,9 +190,11 @@ def _scale(kind: str, unit: str) -> Fraction | int | None:
     if kind == "delay_ns":
         return DURATION.units.get(DURATION.unit(unit))
     if kind != "bits_per_s":
-        return {"": 1}.get(unit) if kind == "stake" else {"": 10**9, "%": 10**7}.get(unit)
+        return {"": 10**9, "%": 10**7}.get(unit)
     if re.fullmatch("bytes.per.second", unit):
         return 8
+    if found := re.fullmatch("([kKMGT]?)B(?:ps|/s)", unit):
+        return int(8 * 1000 ** " kmgt".index(found[1].lower() or " "))
     if found := re.fullmatch(r"(?i:([kmgt]?)(i?))b(?:its?(?:.?s)?|ps|/s)", unit):
         return int((1024 if found[2] else 1000) ** " kmgt".index(found[1].lower() or " "))
     return None

@@ -70,11 +70,10 @@ class PeerGraph:
             self._judged = rules, sites, added
         return added
 
-    def arrivals_ns(self, origin: int, hops_ns: I64, up: Sequence[bool]) -> list[int]:
-        """Return the time of the fastest path to each node through nodes that are up, or
-        UNREACHED."""
-        hops_ns = np.where(np.array(up)[self._from], hops_ns, UNREACHED)
-        best = np.full(len(up), UNREACHED, np.int64)
+    def arrivals_ns(self, origin: int, hops_ns: I64, relaying: Sequence[bool]) -> list[int]:
+        """Return the time of the fastest path to each node through relaying ones, or UNREACHED."""
+        hops_ns = np.where(np.array(relaying)[self._from], hops_ns, UNREACHED)
+        best = np.full(len(relaying), UNREACHED, np.int64)
         best[origin] = 0
         while True:
             relayed = np.minimum.reduceat(best[self._from] + hops_ns, self._firsts)

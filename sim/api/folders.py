@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import logging
 import os
 import sys
 from pathlib import Path
@@ -14,7 +15,6 @@ from sim.api.running import resume_study
 from sim.plots.style import save_figure
 from sim.record.folder.runs import Run, RunError
 from sim.record.folder.store import write_text
-from sim.record.folder.stored_scenario import log
 from sim.search.answer import Answer
 from sim.search.capacity.store import is_capacity, open_capacity
 from sim.search.plan.result import is_plan, open_plan
@@ -22,6 +22,7 @@ from sim.search.request import code_of_request, read_request
 from sim.search.stored import StoredAnswer, open_stored, read_search
 from sim.search.work import RESUMED, SearchProgress, Workers
 
+log = logging.getLogger(__name__)
 _RESUMABLE = {
     **{kind: kind for kind in ("capacity", "curve", "fit", "plan", "worst")},
     **{kind: kind for kind in ("fuzz", "explore", "flaws", "phase", "baselines", "dht")},

@@ -28,7 +28,7 @@ class ProgramStarter(NamedTuple):
         return {
             file.with_name(f"node.{self.language}"): template(self.node),
             file.with_name(f"wire.{self.language}"): wire,
-            file: f"# First, in this folder: {self.build}\n" * bool(self.build) + scenario,
+            file: f"# First, in this folder: {self.build}\n{scenario}" if self.build else scenario,
         }
 
 

@@ -371,7 +371,7 @@ def machine_warnings(scenario: Scenario) -> list[str]:
 
 
 def full_disk(scenario: Scenario) -> Iterator[str]:
-    """Say so if the disks that a scenario states cannot hold its history."""
+    """Yield a warning if the disks that a scenario states cannot hold its history."""
     validators = scenario.validators
     if validators.disk or any(each.machine for each in hardware_of(scenario.network, validators)):
         size, kept = disk_bytes(scenario, fleet(scenario)), _expected_bytes(scenario)

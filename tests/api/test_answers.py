@@ -38,7 +38,7 @@ CASES = {
     "curve": "curve lab.yaml --points 3 --replicates 1 --workers 0",
     "fit": "fit lab.yaml points.csv --cost delay --workers 0",
     "plan": "plan gateways.yaml --survive none --keep-validators --replicates 1 --workers 0",
-    "worst": "worst lab.yaml --trials 1 --seeds 1 --small 4 --stake 60% --workers 0",
+    "worst": "worst lab.yaml --goal fork --trials 1 --seeds 1 --small 4 --stake 60% --workers 0",
     "fuzz": "fuzz --protocol pbft --runs 2 --workers 0",
     "explore": "explore pbft --faults 1 --views 1 --workers 0",
     "flaws": "flaws fab --seeds 1 --budget 2s --workers 0",

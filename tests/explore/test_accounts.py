@@ -7,7 +7,7 @@ from sim.search.explore.history import Slot
 from sim.search.explore.judging import shortened
 from sim.search.explore.schedule import BYZANTINE, HASTY, STABLE, Step, liars_of
 from sim.search.explore.script_rules import delay, drop, replace, send
-from sim.search.explore.shapes import Shape
+from sim.search.explore.shapes import NetworkShape
 from sim.search.explore.workers import ExploreRequest, FoundViolation, in_simplest_network
 from sim.search.protocols import parts_of
 from tests.explore.test_portfolio import FLAWS
@@ -48,7 +48,7 @@ def test_a_violation_is_found_again_among_fewer_validators():
     protocol = parts_of(f"{FLAWS}/dbft1_fork.py:Flawed")["protocol"]
     request = ExploreRequest(protocol, (4, 5), 1, False, ("timed",))
     found = in_simplest_network(request, FoundViolation("conflict", (), "timed", 5), lambda: False)
-    assert (found.shape, found.first_network) == (Shape(4), "5 validators")
+    assert (found.shape, found.first_network) == (NetworkShape(4), "5 validators")
     assert request.network(4).play(found.schedule)[0] == "conflict"
 
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 import sim
 from sim.protocol.rules import FaultModel
 from sim.search.explore.counterexample import Counterexample
-from sim.search.explore.shapes import Shape
+from sim.search.explore.shapes import NetworkShape
 from sim.search.explore.stakes import lopsided, may_be_faulty
 from sim.search.explore.workers import Covered, ExploreRequest, Worker
 from sim.search.protocols import parts_of
@@ -19,7 +19,7 @@ HEADS = f"{Path(__file__).with_name('protocols.py')}:QuorumOfHeads"
 
 
 def searched(kind, stakes, schedules):
-    shares = ((Shape(4), 3), *((Shape(4, each), 1) for each in stakes))
+    shares = ((NetworkShape(4), 3), *((NetworkShape(4, each), 1) for each in stakes))
     request = ExploreRequest(
         parts_of(kind)["protocol"], (4,), 1, False, ("random", "timed", "guided"), shares=shares
     )

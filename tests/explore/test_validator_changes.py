@@ -8,7 +8,7 @@ import pytest
 import sim
 from sim.protocol.rules import FaultModel
 from sim.search.explore.counterexample import Counterexample
-from sim.search.explore.shapes import Shape, changing_shapes
+from sim.search.explore.shapes import NetworkShape, changing_shapes
 from sim.search.explore.stakes import may_be_faulty
 from sim.search.probe import probe
 from sim.settings.errors import ScenarioErrors
@@ -91,7 +91,7 @@ def test_the_faulty_validators_are_within_the_model_in_every_set():
 @pytest.mark.slow
 def test_the_search_finds_a_stale_quorum_only_if_the_set_changes(tmp_path):
     shape, flawed = changing_shapes(4, FaultModel())[1], f"{WIDE}:StaleQuorum"
-    assert searched(flawed, Shape(4), 15)[1].finding is None
+    assert searched(flawed, NetworkShape(4), 15)[1].finding is None
     mended = searched("tendermint", shape, 15)[1]
     assert (mended.finding, mended.reconfigured > 10) == (None, True)
     request, covered = searched(flawed, shape, 400)
@@ -110,6 +110,6 @@ def test_the_search_changes_the_set_only_for_a_class_that_declares_it_itself(nam
 def test_the_search_tries_the_sets_of_a_scenario():
     scenario = sim.load_scenario(plain())
     found = sim.explore(scenario, budget="10 ms", strategies=["random"], workers=1, progress=False)
-    own = Shape(7, (1, 1, 1, 1, 0, 0, 0), changes=((2, (0, 0, 1, 1, 1, 1, 3)),))
+    own = NetworkShape(7, (1, 1, 1, 1, 0, 0, 0), changes=((2, (0, 0, 1, 1, 1, 1, 3)),))
     assert own in dict(found.request.shares)
     assert found.request.unused == ("expect", "signatures")

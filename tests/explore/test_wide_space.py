@@ -11,7 +11,7 @@ from sim.search.explore.counterexample import Counterexample
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.schedule import HASTY, SLOW, STABLE, Step, faulty_of, liars_of
 from sim.search.explore.search import Explorer
-from sim.search.explore.shapes import Shape, share_of, sizes_of
+from sim.search.explore.shapes import NetworkShape, share_of, sizes_of
 from sim.search.explore.workers import Covered, ExploreRequest, Worker
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
@@ -52,10 +52,12 @@ def test_networks_that_tolerate_two_faults_get_a_fifth_of_the_time(model, sizes)
 @pytest.mark.parametrize(
     ("name", "shape", "broke"),
     [
-        ("TwoWitnesses", Shape(7), "conflict"),
-        ("NoRoomForCrashes", Shape(6), "standstill"),
-        pytest.param("FixedTimers", Shape(4, (), True), "standstill", marks=pytest.mark.slow),
-        pytest.param("PassesOverUndecided", Shape(4), "conflict", marks=pytest.mark.slow),
+        ("TwoWitnesses", NetworkShape(7), "conflict"),
+        ("NoRoomForCrashes", NetworkShape(6), "standstill"),
+        pytest.param(
+            "FixedTimers", NetworkShape(4, (), True), "standstill", marks=pytest.mark.slow
+        ),
+        pytest.param("PassesOverUndecided", NetworkShape(4), "conflict", marks=pytest.mark.slow),
     ],
 )
 def test_a_flaw_of_the_wider_space_is_found_and_the_engine_repeats_it(name, shape, broke, tmp_path):
@@ -110,4 +112,4 @@ def test_the_verdict_names_the_settings_that_it_did_not_use():
     scenario = sim.load_scenario(plain | {"consensus": {"timer_base": "2 s"}})
     found = sim.explore(scenario, budget="10 ms", strategies=["random"], workers=1, progress=False)
     assert "were not used: consensus.timer_base, faults." in str(found)
-    assert Shape(9) in dict(found.request.shares)
+    assert NetworkShape(9) in dict(found.request.shares)

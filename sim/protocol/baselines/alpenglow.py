@@ -41,11 +41,11 @@ class NotarFallback(Word):
 
 
 class SecondFallback(NotarFallback):
-    """The same for a second block of the slot."""
+    """A fallback vote for a second block of the slot."""
 
 
 class ThirdFallback(NotarFallback):
-    """The same for a third block. No more blocks can have enough first votes."""
+    """A fallback vote for a third block. No more blocks can have enough first votes."""
 
 
 class Ready(Word):

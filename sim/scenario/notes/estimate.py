@@ -81,10 +81,10 @@ _MESSAGE_S, _MEMBER_S = 35e-6, 0.11e-6
 """CPU seconds of compiled validators for a consensus message, and what each validator adds to that
 through certificates."""
 _TIMEOUT_S, _VOTE_S, _DAG_S = 12e-6, 3e-6, 120e-6
-"""The same for one pair of validators: in a view that times out, in a round of all-to-all votes,
+"""CPU seconds for one pair of validators: in a view that times out, in a round of all-to-all votes,
 and in one round trip of a DAG protocol."""
 _HOP_S = 5e-6
-"""The same for a copy of a chunk, and for a hop in a mesh with a graph."""
+"""CPU seconds for a copy of a chunk, and for a hop in a mesh with a graph."""
 _BATCH_S, _BATCHES_PER_S = 50e-6, 1_000
 """CPU seconds for a batch of clients' transactions, and the most batches that a second has."""
 _CHECKED = 1.8

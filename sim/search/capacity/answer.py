@@ -89,7 +89,7 @@ class Capacity(SearchResult, Answer):
         return [f"{text}." for text in (limit, beyond, failure, cause) if text]
 
     def _beyond_limits(self) -> str:
-        """Say which limits of providers and disks the capacity exceeds. Trials apply none."""
+        """Return the limits of providers and disks that the capacity exceeds, in words."""
         if (trial := self.trial(self.bracket.held)) is None:
             return ""
         made = turned(self.scenario, self.plan.of, trial.amount)

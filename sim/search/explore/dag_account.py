@@ -179,7 +179,7 @@ def _fate(
     committed: Block,
     names: BlockNames,
 ) -> str:
-    """Say what has become of an anchor after a decision, and which calls were about it."""
+    """Describe an anchor's state after a decision, and the protocol's calls about it."""
     done = recorder.anchors[: decision.anchors] + [committed] * (place == disputed)
     own = [block for block in done if _place(block) == place]
     is_passed = any(_rank(recorder, _place(block)) > _rank(recorder, place) for block in done)

@@ -76,7 +76,7 @@ class Falsehoods(Tactic):
                 yield from self._lie_together(said) if in_chorus else self._lie(said)
 
     def _lie_together(self, said: Said) -> Iterator[Step]:
-        """Let the first liar that speaks in a slot decide for all."""
+        """Yield the lies of the first liar that speaks in a slot, as lies of all liars."""
         liars = tuple(sorted(self.powers.liars))
         if next(me for me in self.history.said[said.slot] if me in liars) == said.by:
             for step in self._lie(said):

@@ -1,4 +1,4 @@
-"""Say what the restarts of a counterexample make the validators of a `Rules` protocol forget."""
+"""Describe what the restarts of a counterexample make validators of a `Rules` protocol forget."""
 
 from __future__ import annotations
 

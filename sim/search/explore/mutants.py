@@ -40,7 +40,7 @@ _HANGS_AFTER_S = 30
 """The CPU time beyond its budget after which a mutant is taken to be in an endless loop."""
 
 
-class _Job(NamedTuple):
+class _MutantJob(NamedTuple):
     protocol: Mapping[str, Any]
     seed: int
     cpu_s: float
@@ -111,8 +111,8 @@ class MutationScore(Answer):
             return Card(title=title, answer=f"{text} were not tried. `explore` shows it.")
         caught, counted = counts[CAUGHT], counts[CAUGHT] + counts[SURVIVED]
         answer = "No mutant works without faults, so there is no score."
-        if counted:
-            share = percent(round(caught / counted, 2))
+        if self.score is not None:
+            share = percent(round(self.score, 2))
             answer = (
                 f"The search caught {caught} of the {plural(counted, 'mutant')} that work without "
                 f"faults ({share}), and found nothing in the protocol itself."
@@ -131,7 +131,9 @@ class MutationScore(Answer):
             title=title,
             answer=answer,
             lines=[("not counted", "; ".join(left_out))] if left_out else [],
-            table=TextTable(("survivor", "place", "change"), survivors, 3, notes * bool(survivors)),
+            table=TextTable(
+                ("survivor", "place", "change"), survivors, 3, notes if survivors else []
+            ),
         )
 
 
@@ -174,9 +176,9 @@ def mutants(
     mutator = Mutator(rules, kind.sources if isinstance(kind, OwnKind) else ())
     settings = values.get("settings", values)
 
-    def job(sources: Sources) -> _Job:
+    def job(sources: Sources) -> _MutantJob:
         part = {"kind": own_kind(sources, rules.__name__), "settings": settings}
-        return _Job(part, seed, work.budget_s)
+        return _MutantJob(part, seed, work.budget_s)
 
     with work:
         place = Path(out, f"{name}-mutants-{digest_of(scenario, seed)[:8]}")
@@ -188,15 +190,17 @@ def mutants(
         jobs = {f"{n}. {m.file}:{m.line}: {m.change}": job(m.sources) for n, m in made.items()}
         rows = []
         for (number, mutant), found in zip(made.items(), _results(journal, jobs), strict=True):
-            *facts, sources = mutant._asdict().items()
-            rows.append({"number": number, **dict(facts), **asdict(found)})
-            for file, content in sources[1] if found.outcome == SURVIVED else ():
+            facts = {name: value for name, value in mutant._asdict().items() if name != "sources"}
+            rows.append({"number": number, **facts, **asdict(found)})
+            for file, content in mutant.sources if found.outcome == SURVIVED else ():
                 (path := folder / "survivors" / str(number) / file).parent.mkdir(0o777, True, True)
                 path.write_bytes(content)
         return work.finish(MutationScore(name, original, tuple(rows), work.budget_s, folder))
 
 
-def _results(journal: JobJournal[_Job, MutantSearch], jobs: dict[str, _Job]) -> list[MutantSearch]:
+def _results(
+    journal: JobJournal[_MutantJob, MutantSearch], jobs: dict[str, _MutantJob]
+) -> list[MutantSearch]:
     """Return the results of some searches, and report each by its label when it has ended."""
     keys = {
         label: digest_of(job.protocol, job.protocol["kind"].sources, versions())
@@ -214,7 +218,7 @@ def _results(journal: JobJournal[_Job, MutantSearch], jobs: dict[str, _Job]) -> 
     return [journal.results[key] for key in keys.values()]
 
 
-def _search(job: _Job) -> MutantSearch:
+def _search(job: _MutantJob) -> MutantSearch:
     began_s = time.process_time()
     try:
         with _cpu_limit(job.cpu_s + _HANGS_AFTER_S):

@@ -40,7 +40,7 @@ from sim.search.explore.schedule import (
 )
 from sim.search.explore.schedule import Step as Step
 from sim.search.explore.schedule import longer as longer
-from sim.search.explore.shapes import Shape
+from sim.search.explore.shapes import NetworkShape
 from sim.search.explore.stakes import Changes, Weights, may_be_faulty
 from sim.search.explore.watched import ERROR, LIVELOCK, STANDSTILL, Chain, WatchedNode
 from sim.settings.fields import to_plain
@@ -100,7 +100,7 @@ class SmallNetwork:
         self.round_ns, self.last_fault = 100_000_000, 1
         self.timer_rounds = self._base_rounds = TIMER_ROUNDS
         """The length of the protocol's first timer."""
-        self.monitors, self.shape = monitors, Shape(size, weights, has_long_timers, changes)
+        self.monitors, self.shape = monitors, NetworkShape(size, weights, has_long_timers, changes)
         self._sets = (weights or (1,) * size, *dict(changes).values())
         self.most_lag = 0
         """The rounds by which an honest message may be late after the heal."""

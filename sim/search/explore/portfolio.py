@@ -27,7 +27,7 @@ from sim.search.explore.shapes import (
     MAIN,
     MINOR,
     SIZES,
-    Shape,
+    NetworkShape,
     changing_shapes,
     own_shape,
     share_of,
@@ -208,13 +208,13 @@ def _request(
         raise Unworkable(("paced", f"fails: {error}") if asked["paced"] else str(error)) from None
     model, own = network.model, None
     sizes = (nodes,) if nodes else sizes_of(model)
-    shares = {Shape(size): share_of(size, sizes, model) for size in sizes}
+    shares = {NetworkShape(size): share_of(size, sizes, model) for size in sizes}
     if asked["faults"] is None:
         if model.delay_bound_ns is None:
-            shares[Shape(sizes[0], has_long_timers=True)] = MINOR
+            shares[NetworkShape(sizes[0], has_long_timers=True)] = MINOR
         # The main protocol caps weights, which makes them all but equal in so small a network.
         if network.has_rules:
-            shares[Shape(sizes[0], lopsided(sizes[0], model.resilience))] = MINOR
+            shares[NetworkShape(sizes[0], lopsided(sizes[0], model.resilience))] = MINOR
         # A subclass may add rules for a fixed set, so an inherited declaration is not enough.
         if vars(type(network.rules)).get("reconfigurable"):
             changing = changing_shapes(sizes_of(model)[0], model)

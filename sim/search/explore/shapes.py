@@ -29,7 +29,7 @@ _SECTIONS = ("validators", "consensus")
 """The sections whose unused keys are listed one by one."""
 
 
-class Shape(NamedTuple):
+class NetworkShape(NamedTuple):
     """What tells one network of a search from the others."""
 
     size: int
@@ -66,7 +66,7 @@ def share_of(size: int, sizes: Sequence[int], model: FaultModel) -> float:
     return _OF_TWO_FAULTS if model.tolerated(size) == 2 else _OF_MORE_FAULTS
 
 
-def changing_shapes(least: int, model: FaultModel) -> list[Shape]:
+def changing_shapes(least: int, model: FaultModel) -> list[NetworkShape]:
     """Return networks that begin with `least` validators, and whose sets then change.
 
     In one, a validator is replaced, then one joins, the stakes shift, and one leaves. In the other,
@@ -74,30 +74,34 @@ def changing_shapes(least: int, model: FaultModel) -> list[Shape]:
     """
     first, last = (1,) * least + (0,), (0,) + (1,) * least
     sets = last, (1,) * (least + 1), lopsided(least + 1, model.resilience), first
-    shapes = [Shape(least + 1, first, changes=(*enumerate(sets, 2),))]
+    shapes = [NetworkShape(least + 1, first, changes=(*enumerate(sets, 2),))]
     members, others = (1,) * least, (0,) * model.resilience
     size = least + model.resilience
-    shapes += [Shape(size, members + others, changes=((2, (1,) * size), (5, others + members)))]
+    shapes += [
+        NetworkShape(size, members + others, changes=((2, (1,) * size), (5, others + members)))
+    ]
     return [each for each in shapes if each.size in SIZES]
 
 
-def simpler_shapes(shape: Shape, least: int) -> list[Shape]:
+def simpler_shapes(shape: NetworkShape, least: int) -> list[NetworkShape]:
     """Return the networks with equal stakes from `least` validators up to the size of another."""
-    return [each for each in map(Shape, range(least, shape.size + 1)) if each != shape]
+    return [each for each in map(NetworkShape, range(least, shape.size + 1)) if each != shape]
 
 
-def own_shape(scenario: Scenario, model: FaultModel, *, has_rules: bool) -> Shape | None:
+def own_shape(scenario: Scenario, model: FaultModel, *, has_rules: bool) -> NetworkShape | None:
     """Return the network of a scenario's validators, or None if it cannot be searched."""
     size, weights = scenario.validators.count, weights_of(scenario) if has_rules else ()
     if size not in SIZES:
         return None
     changes = changes_of(scenario)
     if any(has_sole_quorum(each, model) for each in (weights, *dict(changes).values()) if each):
-        return Shape(size)
-    return Shape(size, weights or (1,) * size * bool(changes), changes=changes)
+        return NetworkShape(size)
+    return NetworkShape(size, weights or (1,) * size * bool(changes), changes=changes)
 
 
-def unused_keys(scenario: Scenario, own: Shape | None, sizes: Sequence[int]) -> tuple[str, ...]:
+def unused_keys(
+    scenario: Scenario, own: NetworkShape | None, sizes: Sequence[int]
+) -> tuple[str, ...]:
     """Return the keys that a scenario sets and a search does not follow, given its `own` shape."""
     given, usual = to_plain(scenario), to_plain(scenario_of("creto"))
     used = [*_HEADINGS, "duration"]

@@ -37,7 +37,7 @@ from sim.search.explore.schedule import (
     liars_of,
 )
 from sim.search.explore.search import Exploration, Explorer, can_copy, random_schedule
-from sim.search.explore.shapes import Shape, simpler_shapes
+from sim.search.explore.shapes import NetworkShape, simpler_shapes
 from sim.search.explore.stakes import Changes, Weights
 from sim.search.explore.watched import LIVELOCK
 from sim.world.chance import Chance
@@ -72,7 +72,7 @@ class ExploreRequest:
     views: int | None = None
     monitors: bool = False
     epoch_blocks: int | None = None
-    shares: tuple[tuple[Shape, float], ...] = ()
+    shares: tuple[tuple[NetworkShape, float], ...] = ()
     """The networks of the drawn schedules, and their shares of the time. By default, the `sizes`
     have equal shares."""
     unused: tuple[str, ...] = ()
@@ -83,9 +83,9 @@ class ExploreRequest:
         """Whether the search is to try all schedules of up to `faults` faults, and no others."""
         return self.faults is not None and self.strategies == (EXHAUSTIVE,)
 
-    def network(self, shape: Shape | int, views: int = RANDOM_VIEWS) -> SmallNetwork:
+    def network(self, shape: NetworkShape | int, views: int = RANDOM_VIEWS) -> SmallNetwork:
         """Return a network of a shape, or of a size with equal stakes."""
-        options = (Shape(shape) if isinstance(shape, int) else shape)._asdict()
+        options = (NetworkShape(shape) if isinstance(shape, int) else shape)._asdict()
         options |= {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
         options |= {"paced": self.paced, "views": self.views or views, "seed": self.seed}
         return SmallNetwork(self.protocol, **options)
@@ -107,8 +107,8 @@ class FoundViolation(NamedTuple):
     """The network in which the search first met the violation, if it is another."""
 
     @property
-    def shape(self) -> Shape:
-        return Shape(self.size, self.weights, self.has_long_timers, self.changes)
+    def shape(self) -> NetworkShape:
+        return NetworkShape(self.size, self.weights, self.has_long_timers, self.changes)
 
 
 @dataclass
@@ -180,7 +180,7 @@ class Worker:
 
     def __init__(self, request: ExploreRequest, number: int) -> None:
         self._request, self._number = request, number
-        self._searches: dict[Shape, TimedSearch] = {}
+        self._searches: dict[NetworkShape, TimedSearch] = {}
         self._die = Die(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
         self.coverage = RuleCoverage(smallest.rules)
@@ -190,7 +190,8 @@ class Worker:
         self._shares = {
             (strategy, shape): share * times
             for strategy, share in _SHARES.items()
-            for shape, times in request.shares or [(Shape(size), 1) for size in request.sizes]
+            for shape, times in request.shares
+            or [(NetworkShape(size), 1) for size in request.sizes]
             if strategy in request.strategies
         }
         self._work = dict.fromkeys(self._shares, 0.0)
@@ -206,7 +207,7 @@ class Worker:
         self.covered.unfired = self.coverage.unfired
         self.covered.states = sum(search.states for search in self._searches.values())
 
-    def _play(self, strategy: str, shape: Shape) -> Execution:
+    def _play(self, strategy: str, shape: NetworkShape) -> Execution:
         size, weights = shape.size, shape.weights
         if shape not in self._searches:
             name = shape if any(shape[2:]) else weights or size

@@ -22,7 +22,7 @@ from sim.search.request import code_of_request, read_request
 from sim.search.stored import StoredAnswer, open_stored, read_search
 from sim.search.work import RESUMED, SearchProgress, Workers
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("creto-sim")
 _RESUMABLE = {
     **{kind: kind for kind in ("capacity", "curve", "fit", "plan", "worst")},
     **{kind: kind for kind in ("fuzz", "explore", "flaws", "phase", "baselines", "dht")},

@@ -21,6 +21,13 @@ if TYPE_CHECKING:
 
 __all__ = ["NIL", "Ballot", "Block", "BlockWord", "Certificate", "Rules", "Word"]
 
+_PROVIDED = (
+    *("leader", "weight", "coin", "said", "high", "ahead", "certificates", "certificate"),
+    *("news", "spoke", "patience", "proposal", "block", "parent", "waiting"),
+    *("say", "propose", "repeat", "commit", "enter", "timer"),
+)
+"""The queries and actions of each instance, which would hide a subclass's own of the same name."""
+
 
 class Rules:
     """One validator of a protocol. The annotated attributes of a subclass are its settings.
@@ -65,6 +72,13 @@ class Rules:
     symmetric: ClassVar[bool] = False
     """Whether all quorums are interchangeable: the rules never look at the signers of a ballot
     certificate or at the order in which messages arrived. `explore` then visits fewer states."""
+
+    def __init_subclass__(cls) -> None:
+        if hidden := [name for name in _PROVIDED if callable(vars(cls).get(name))]:
+            raise TypeError(
+                f"{cls.__name__} cannot replace {', '.join(hidden)}, which the runtime provides: "
+                "give it another name, and call that in your rules"
+            )
 
     def __init__(self, replica: Replica) -> None:
         electorate, heard = replica.electorate, replica.heard

@@ -117,3 +117,25 @@ class QuorumOfHeads(Simplex):
 
     def quorum_of(self, phase):
         return self.n - (self.n - 1) // 3
+
+
+class QuorumOf66(Simplex):
+    quorum_percent = 66
+
+
+class Ready(Word):
+    holds = None
+
+
+class WaitsForHeads(Simplex):
+    """Nobody votes until n - f validators, counted by heads, have entered the view."""
+
+    symmetric = False
+
+    def upon(self):
+        self.say(Ready, self.view, None)
+        super().upon()
+
+    def on_notarized_chain(self, block):
+        ready = len(self.said(Ready, self.view).by) >= self.n - (self.n - 1) // 3
+        return ready and super().on_notarized_chain(block)

@@ -1,5 +1,6 @@
 """The search tries unequal stakes, and keeps the faulty validators within the fault model."""
 
+from dataclasses import replace
 from itertools import combinations, count
 from pathlib import Path
 
@@ -8,14 +9,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import sim
-from sim.protocol.rules import FaultModel
+from sim.protocol.rules import FaultModel, Rules
 from sim.search.explore.counterexample import Counterexample
+from sim.search.explore.portfolio import _request
 from sim.search.explore.shapes import NetworkShape
 from sim.search.explore.stakes import lopsided, may_be_faulty
 from sim.search.explore.workers import Covered, ExploreRequest, Worker
 from sim.search.protocols import parts_of
 
 HEADS = f"{Path(__file__).with_name('protocols.py')}:QuorumOfHeads"
+ASKED = {"seed": 1, "paced": False, "faults": None, "epoch_blocks": None}
+ASKED["strategies"] = ("timed", "guided")
 
 
 def searched(kind, stakes, schedules):
@@ -78,6 +82,41 @@ def test_the_stakes_of_a_small_scenario_are_tried(amounts, tried, unused):
         {"protocol": {"kind": "simplex"}, "validators": {"count": len(amounts), "stake": stake}}
     )
     found = sim.explore(scenario, budget="10 ms", strategies=["random"], workers=1, progress=False)
-    weights = [shape.weights for shape, _ in found.request.shares if shape.weights]
+    weights = [*dict.fromkeys(shape.weights for shape, _ in found.request.shares if shape.weights)]
     assert (weights, found.request.unused) == ([(3, 3, 1, 1), *tried], unused)
     assert ("were not used: validators." in str(found)) == bool(unused)
+
+
+def test_a_heavy_validator_is_byzantine_too(tmp_path):
+    """33 + 33 and 33 + 26 + 4 + 4 both make 66 of 100, and the first 33 are within f."""
+    amounts = [each * 10**6 for each in (33, 33, 26, 4, 4)]
+    validators = {"count": 5, "stake": {"kind": "listed", "amounts": amounts}}
+    protocol = {"kind": HEADS.replace("QuorumOfHeads", "QuorumOf66")}
+    scenario = sim.load_scenario(
+        {"duration": "1 s", "protocol": protocol, "validators": validators}
+    )
+    request = _request(parts_of(scenario)["protocol"], scenario, 5, **ASKED)
+    heavy = [(shape, 1) for shape, _ in request.shares if shape.has_heavy_faulty]
+    worker = Worker(replace(request, shares=tuple(heavy)), 0)
+    worker.sample(lambda: False, 300)
+    finding = worker.covered.finding
+    assert (finding.broke, finding.shape) == ("conflict", heavy[0][0])
+    found = Counterexample(request.network(finding.shape), finding.schedule)
+    assert found.store(tmp_path).outcome == "violated"
+
+
+def test_a_leader_that_waits_for_heads_stalls_when_light_validators_crash():
+    waits = HEADS.replace("QuorumOfHeads", "WaitsForHeads")
+    assert searched(waits, (lopsided(4, 3),), 200)[1].finding.broke == "standstill"
+
+
+def test_a_long_pause_after_each_commit_is_no_stall():
+    protocol = {"kind": "tendermint", "commit_wait": "20 s"}
+    worker = Worker(ExploreRequest(protocol, (4,), 1, False, ("timed",)), 0)
+    worker.sample(lambda: False, 10)
+    assert (worker.covered.finding, worker.covered.false_alarms) == (None, 0)
+
+
+def test_a_class_cannot_replace_what_the_runtime_provides():
+    with pytest.raises(TypeError, match="Mine cannot replace leader, propose"):
+        type("Mine", (Rules,), {"propose": print, "leader": print})

@@ -79,7 +79,7 @@ _FAULTS = {
     "down": "{0} crashes and stays down",
     "restart": "{0} restarts, and loses the messages in flight to it",
     "early": "the timer of {0} fires early",
-    "two_faced": "{0} turns Byzantine: it sends {1} other blocks and votes than it sends the rest",
+    "two_faced": "{0} turns Byzantine: validator {1} gets other blocks and votes than the rest",
     "withhold": "{0} turns Byzantine: it withholds all its messages from {1}",
     "stale": "{0} turns Byzantine: its blocks skip their parent",
     "rewrite": "{0} turns Byzantine: its blocks extend genesis",
@@ -172,9 +172,9 @@ class Counterexample:
             lines.append((healed, True, f"all links work again{ends}"))
         names = {block_name(self._history, block): name for block, name in self._name.names.items()}
         names = {key: name for key, name in names.items() if key.startswith(("block", "twin"))}
-        lines += [
+        lines += dict.fromkeys(
             (s.round, True, fault_text(s, schedule, names)) for s in schedule if s.kind != STABLE
-        ]
+        )
         losses: dict[tuple[int, str], list[int]] = {}
         for at, me, text in forgotten:
             losses.setdefault((at, text), []).append(me)

@@ -26,7 +26,8 @@ Place: TypeAlias = tuple[int, int]
 _LEGEND = (
     "B4.1 is the block of view 4 by validator 1. A cell lists the proposers of a block's parents "
     "in the view before; - is a block that has not arrived, and * an anchor. An anchor is open "
-    "until the order reaches it. The calls are those that the commit rule made at that moment."
+    "until the order reaches it, even if it is decided. The calls are those that the commit rule "
+    "made at that moment."
 )
 
 

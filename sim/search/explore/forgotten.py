@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from copy import copy
 from typing import Any
 
 from sim.protocol.words import Certificate
@@ -34,11 +33,16 @@ def watch_restarts(node: WatchedNode, names: BlockNames, lost: list[tuple[int, i
 def _state(core: Any) -> dict[str, Any]:
     """Return the attributes of a validator's rules, with copies of the containers among them."""
     kept = vars(core.rules).items()
-    return {
-        name: copy(value) if isinstance(value, dict | list | set) else value
-        for name, value in kept
-        if name != "now_ns" and not callable(value)
-    }
+    return {name: _copied(v) for name, v in kept if name != "now_ns" and not callable(v)}
+
+
+def _copied(value: Any) -> Any:
+    """Copy nested containers, but not the messages and blocks in them."""
+    if isinstance(value, dict):
+        return {key: _copied(each) for key, each in value.items()}
+    if isinstance(value, list):
+        return [_copied(each) for each in value]
+    return set(value) if isinstance(value, set) else value
 
 
 def _losses(

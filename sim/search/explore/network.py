@@ -41,7 +41,7 @@ from sim.search.explore.schedule import (
 from sim.search.explore.schedule import Step as Step
 from sim.search.explore.schedule import longer as longer
 from sim.search.explore.shapes import NetworkShape
-from sim.search.explore.stakes import Changes, Weights, may_be_faulty
+from sim.search.explore.stakes import Changes, Weights, heaviest_faulty, may_be_faulty
 from sim.search.explore.watched import ERROR, LIVELOCK, STANDSTILL, Chain, WatchedNode
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
@@ -56,6 +56,8 @@ HOLD_ROUNDS = 8
 """Partitions and Byzantine actions last this many more rounds: for a timeout and a commit."""
 STILL_TIMERS = 50
 """A healed network has stalled if it has not committed two blocks in this many first timers."""
+_TIMERS_PER_WAIT = 4
+"""The wait for two blocks lasts at least this many of the protocol's longest usual timer."""
 ONGOING_TIMERS = 300
 """Replaces `STILL_TIMERS` while a Byzantine validator attacks, since it may spoil many views."""
 BREACH = "breach"
@@ -95,12 +97,16 @@ class SmallNetwork:
         weights: Weights = (),
         has_long_timers: bool = False,
         changes: Changes = (),
+        has_heavy_faulty: bool = False,
     ) -> None:
         self.protocol, self.size, self.seed, self.weights = protocol, size, seed, weights
         self.round_ns, self.last_fault = 100_000_000, 1
         self.timer_rounds = self._base_rounds = TIMER_ROUNDS
         """The length of the protocol's first timer."""
-        self.monitors, self.shape = monitors, NetworkShape(size, weights, has_long_timers, changes)
+        self.monitors, self._slowness = monitors, 1
+        self.shape = NetworkShape(size, weights, has_long_timers, changes, has_heavy_faulty)
+        self.needs_one_leader = False
+        """Whether it is known that one honest leader can commit a block."""
         self._sets = (weights or (1,) * size, *dict(changes).values())
         self.most_lag = 0
         """The rounds by which an honest message may be late after the heal."""
@@ -152,6 +158,8 @@ class SmallNetwork:
         self.has_rules = rules is not None
         self.tolerated, self.fallible = may_be_faulty(self._sets[0], self.model, *self._sets[1:])
         """Any `tolerated` of the `fallible` validators together are within the fault model."""
+        if self.shape.has_heavy_faulty and (heavy := heaviest_faulty(self.model, *self._sets)):
+            self.tolerated, self.fallible = len(heavy), sorted(heavy)
         self.needs_clocks: bool = getattr(rules, "synchronous_clocks", False)
         self.symmetric: bool = getattr(rules, "symmetric", False)
         self.chained: bool = getattr(rules, "chained", True)
@@ -208,6 +216,10 @@ class SmallNetwork:
         def see(number: int, node: WatchedNode, sent: list[Letter]) -> None:
             for block in filter(None, (proposed_block(message) for _, message in sent)):
                 begun.setdefault(block.height, number)
+            # A long timer, such as a pause after each commit, must not pass for a stall.
+            for due_ns, _ in node.timers.values() if number < self.healed else ():
+                timers = (due_ns // self.round_ns - number) // self.timer_rounds
+                self._slowness = max(self._slowness, 1 + _TIMERS_PER_WAIT * timers // STILL_TIMERS)
 
         self.last_fault = 8 * views
         execution = self.execution(())
@@ -286,7 +298,7 @@ class SmallNetwork:
 
     def patience(self, *, attacked: bool = False) -> int:
         """Return the number of rounds within which the healed network must commit two blocks."""
-        return self.timer_rounds * (ONGOING_TIMERS if attacked else STILL_TIMERS)
+        return self._slowness * self.timer_rounds * (ONGOING_TIMERS if attacked else STILL_TIMERS)
 
     def slack(self, schedule: Sequence[Step]) -> int:
         """Return the multiple of `patience` that a schedule gets.
@@ -309,8 +321,9 @@ class SmallNetwork:
         """Return True if no commit is due: a timer fired early, and the protocol needs clocks.
 
         Nor is one due after timers have expired at once for many views, which lets them grow, or if
-        light faulty validators take more turns to lead than their stake gives. Some protocols
-        tolerate their further crashes only without equivocation, which any liar may have tried.
+        light faulty validators take more turns to lead than their stake gives, and a commit needs
+        several honest leaders. Some protocols tolerate their further crashes only without
+        equivocation, which any liar may have tried.
         """
         if not self.model.crashes_with_equivocation and (liars := liars_of(schedule)):
             weights = self.weights or (1,) * self.size
@@ -318,7 +331,7 @@ class SmallNetwork:
             if faulty > self.model.tolerated(sum(weights)):
                 return True
         by_heads = self.model.tolerated(self.size) + self.model.crashes(self.size)
-        if self.weights and len(faulty_of(schedule)) > by_heads:
+        if self.weights and not self.needs_one_leader and len(faulty_of(schedule)) > by_heads:
             return True
         excuses = (HASTY, "early") if self.needs_clocks else (HASTY,)
         return any(step.kind in excuses for step in schedule)

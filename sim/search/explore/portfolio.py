@@ -222,6 +222,8 @@ def _request(
         if scenario is not None and nodes in (None, scenario.validators.count):
             own = own_shape(scenario, model, has_rules=network.has_rules)
             shares |= {own: MAIN} if own else {}
+            if own and len({*own.weights} - {0}) > 1:
+                shares |= {own: MAIN / 2, own._replace(has_heavy_faulty=True): MAIN / 2}
     unused = () if scenario is None else unused_keys(scenario, own, sizes)
     request = ExploreRequest(protocol, sizes, **asked, shares=(*shares.items(),), unused=unused)
     if request.is_finite and not can_copy(network):

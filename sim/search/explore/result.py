@@ -203,7 +203,8 @@ class Explored(Answer):
             if not self.model.crashes_with_equivocation:
                 lines.append("Those with a Byzantine validator were checked only for safety.")
         if alarms := sum(each.false_alarms for each in self.lanes):
-            lines.append(f"{plural(alarms, 'stall')} ended once messages left the lockstep.")
+            ended = "ended once messages left the lockstep"
+            lines.append(f"{plural(alarms, 'stall')} {ended}, and did not count as a finding.")
         no_proof = f"{NO_PROOF}, and only drawn schedules had that many."
         if self.request.faults is not None:
             no_proof = (
@@ -236,7 +237,11 @@ class Explored(Answer):
     def _stakes(self) -> str:
         tried = sum((each.weighted for each in self.lanes), Counter[Weights]())
         others = (f"{ratio_text(each)} in {plural(n, 'schedule')}" for each, n in tried.items())
-        return f"{join('The stakes were equal', *others, by=', or ')}."
+        text = f"{join('The stakes were equal', *others, by=', or ')}."
+        shapes = (shape for shape, _ in self.request.shares if shape.weights in tried)
+        if tried and not self.request.network(next(shapes)).needs_one_leader:
+            text += " With more light validators faulty than f by heads, only safety was checked."
+        return text
 
     def _leaders(self) -> Iterator[str]:
         """Yield the assumed number of consecutive honest leaders, and any round-robin livelocks."""

@@ -37,6 +37,8 @@ class NetworkShape(NamedTuple):
     has_long_timers: bool = False
     """Whether the timers have room for messages that take more than one round."""
     changes: Changes = ()
+    has_heavy_faulty: bool = False
+    """Whether the heaviest validators that f allows are faulty, and not the most."""
 
     def __str__(self) -> str:
         stakes = f" with the stakes {ratio_text(self.weights)}" if self.weights else ""

@@ -68,6 +68,15 @@ def may_be_faulty(
     return 0, list(range(len(weights)))
 
 
+def heaviest_faulty(model: FaultModel, *sets: Sequence[int]) -> list[int]:
+    """Return validators, the heaviest first, that together weigh at most f in each of some sets."""
+    found = list[int]()
+    for me in sorted(range(len(sets[0])), key=lambda each: -sets[0][each]):
+        if all(sum(w[each] for each in (*found, me)) <= model.tolerated(sum(w)) for w in sets):
+            found.append(me)
+    return found
+
+
 def _lightest(weights: Sequence[int], most: int, model: FaultModel) -> set[int]:
     """Return the lightest validators, as far as any `most` of them weigh at most f together."""
     lightest, rising = sorted(range(len(weights)), key=weights.__getitem__), sorted(weights)

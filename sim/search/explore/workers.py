@@ -25,6 +25,7 @@ from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.execution import Execution
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.judging import breach, is_real
+from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.ongoing_attack import Behaviour
 from sim.search.explore.schedule import (
@@ -88,7 +89,10 @@ class ExploreRequest:
         options = (NetworkShape(shape) if isinstance(shape, int) else shape)._asdict()
         options |= {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
         options |= {"paced": self.paced, "views": self.views or views, "seed": self.seed}
-        return SmallNetwork(self.protocol, **options)
+        network = SmallNetwork(self.protocol, **options)
+        if network.weights and network.chained:
+            network.needs_one_leader = honest_leaders(network) == 1
+        return network
 
 
 class FoundViolation(NamedTuple):
@@ -103,12 +107,13 @@ class FoundViolation(NamedTuple):
     weights: Weights = ()
     has_long_timers: bool = False
     changes: Changes = ()
+    has_heavy_faulty: bool = False
     first_network: str = ""
     """The network in which the search first met the violation, if it is another."""
 
     @property
     def shape(self) -> NetworkShape:
-        return NetworkShape(self.size, self.weights, self.has_long_timers, self.changes)
+        return NetworkShape(*(getattr(self, name) for name in NetworkShape._fields))
 
 
 @dataclass
@@ -210,7 +215,7 @@ class Worker:
     def _play(self, strategy: str, shape: NetworkShape) -> Execution:
         size, weights = shape.size, shape.weights
         if shape not in self._searches:
-            name = shape if any(shape[2:]) else weights or size
+            name = tuple(shape) if any(shape[2:]) else weights or size
             die = Random(f"{self._request.seed} {self._number} {name!r}")
             self._searches[shape] = TimedSearch(self._request.network(shape), die, self.coverage)
         search, covered = self._searches[shape], self.covered

@@ -60,7 +60,7 @@ class ConsensusParameters:
     sync_blocks: int = 64
     """Maximum number of blocks in one sync response."""
     sync_by_weight: bool = False
-    """Whether a validator also asks a member drawn by weight while its one request is taken."""
+    """Whether a validator that is catching up chooses peers by weight; see `Sync.ask_by_weight`."""
     store_blocks: int = 1_024
     """Number of final blocks that are kept for lagging peers, and also of epoch proofs."""
     state_sync: StateSyncParameters = field(default_factory=StateSyncParameters)

@@ -146,13 +146,19 @@ def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
 
 
 def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Evidence, ...]:
-    """Drop evidence that the final chain has made useless, and choose from the rest."""
+    """Drop evidence that the final chain has made useless, and choose from the rest.
+
+    If there is too much, that against the most stake goes first. Identities without stake could
+    otherwise accuse themselves until real evidence has expired.
+    """
     judge = chain.ledger.check_accusation
     final = chain.tree.final.id
     for key in [k for k, e in pool.evidence.items() if judge(final, e) is not None]:
         del pool.evidence[key]
-    chosen = (pool.evidence[key] for key in sorted(pool.evidence))
-    return tuple(islice((e for e in chosen if judge(parent.id, e) is None), limit))
+    stake = chain.ledger.state(final).books.stake.bonded
+    keys = sorted(pool.evidence, key=lambda key: (-stake[key[1]], key))
+    chosen = islice((key for key in keys if judge(parent.id, pool.evidence[key]) is None), limit)
+    return tuple([pool.evidence[key] for key in sorted(chosen)])
 
 
 def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Vote, ...]:

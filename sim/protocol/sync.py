@@ -122,7 +122,9 @@ class Sync:
         peer = drawn_by_weight(epoch, digest("sync", epoch.beacon, self._me, now_ns))
         if peer != self._me and not self.paused:
             above = max(epoch.root_height, chain.tree.final.height)
-            out.append(RequestBlocks(peer, next(iter(chain.pending), ANYTHING), above, epoch.epoch))
+            # An older certificate may be of an abandoned block, which an attacker has planted.
+            wanted = max(chain.pending, key=lambda id_: chain.pending[id_].view, default=ANYTHING)
+            out.append(RequestBlocks(peer, wanted, above, epoch.epoch))
         if chain.pending:
             self._draw_later(chain, out)
 

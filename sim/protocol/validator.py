@@ -588,7 +588,7 @@ class Validator:
             # The sender is stuck in a view that has ended here. It cannot collect a quorum for that
             # view any more, so it needs the certificate that ended it.
             if self._pacemaker.tells(self.me, timeout):
-                self._send_catch_up(sender, timeout.view, out)
+                self._send_catch_up(sender, timeout, out)
             out.append(Rejected(sender, "timeout", "late"))
         elif timeout.high_qc_view > self.chain.known_view:
             # The timeout names an unknown QC. Fetch that before counting the timeout: a TC with a
@@ -649,13 +649,22 @@ class Validator:
             self._on_timeout(message.timeout.signer, message, out)
         return out
 
-    def _send_catch_up(self, peer: ValidatorId, view: int, out: list[Effect]) -> None:
-        """Send a lagging peer the TC or QC through which this validator entered its view."""
-        if not self._may_reply(peer, view):
+    def _send_catch_up(self, peer: ValidatorId, timeout: Timeout, out: list[Effect]) -> None:
+        """Send a lagging peer the TC or QC through which this validator entered its view.
+
+        A peer that lacks the QC which the TC names asks for it, but attackers can use up these few
+        requests. It therefore gets the QC too if it still lags, or with `sync_by_weight` at once.
+        """
+        is_repeated = self._last_replies.get(peer, (None, 0))[0] == timeout.view
+        if not self._may_reply(peer, timeout.view):
             return
-        if self._last_tc is not None and self._last_tc.view + 1 == self.view:
-            out.append(Send(peer, TimeoutCertificateMessage(self._last_tc)))
-        elif self.chain.high_qc.view:
+        tc = self._last_tc
+        if tc is not None and tc.view + 1 == self.view:
+            out.append(Send(peer, TimeoutCertificateMessage(tc)))
+            lacks_qc = timeout.high_qc_view < tc.high_qc_view
+            if not (lacks_qc and (is_repeated or self.parameters.sync_by_weight)):
+                return
+        if self.chain.high_qc.view:
             out.append(Send(peer, CertificateResponse(self.chain.high_qc)))
 
     def _on_timeout_certificate(

@@ -1,16 +1,24 @@
 """Attacks on the main protocol's requests and pools, written as a user would write them."""
 
-from sim.attacks.base import Alarm, ValidatorAttack, own_vote
+from dataclasses import replace
+from itertools import count, islice
+
+from sim.attacks.base import Alarm, ValidatorAttack, message_of, own_vote, with_blocks
 from sim.protocol.effects import Broadcast, Send
 from sim.protocol.events import MessageReceived
+from sim.protocol.evidence import double_proposal
 from sim.protocol.messages import (
     BlocksRequest,
     CertificateResponse,
+    EvidenceMessage,
     LateVotes,
     OperationMessage,
+    Proposal,
+    TimeoutMessage,
     VoteMessage,
 )
-from sim.protocol.types import QC, Operation, Vote
+from sim.protocol.pacemaker import drawn_by_weight
+from sim.protocol.types import QC, Block, Operation, Timeout, Vote, digest
 
 MS = 1_000_000
 
@@ -61,3 +69,85 @@ class CrowdOperations(ValidatorAttack):
             )
             yield from (Send(me, message), Broadcast(message))
         yield Alarm(0, 10 * MS)
+
+
+class UseUpPulls(ValidatorAttack):
+    """Hide a certificate from half of the others, and use up their three requests for it."""
+
+    timer_ns: int = 2_000 * MS
+
+    def prepare(self):
+        self.hidden, self.has_struck = None, False
+
+    def change(self, me, effect, now_ns):
+        core, message = self.coalition.cores[me], message_of(effect)
+        height = message.block.height if isinstance(message, Proposal) else 0
+        is_due = self.hidden is None and 3 <= height - core.chain.epoch.root_height <= 13
+        if is_due and (following := core.leader(message.block.view + 1)) != me:
+            self.hidden = message.block.justify
+            others = dict.fromkeys([following, *self.coalition.others()])
+            self.victims = [each for each in others if each != me][: (len(others) + 1) // 2]
+        if self.hidden is None or message is None:
+            yield effect
+
+    def receive(self, me, event, now_ns):
+        if self.hidden is None:
+            return None
+        if isinstance(getattr(event, "message", None), TimeoutMessage) and not self.has_struck:
+            self.has_struck = True
+            return [Alarm("show", self.timer_ns * 4 // 10), Alarm("hold", self.timer_ns * 7 // 10)]
+        return []
+
+    def on_alarm(self, me, token, now_ns):
+        qc = self.hidden
+        if token == "show":
+            others = (each for each in self.coalition.others() if each not in self.victims)
+            return [Send(each, CertificateResponse(qc)) for each in others]
+        claim = TimeoutMessage(Timeout(qc.epoch, qc.view + 50, qc.view, qc.block, me))
+        sends = [Send(each, claim) for each in self.victims for _ in range(3)]
+        return [*sends, Alarm("hold", self.timer_ns + 10 * MS)]
+
+
+class AccuseThemselves(ValidatorAttack):
+    """Keep the pools full of proofs that the attackers themselves have proposed twice."""
+
+    def prepare(self):
+        self.views = count(1_000)
+
+    def begin(self, me, now_ns):
+        return [Alarm(0, 1)]
+
+    def on_alarm(self, me, token, now_ns):
+        epoch = self.coalition.cores[me].epoch
+        for view in islice(self.views, 4):
+            blocks = (Block(epoch, view, h, me, bytes(32), QC(0, 0, bytes(32), 0)) for h in (1, 2))
+            signed = [self.coalition.sign(me, Proposal(each)).block for each in blocks]
+            yield Broadcast(EvidenceMessage(double_proposal(*signed)))
+        yield Alarm(0, 20 * MS)
+
+
+class GrindLeaders(ValidatorAttack):
+    """Vary an epoch's last block in order to lead views 2 and 5 of the next, and be silent then."""
+
+    def prepare(self):
+        self.ground = None
+
+    def edit(self, me, effects, now_ns):
+        core = self.coalition.cores[me]
+        if core.epoch == self.ground:
+            return [each for each in effects if message_of(each) is None]
+
+        def vary(block):
+            epoch, last = core.chain.epoch, core.ledger.parameters.epoch_blocks
+            if self.ground or block.height - epoch.root_height != last:
+                return block
+            self.ground = epoch.epoch + 1
+            for nonce in count(1):
+                operation = Operation("unbond", me, 0, nonce)
+                seed = replace(block, operations=(operation,)).id
+                draws = (digest("leader", seed, self.ground, view) for view in (2, 5))
+                if all(drawn_by_weight(epoch, draw) == me for draw in draws):
+                    break
+            return replace(block, operations=(self.coalition.sign_operation(operation),))
+
+        return with_blocks(effects, me, vary)

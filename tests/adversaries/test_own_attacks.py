@@ -5,7 +5,9 @@ from typing import Any
 
 import pytest
 
-from tests.engine.worlds import WEST, ran
+import sim
+from sim.engine.probe import Probe
+from tests.engine.worlds import MS, SECOND, WEST, ran
 
 
 def attack(name: str, ids: list[int]) -> list[dict[str, Any]]:
@@ -47,3 +49,35 @@ def test_validators_of_low_ids_cannot_crowd_out_an_operation(tmp_path: Path) -> 
     )
     stakes = [row["stake"] for row in run.rows("validators", validator=6)]
     assert max(stakes) - min(stakes) == 1_000
+
+
+@pytest.mark.parametrize(("fair", "most_s"), [(None, 9), ({}, 6)])
+def test_one_validator_cannot_keep_half_of_the_others_from_a_certificate(
+    fair: Any, most_s: int
+) -> None:
+    changes = {"agents": None, "operations": [], "expect": [], "duration": "14 s"}
+    regions = ["aws:us-gov-west-1", "aws:us-gov-east-1", "az:usgovtexas", "az:usgovvirginia"]
+    changes |= {"validators": {"count": 20, "placement": [*regions, "aws:eu-central-1"]}}
+    changes |= {"consensus.fair_queueing": fair, "adversaries": attack("UseUpPulls", [3])}
+    metrics = Probe(sim.load_scenario("designs/repaired", changes)).run().metrics
+    assert 4 * SECOND < metrics["longest_commit_gap_ns"] < most_s * SECOND
+
+
+def test_identities_without_stake_cannot_crowd_out_evidence(tmp_path: Path) -> None:
+    double = {"kind": "double_vote", "nodes": {"ids": [3]}, "start": "100 ms", "end": "200 ms"}
+    run = ran(
+        tmp_path,
+        duration="1 s",
+        validators={"count": 4, "candidates": {"placement": {WEST: 3}}},
+        consensus={"max_block_evidence": 1},
+        adversaries=[double, *attack("AccuseThemselves", [4, 5, 6])],
+    )
+    assert run.rows("evidence", event="punished", offender=3)
+
+
+def test_the_last_leader_of_an_epoch_can_choose_to_fail_views_of_the_next(tmp_path: Path) -> None:
+    """No defence prevents this. The Findings state it."""
+    sections = {"duration": "4 s", "validators": {"count": 10}}
+    consensus = {"timer_base": "200 ms", "leader": "weighted"}
+    run = ran(tmp_path, **sections, consensus=consensus, adversaries=attack("GrindLeaders", [3]))
+    assert run.metric("longest_commit_gap_ns") > 4 * 200 * MS

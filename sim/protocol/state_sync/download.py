@@ -169,7 +169,11 @@ class Download:
         under_way = [request for request, _ in self.asked.values()]
         wanted = (request for request in self._wanted() if request not in under_way)
         for request in islice(wanted, min(len(self._idle), PARALLEL_CHUNKS - len(under_way))):
-            peer = next((peer for peer in self._idle if self._holds(peer, request)), None)
+            holders = (peer for peer in self._idle if self._holds(peer, request))
+            if self._parameters.sync_by_weight:
+                peer = max(holders, key=self._own.weights.weights.__getitem__, default=None)
+            else:
+                peer = next(holders, None)
             if peer is None:
                 break
             del self._idle[peer]

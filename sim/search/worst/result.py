@@ -448,8 +448,8 @@ def scope_of(
     tried = (
         f"{plural(len(strategy.tried), 'attack')} on {count} validators, each for up to "
         f"{blocks} blocks; {plural(len(used), 'run')} and {clock(sum(o.cpu_s for o in used))} of "
-        f"CPU time in all. Kinds: {kinds or 'none'}."
-    )
+        "CPU time in all."
+    ) + (f" Kinds: {kinds}." if kinds else "")
     if any(each.plan == LISTED for each in strategy.tried):
         stake = share_text((strategy.request.stake_ppm or space.listed.stake_ppm) / PPM)
         tried += f" The first was the scenario's own, with {stake} of the stake."

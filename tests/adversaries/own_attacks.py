@@ -77,7 +77,7 @@ class UseUpPulls(ValidatorAttack):
     timer_ns: int = 2_000 * MS
 
     def prepare(self):
-        self.hidden, self.has_struck = None, False
+        self.hidden, self.is_armed = None, False
 
     def change(self, me, effect, now_ns):
         core, message = self.coalition.cores[me], message_of(effect)
@@ -93,8 +93,8 @@ class UseUpPulls(ValidatorAttack):
     def receive(self, me, event, now_ns):
         if self.hidden is None:
             return None
-        if isinstance(getattr(event, "message", None), TimeoutMessage) and not self.has_struck:
-            self.has_struck = True
+        if isinstance(getattr(event, "message", None), TimeoutMessage) and not self.is_armed:
+            self.is_armed = True
             return [Alarm("show", self.timer_ns * 4 // 10), Alarm("hold", self.timer_ns * 7 // 10)]
         return []
 

@@ -57,7 +57,7 @@ def test_one_validator_cannot_keep_half_of_the_others_from_a_certificate(
 ) -> None:
     changes = {"agents": None, "operations": [], "expect": [], "duration": "14 s"}
     regions = ["aws:us-gov-west-1", "aws:us-gov-east-1", "az:usgovtexas", "az:usgovvirginia"]
-    changes |= {"validators": {"count": 20, "placement": [*regions, "aws:eu-central-1"]}}
+    changes |= {"validators.count": 20, "validators.placement": [*regions, "aws:eu-central-1"]}
     changes |= {"consensus.fair_queueing": fair, "adversaries": attack("UseUpPulls", [3])}
     metrics = Probe(sim.load_scenario("designs/repaired", changes)).run().metrics
     assert 4 * SECOND < metrics["longest_commit_gap_ns"] < most_s * SECOND

@@ -354,6 +354,8 @@ def _remove_other_answer(folder: Path, request: dict[str, Any]) -> None:
 def stored_study(folder: Path, scenario: Scenario) -> Run | None:
     """Return the study of a scenario that this version of the code has stored there, or None."""
     for path in sorted(folder.glob("*/manifest.json")):
+        if path.parent.is_symlink():
+            continue
         with suppress(RunError):
             run = open_run(path.parent)
             is_same = run.manifest["scenario"]["digest"] == scenario.digest
@@ -361,7 +363,7 @@ def stored_study(folder: Path, scenario: Scenario) -> Run | None:
             is_same = is_same and _digests(run) == _digests(scenario)
             if run.state != "complete" and run.manifest["platform"]["core"] != core():
                 continue  # Compiled validators cannot read the checkpoints of interpreted ones.
-            if is_same and run.state != "running" and not path.parent.is_symlink():
+            if is_same and run.state != "running":
                 return run
     return None
 

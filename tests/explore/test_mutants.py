@@ -94,14 +94,14 @@ def test_every_mutant_loads_and_keeps_the_lines_of_the_original(protocol):
 def test_the_search_of_a_mutant_has_the_right_outcome(tmp_path, change, outcome, finding):
     mutator = mutator_of(tmp_path, PROTOCOL[: PROTOCOL.index("class")] + "class Mine(Simplex): ...")
     [mutant] = [each for each in mutator.mutants() if each.change == change]
-    found = scoring._search(scoring._Job({"kind": own_kind(mutant.sources, "Mine")}, 1, 120))
+    found = scoring._search(scoring._MutantJob({"kind": own_kind(mutant.sources, "Mine")}, 1, 120))
     assert (found.outcome, found.finding) == (outcome, finding)
 
 
 def test_a_mutant_in_an_endless_loop_does_not_hold_up_the_others(monkeypatch):
     monkeypatch.setattr(scoring, "_HANGS_AFTER_S", 0.1)
     text = PROTOCOL.replace("super().start()", "while True: pass").encode()
-    job = scoring._Job({"kind": own_kind((("mine.py", text),), "Mine")}, 1, 0.1)
+    job = scoring._MutantJob({"kind": own_kind((("mine.py", text),), "Mine")}, 1, 0.1)
     assert scoring._search(job).outcome == "raises an exception"
 
 

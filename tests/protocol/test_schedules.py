@@ -5,8 +5,12 @@ How it searches is in `schedule_play`; `python -m tests.protocol.schedules` runs
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
+from sim.protocol.pacemaker import ConsensusParameters
+from sim.protocol.sync import ANYTHING, Sync
 from tests.protocol.schedule_plants import PLANTS
 from tests.protocol.schedule_play import Schedule, Setup, Step, Terms, draw, run, shrink
 from tests.protocol.schedules import first_failure, main, search
@@ -33,10 +37,15 @@ def test_no_schedule_breaks_an_invariant() -> None:
     assert seen["accused", "double_vote"] > 10
 
 
-def test_two_who_lack_one_block_do_not_ask_only_each_other_for_ever(monkeypatch) -> None:
+def test_two_who_lack_one_block_do_not_ask_only_each_other_for_ever() -> None:
     assert run(draw(1, 95_801)).broken is None
-    monkeypatch.setattr("sim.protocol.sync._USELESS_REQUESTS", 10**9)
-    assert run(draw(1, 95_801)).broken.what == "bound"
+    epoch, final = SimpleNamespace(epoch=1, root_height=0), SimpleNamespace(height=0)
+    chain = SimpleNamespace(epoch=epoch, tree=SimpleNamespace(final=final))
+    sync, requests = Sync(0, ConsensusParameters(timer_base_ns=10)), []
+    for now_ns in range(0, 50, 10):
+        for peer in (1, 2):  # Validator 1 is always first, and never answers.
+            sync.ask(peer, ANYTHING, chain, now_ns, requests)
+    assert [each.peer for each in requests] == [1] * 5 + [2]
 
 
 def test_one_that_lost_its_seat_while_cut_off_is_offered_a_snapshot() -> None:

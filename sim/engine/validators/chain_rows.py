@@ -8,6 +8,7 @@ module only records; the monitors check invariants.
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -427,9 +428,9 @@ class ChainRows:
             certified_ns=record.certified_ns,
             committed_ns=record.committed_ns,
             quorum_committed_ns=record.quorum_ns,
-            transactions=_transactions(block),
+            transactions=_clamped(_transactions(block)),
             batches=len(block.payload),
-            payload_bytes=sum(ref.size_bytes for ref in block.payload),
+            payload_bytes=_clamped(sum(ref.size_bytes for ref in block.payload)),
             size_bytes=record.size_bytes,
             operations=len(block.operations),
             late_votes=len(block.attendance),
@@ -690,6 +691,11 @@ def _committed_late(record: _BlockRecord, now_ns: int) -> None:
         record.committed_ns, record.passed_as = now_ns, "orphaned"
         if record.certified_ns < 0:
             record.certified_ns = record.certified_late_ns
+
+
+def _clamped(claimed: int) -> int:
+    """Return the nearest number that a table holds. An attacker's block may claim any amount."""
+    return max(-sys.maxsize, min(claimed, sys.maxsize))
 
 
 def _transactions(block: Block) -> int:

@@ -81,3 +81,8 @@ def test_the_last_leader_of_an_epoch_can_choose_to_fail_views_of_the_next(tmp_pa
     consensus = {"timer_base": "200 ms", "leader": "weighted"}
     run = ran(tmp_path, **sections, consensus=consensus, adversaries=attack("GrindLeaders", [3]))
     assert run.metric("longest_commit_gap_ns") > 4 * 200 * MS
+
+
+def test_the_answer_says_that_a_victim_was_slashed_for_downtime(tmp_path: Path) -> None:
+    run = sim.run("threats/framing_by_downtime", tmp_path, progress=False)
+    assert "stake was slashed for downtime" in " ".join(str(run).split())

@@ -119,8 +119,9 @@ def export_plans(
         sim.export.deploy.plans.PlanRefused: The plans failed their checks, and were not written.
     """
     loaded, folder = load_scenario(scenario), Path(out)
-    limits = None if run is None else stored_limits(loaded, open_run(run))
-    rates = None if run is None else stored_rates(open_run(run))
+    stored = None if run is None else open_run(run)
+    limits = None if stored is None else stored_limits(loaded, stored)
+    rates = None if stored is None else stored_rates(stored)
     try:
         whole, written = plans.deployment(loaded, rates), plans.write(loaded, folder, rates)
     except (FileExistsError, ValueError) as error:

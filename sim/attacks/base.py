@@ -189,7 +189,7 @@ class ValidatorAttack:
     @property
     def has_struck(self) -> bool:
         """Whether the attack has begun in a running attacker and awaits no condition of its own."""
-        return self.has_begun
+        return self.__has_begun
 
     def is_dormant(self, me: int) -> bool:
         """Return whether the attack's own plan makes attacker `me` behave honestly for now.
@@ -219,8 +219,13 @@ class ValidatorAttack:
     def join(self, coalition: Coalition) -> None:
         """Bind the attack to its coalition before the run starts."""
         self.coalition = coalition
-        self.has_begun = False
+        # The two underscores keep this apart from the attributes of users' attacks.
+        self.__has_begun = False
         self.prepare()
+
+    def note_begun(self) -> None:
+        """Record that the attack's time has come in a running attacker."""
+        self.__has_begun = True
 
     def prepare(self) -> None:
         """Create the attributes that hold the attack's state during a run."""

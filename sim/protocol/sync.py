@@ -107,6 +107,7 @@ class Sync:
         out.append(RequestBlocks(peer, wanted, floor, chain.epoch.epoch))
 
     def _draw_later(self, chain: Chain, out: list[Effect]) -> None:
+        """Start the timer for `ask_by_weight`, if that option is on and the timer is idle."""
         if self._by_weight and not self._is_drawing:
             self._is_drawing = True
             out.append(SetTimer((chain.epoch.epoch, 0, SYNC_TIMER), self._draw_ns))

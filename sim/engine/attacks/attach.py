@@ -170,7 +170,7 @@ class AttackedCore:
         for rank, timed in enumerate(self._attacks):
             acts = timed.is_on(me, now_ns)
             if acts:
-                timed.attack.has_begun = True
+                timed.attack.note_begun()
                 acts = timed.trigger is None or timed.trigger(core, core.epoch, core.view)
             if not acts:
                 timed.strikes.note(me, False, now_ns)

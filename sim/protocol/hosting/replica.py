@@ -139,7 +139,7 @@ class Replica:
         return quorum
 
     def _follow(self, voters: Electorate) -> None:
-        """Give the rules the quorum, the leaders and the weights of a validator set."""
+        """Switch to the validator set `voters`, with its quorum, leader schedule and weights."""
         if voters is not self.heard.current:
             self.heard.current, rules = voters, self.rules
             rules.quorum, rules.leader, rules.weight = voters.quorum, voters.leader, voters.weight

@@ -13,6 +13,8 @@ quorum: {adaptive: false}
 # A dead leader would otherwise cost two views each time that it is drawn.
 consensus:
   leader_reputation: {}
+  # The last leader of an epoch could otherwise choose the leaders of the next.
+  leader_seed: vrf
   # A few identities with the minimum stake could otherwise use up the CPU of the next leaders.
   fair_queueing: {}
   shut_out: 10 s

@@ -126,7 +126,8 @@ class StakeGrinding(ValidatorAttack):
     attackers would lead. The closing view counts as much as all others together, because its leader
     can grind again. The attackers thus get the best of `tries` schedules, at the cost of one
     operation in a block, and are not convicted. Under `round_robin` they can choose the offset of
-    the rotation; under `weighted` the id affects every view.
+    the rotation; under `weighted` the id affects every view. With `consensus.leader_seed: vrf` the
+    attack has no effect.
     """
 
     kind: Literal["stake_grinding"]
@@ -145,12 +146,12 @@ class StakeGrinding(ValidatorAttack):
             return block
         ledger.apply(block)
         following = ledger.next_epoch(block).parameters
-        best, chosen = self._score(following, block.id, core.parameters.leader), block
+        best, chosen = self._score(following, following.beacon, core.parameters.leader), block
         for attempt in range(self.tries):
             nonce = _FAR_NONCE + mix(self.coalition.key, block.view, attempt) % _FAR_NONCE
             idle = Operation("unjail", me, 0, nonce)
             tried = replace(block, operations=(*block.operations, idle), signature=b"")
-            score = self._score(following, tried.id, core.parameters.leader)
+            score = self._score(following, ledger.beacon(tried), core.parameters.leader)
             if score > best:
                 best, chosen = score, tried
         if chosen is block:
@@ -161,7 +162,7 @@ class StakeGrinding(ValidatorAttack):
     def _score(self, epoch: EpochParameters, beacon: bytes, kind: str) -> int:
         """Count the views that attackers would lead, with a bonus of one epoch for the last
         view."""
-        trial = replace(epoch, root=beacon, beacon=beacon, memo={})
+        trial = replace(epoch, beacon=beacon, memo={})
         length = next(iter(self.coalition.cores.values())).ledger.parameters.epoch_blocks
         led = [self.coalition.owns(leader(trial, view, kind)) for view in range(1, length + 1)]
         return sum(led) + length * led[-1]

@@ -41,6 +41,7 @@ from sim.protocol.ledger_state import (
 )
 from sim.protocol.membership import approach, seated
 from sim.protocol.multi_signature import members
+from sim.protocol.pacemaker import vrf_output
 from sim.protocol.reputation_tracker import Activity
 from sim.protocol.stake_manager import StakeState
 from sim.protocol.types import (
@@ -206,6 +207,12 @@ class Ledger:
             self._committed[block.id] = found
         return found
 
+    def beacon(self, root: Block) -> bytes:
+        """Return the seed of the leaders of the epoch that starts at `root`."""
+        if self.parameters.seed_by_vrf and root.height:
+            return vrf_output(self.genesis_block.id, root.proposer, root.epoch, root.view)
+        return root.id
+
     def next_epoch(self, root: Block) -> NextEpoch:
         """Return the parameters of the epoch that starts at `root`, and any change of level.
 
@@ -216,7 +223,7 @@ class Ledger:
             state = self._states[root.id]
             if state.root != root.id:
                 raise ValueError(f"block at height {root.height} closes no epoch")
-            found = self._epochs[root.id] = _pin(state)
+            found = self._epochs[root.id] = _pin(state, self.beacon(root))
             if len(self._epochs) > _EPOCHS_KEPT:
                 del self._epochs[next(iter(self._epochs))]
             if len(self._epochs) > _EPOCHS_REMEMBERED:
@@ -521,15 +528,13 @@ def _activities(
     ]
 
 
-def _pin(state: LedgerState) -> NextEpoch:
+def _pin(state: LedgerState, beacon: bytes) -> NextEpoch:
     """Return the parameters of the epoch that starts at this state."""
     books, root = state.books, state.root
     old, new, table = books.old_level, books.level.level, books.weights
     quorum = quorum_weight(table.total, new)
     join = table.total - quorum
-    pinned = EpochParameters(
-        state.epoch, root, state.root_height, table, new, quorum, join, beacon=root
-    )
+    pinned = EpochParameters(state.epoch, root, state.root_height, table, new, quorum, join, beacon)
     change = LevelChanged(state.epoch, old, new, books.level_reason) if new != old else None
     return NextEpoch(pinned, change)
 

@@ -33,6 +33,7 @@ class LedgerParameters:
       gain in one epoch (`membership.py`). None means no limit.
     - `leader_window` is the number of blocks in which a leader must have voted
       (`leader_reputation.py`). With 0, every member leads.
+    - `seed_by_vrf` says whether `vrf_output` seeds an epoch's leaders, instead of a block's id.
     """
 
     stake: StakeParameters
@@ -43,6 +44,7 @@ class LedgerParameters:
     max_seats: int | None = None
     max_join_ppm: int | None = None
     leader_window: int = 0
+    seed_by_vrf: bool = False
     weights: WeightParameters = field(default_factory=WeightParameters)
     quorum: QuorumParameters = field(default_factory=QuorumParameters)
     reputation: ReputationParameters = field(default_factory=ReputationParameters)

@@ -112,6 +112,11 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
     return drawn_by_weight(parameters, digest("leader", parameters.beacon, parameters.epoch, view))
 
 
+def vrf_output(genesis: bytes, who: ValidatorId, epoch: int, view: int) -> bytes:
+    """Stand in for a validator's verifiable random function, which has one output for each view."""
+    return digest("vrf", genesis, who, epoch, view)
+
+
 def drawn_by_weight(parameters: EpochParameters, draw: bytes) -> ValidatorId:
     """Return the member that the random bytes `draw` select, in proportion to its weight."""
     sums: tuple[int, ...] | None = parameters.memo.get("cumulative")

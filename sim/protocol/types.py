@@ -343,7 +343,7 @@ class EpochParameters:
     join: int
     """The weight of timeouts above which other validators join in: W - quorum."""
     beacon: bytes
-    """The id of a committed block, which seeds the leader schedule and the broadcast order."""
+    """The seed of the leader schedule; see `Ledger.beacon`."""
     memo: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
     """A cache of leaders and validation results. They are pure, so validators can share it."""
 

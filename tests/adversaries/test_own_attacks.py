@@ -59,6 +59,8 @@ def test_one_validator_cannot_keep_half_of_the_others_from_a_certificate(
     regions = ["aws:us-gov-west-1", "aws:us-gov-east-1", "az:usgovtexas", "az:usgovvirginia"]
     changes |= {"validators.count": 20, "validators.placement": [*regions, "aws:eu-central-1"]}
     changes |= {"consensus.fair_queueing": fair, "adversaries": attack("UseUpPulls", [3])}
+    # With this seed of the leaders, the attacker leads early.
+    changes |= {"consensus.leader_seed": "block"}
     metrics = Probe(sim.load_scenario("designs/repaired", changes)).run().metrics
     assert 4 * SECOND < metrics["longest_commit_gap_ns"] < most_s * SECOND
 
@@ -76,11 +78,19 @@ def test_identities_without_stake_cannot_crowd_out_evidence(tmp_path: Path) -> N
 
 
 def test_the_last_leader_of_an_epoch_can_choose_to_fail_views_of_the_next(tmp_path: Path) -> None:
-    """No defence prevents this. The Findings state it."""
     sections = {"duration": "4 s", "validators": {"count": 10}}
     consensus = {"timer_base": "200 ms", "leader": "weighted"}
     run = ran(tmp_path, **sections, consensus=consensus, adversaries=attack("GrindLeaders", [3]))
     assert run.metric("longest_commit_gap_ns") > 4 * 200 * MS
+
+
+@pytest.mark.parametrize(("seed", "least", "most"), [("block", 0.25, 1), ("vrf", 0.09, 0.2)])
+def test_a_grinder_leads_only_its_seventh_if_a_vrf_seeds_the_leaders(
+    seed: str, least: float, most: float, tmp_path: Path
+) -> None:
+    scenario = sim.load_scenario("threats/stake_grinding", {"consensus.leader_seed": seed})
+    proposers = sim.run(scenario, tmp_path, progress=False).table("blocks").collect()["proposer"]
+    assert least < (proposers == 6).mean() < most
 
 
 def test_the_answer_says_that_a_victim_was_slashed_for_downtime(tmp_path: Path) -> None:

@@ -14,6 +14,8 @@ duration: 4 s
 consensus: {timer_base: 300 ms, min_block_interval: 50 ms, epoch_blocks: 10, timer_backoff: 1}
 """
 OWN_SETTINGS = {
+    "vrf": "duration: 4 s\nconsensus: {timer_base: 300 ms, min_block_interval: 50 ms, "
+    "epoch_blocks: 10, leader_seed: vrf}\n",
     "late": "duration: 3 s\nconsensus: {timer_base: 5 s, min_block_interval: 50 ms}\n",
     "throttle": "duration: 6 s\nconsensus: {timer_base: 300 ms, epoch_blocks: 14}\n",
     "late_fork": "duration: 20 s\nconsensus: {timer_base: 300 ms, min_block_interval: 50 ms, "
@@ -88,6 +90,7 @@ adversaries:
     + "faults:\n- {kind: region_outage, regions: [aws:us-gov-east-1], at: 1 s}\n"
     + "- {kind: partition, groups: [{ids: [0]}], at: 1 s, until: 9 s}",
     "crash": LOCAL % 4 + "faults: [{kind: crash, nodes: {ids: [2]}, at: 500 ms}]",
+    "vrf": LOCAL % 4 + "faults: [{kind: crash, nodes: {ids: [2]}, at: 2 s}]",
     "late": LOCAL % 4
     + "faults:\n- {kind: crash, nodes: {ids: [0]}, at: 1 s}\n"
     + "- {kind: crash, nodes: {ids: [1]}, at: 2 s}",

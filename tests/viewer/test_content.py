@@ -200,8 +200,9 @@ def test_only_validators_that_are_corrupted_at_the_time_count_as_attacking(run_o
     assert weight_ppm == pytest.approx(1e6 / 7, rel=0.02)
 
 
-def test_views_without_a_proposal_name_their_scheduled_leader(run_of) -> None:
-    run = run_of("crash")
+@pytest.mark.parametrize("name", ["crash", "vrf"])
+def test_views_without_a_proposal_name_their_scheduled_leader(run_of, name: str) -> None:
+    run = run_of(name)
     views = pl.DataFrame(read(run.view())[1]["views"])
     timed_out = views.filter(outcome=chain.OUTCOMES.index("timed out"))
     assert timed_out.height == run.table("certificates").filter(kind="timeout").collect().height

@@ -36,6 +36,7 @@ def ledger_parameters(scenario: Scenario) -> LedgerParameters:
         max_seats=ledger.max_seats,
         max_join_ppm=ledger.max_join_ppm,
         leader_window=0 if reputation is None else reputation.blocks,
+        seed_by_vrf=scenario.consensus.leader_seed == "vrf",
         weights=_filled(WeightParameters, scenario.weights),
         quorum=quorum_parameters(scenario),
         reputation=_reputation_parameters(scenario),

@@ -12,7 +12,7 @@ import polars as pl
 
 from sim.analysis.formatting import plural
 from sim.export.viewer.source import ReplicateWindow, columns, is_near
-from sim.protocol.pacemaker import leader
+from sim.protocol.pacemaker import leader, vrf_output
 from sim.protocol.types import EpochParameters, WeightTable
 
 MOST_VIEWS = 4_000
@@ -156,6 +156,17 @@ def view_strip(
     return strip
 
 
+def _beacon(source: ReplicateWindow, root: str) -> bytes:
+    """Return the seed of the leaders of the epoch that starts at the block `root`."""
+    if source.data.scenario.consensus.leader_seed == "vrf":
+        genesis = bytes.fromhex(source.epochs.sort("epoch")["root"][0])
+        last = source.table("blocks").filter(block=root).select("proposer", *_KEY).collect()
+        # The genesis block has no row, and seeds the first epoch itself.
+        if last.height:
+            return vrf_output(genesis, *last.row(0))
+    return bytes.fromhex(root)
+
+
 def _add_scheduled_leaders(source: ReplicateWindow, strip: dict[str, list[Any]]) -> None:
     """Fill in the leaders of views without a proposal, from the main protocol's schedule."""
     scenario = source.data.scenario
@@ -166,7 +177,7 @@ def _add_scheduled_leaders(source: ReplicateWindow, strip: dict[str, list[Any]])
     accounts = source.table("validators").filter(pl.col("epoch").is_in(wanted)).sort("validator")
     rows = accounts.group_by("epoch").agg("weight").collect().join(source.epochs, on="epoch")
     for epoch, root, weights in rows.select("epoch", "root", "weight").iter_rows():
-        table, beacon = WeightTable(tuple(weights), sum(weights)), bytes.fromhex(root)
+        table, beacon = WeightTable(tuple(weights), sum(weights)), _beacon(source, root)
         parameters = EpochParameters(epoch, beacon, 0, table, 0, 0, 0, beacon)
         scheduled = {
             place: leader(parameters, strip["view"][place], scenario.consensus.leader)

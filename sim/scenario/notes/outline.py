@@ -45,6 +45,7 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
         protocol += (
             ["leader reputation"] if scenario.consensus.leader_reputation is not None else []
         )
+        protocol += ["leaders seeded by a VRF"] * (scenario.consensus.leader_seed == "vrf")
         protocol += ["one vote each"] * bool(scenario.weights.one_vote_each)
         protocol += ["liveness guard on"] * scenario.quorum.liveness_guard
     timer = f"view timer {DURATION.format(scenario.consensus.timer_base_ns)}"

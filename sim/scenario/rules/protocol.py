@@ -44,6 +44,7 @@ OF_DISKS = (AmnesiaCrash, SlowDisk, FailingDisk, FullDisk)
 """Faults that affect a validator's persistent state."""
 _CONSENSUS: Mapping[str, str] = {
     "epoch_blocks": "no epochs",
+    "leader_seed": "no epochs",
     "fair_queueing": "no fair queueing by stake",
     "shut_out_ns": "no rule for shutting peers out",
     "late_vote_leaders": "no attendance",

@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+import numpy as np
 import polars as pl
 
 from sim.engine.machine_use import WARM_UP_SHARE as WARM_UP_SHARE
@@ -253,7 +254,10 @@ def never_idle(
 
 
 def block_loads(account: MachineAccount, first: int | None = None) -> list[ClassLoad]:
-    """Return how full the committed blocks were, from the second `first` or the warm-up's end."""
+    """Return how full the committed blocks were, from the second `first` or the warm-up's end.
+
+    Nothing is returned if timeouts took most of that time, since their backlog fills any block.
+    """
     scenario = account.scenario
     if scenario.agents is None and scenario.clients is None:
         return []
@@ -261,10 +265,14 @@ def block_loads(account: MachineAccount, first: int | None = None) -> list[Class
     blocks = (
         account.tables("blocks")
         .filter(pl.col("status") == "committed", pl.col("proposed_ns") >= after_ns)
-        .select("transactions", "batches")
+        .select("transactions", "batches", "proposed_ns")
         .collect()
     )
     if blocks.height < 2 or not int(blocks["transactions"].sum()):
+        return []
+    gaps_ns = np.diff([after_ns, *blocks["proposed_ns"].sort(), account.ended_ns])
+    view_ns = scenario.consensus.timer_base_ns + scenario.consensus.min_block_interval_ns
+    if 2 * gaps_ns[gaps_ns > view_ns].sum() > gaps_ns.sum():
         return []
     limits = {
         "transactions": scenario.consensus.max_block_transactions,

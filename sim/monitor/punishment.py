@@ -11,6 +11,7 @@ from typing import TypeAlias
 
 from sim.monitor.base import NOBODY, Monitor, MonitorContext, OffenceRules, first, remember
 from sim.protocol.effects import Accused, Certified, Committed, Dropped, ViewChanged
+from sim.protocol.evidence import fills_block
 from sim.protocol.messages import Message, VoteMessage
 from sim.protocol.stake_manager import StakeState
 from sim.protocol.types import Block, BlockId, Vote
@@ -129,8 +130,8 @@ class EvidenceProposed(OffenceMonitor):
     """A validator that has accused an offender proposes the evidence until it is committed.
 
     When a block of an honest proposer is committed, all evidence that the proposer held must be in
-    that block or in an earlier one. Exceptions are a full block, an offence that is too old, and
-    evidence that was lost in a restart.
+    that block or in an earlier one. Exceptions are a full block, an offence that is too old or was
+    repeated in a later epoch, and evidence that was lost in a restart.
     """
 
     name = "evidence_proposed"
@@ -162,11 +163,15 @@ class EvidenceProposed(OffenceMonitor):
         ]
         for key in [key for key in held if key in self._punished]:
             del held[key]
-        if due and len(block.evidence) < self._rules.max_block_evidence:
+        if due and not fills_block(block.evidence, self._rules.max_block_evidence):
             remember(self._due, block.id, due)
 
     def _accused(self, node: int, now_ns: int, seen: Accused) -> None:
-        first(self._held[node], seen.evidence.key(), now_ns)
+        held, key = self._held[node], seen.evidence.key()
+        first(held, key, now_ns)
+        # In a full pool, this replaces the same offence of an earlier epoch.
+        for earlier in [each for each in held if each[:2] == key[:2] and each[2] < key[2]]:
+            del held[earlier]
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         block = self._first_committed(seen.block)

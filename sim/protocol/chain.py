@@ -325,10 +325,12 @@ class Chain:
         if the root does not close the epoch, and None otherwise.
         """
         root = proven_blocks(proof)[0]
+        # Check this before the block is stored. That would mark its parent as certified without
+        # raising `high_qc`, so that this validator could vote on a QC that its timeouts omit.
+        if root.height != self.epoch.root_height + self.ledger.parameters.epoch_blocks:
+            return "not_the_last_block"
         if root.id not in self.tree and self.insert(root, out, certified=True) is not None:
             return "unknown_root"
-        if not self.ledger.is_root(proof.root.id):
-            return "not_the_last_block"
         if self._finalize(proof.root.id, out):
             self._close(proof)
         return None

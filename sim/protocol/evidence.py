@@ -10,9 +10,13 @@ evidence in turn, one offender could make honest leaders propose blocks of any s
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from sim.protocol.types import TC, Block, Evidence, Header, Outline, Timeout, Vote, canonical
 
 KINDS = ("double_vote", "double_proposal", "stale_timeout", "tc_rule")
+OUTLINE_BYTES = 64 * 1024
+"""A leader adds no further evidence to a block once the outlines in it have this size."""
 
 
 def vote_rule(block: Block | Outline) -> str | None:
@@ -108,6 +112,12 @@ def _check_stale_timeout(evidence: Evidence, vote: Vote, block: Outline) -> str 
 
 def _speaks_of(vote: Vote, block: Outline) -> bool:
     return (vote.epoch, vote.view, vote.block) == (block.epoch, block.view, block.id)
+
+
+def fills_block(evidence: Sequence[Evidence], most: int) -> bool:
+    """Return whether a block has no room for more than this evidence, by count or by size."""
+    size = sum([len(each.voted.body) for each in evidence if each.voted is not None])
+    return len(evidence) >= most or size >= OUTLINE_BYTES
 
 
 def header_of(block: Block) -> Header:

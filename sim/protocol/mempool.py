@@ -18,6 +18,7 @@ from sim.protocol.types import Evidence, Operation, PayloadRef, ValidatorId, Vot
 # The limits apply per originator, so that no single validator can fill a pool.
 OPERATIONS_PER_VALIDATOR = 8
 EVIDENCE_PER_OFFENDER = 4
+"""This limit applies to each kind of offence."""
 VOTES_PER_VOTER = 16
 
 EvidenceKey = tuple[str, int, int, int]
@@ -136,15 +137,23 @@ class Mempool:
         self.operations[key] = operation
         return None
 
-    def add_evidence(self, evidence: Evidence) -> str | None:
-        """Queue evidence once per offence, or return why not: known or full."""
+    def add_evidence(self, evidence: Evidence, out: list[Effect]) -> bool:
+        """Queue evidence once per offence, and return whether it was queued now.
+
+        An offender must not be able to fill its places with evidence that is about to expire, or
+        that costs it little. So each kind has its own places, in which the later epoch wins.
+        """
         key = evidence.key()
         if key in self.evidence:
-            return "known"
-        if sum(1 for known in self.evidence if known[1] == key[1]) >= EVIDENCE_PER_OFFENDER:
-            return "full"
+            return False
+        rivals = [known for known in self.evidence if known[:2] == key[:2]]
+        if len(rivals) >= EVIDENCE_PER_OFFENDER:
+            out.append(Dropped("evidence", 1, "full"))
+            if min(rivals)[2] >= evidence.epoch:
+                return False
+            del self.evidence[min(rivals)]
         self.evidence[key] = evidence
-        return None
+        return True
 
     def add_vote(self, vote: Vote) -> Vote | str | None:
         """Queue a late vote.

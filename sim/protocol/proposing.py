@@ -5,11 +5,11 @@ It also decides which stake operation a full mempool gives up.
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import Any
 
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Dropped, Effect, Rejected
+from sim.protocol.evidence import fills_block
 from sim.protocol.mempool import Mempool
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.types import TC, Block, Evidence, Operation, ValidatorId, Vote
@@ -151,14 +151,21 @@ def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[E
     If there is too much, that against the most stake goes first. Identities without stake could
     otherwise accuse themselves until real evidence has expired.
     """
+    if not pool.evidence:
+        return ()
     judge = chain.ledger.check_accusation
     final = chain.tree.final.id
     for key in [k for k, e in pool.evidence.items() if judge(final, e) is not None]:
         del pool.evidence[key]
-    stake = chain.ledger.state(final).books.stake.bonded
-    keys = sorted(pool.evidence, key=lambda key: (-stake[key[1]], key))
-    chosen = islice((key for key in keys if judge(parent.id, pool.evidence[key]) is None), limit)
-    return tuple([pool.evidence[key] for key in sorted(chosen)])
+    books = chain.ledger.state(final).books
+    stake = list(books.stake.bonded)
+    for leaving in books.stake.unbonding:
+        stake[leaving.validator] += leaving.amount
+    chosen: list[Evidence] = []
+    for key in sorted(pool.evidence, key=lambda key: (-stake[key[1]], key)):
+        if not fills_block(chosen, limit) and judge(parent.id, pool.evidence[key]) is None:
+            chosen.append(pool.evidence[key])
+    return tuple(sorted(chosen, key=lambda each: each.key()))
 
 
 def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Vote, ...]:

@@ -25,6 +25,8 @@ ORPHANS = 16
 """Maximum number of proposals that are kept while their parent is fetched."""
 _USELESS_REQUESTS = 4
 """A peer is not waited for once its useless requests exceed another's by more than this."""
+_FIRST_DRAW = 16
+"""The first wait for a draw by weight is the time for a retry divided by this."""
 _PULLS = 64
 _PULLS_PER_CERTIFICATE = 3
 
@@ -37,6 +39,7 @@ class Sync:
         "_asked_ns",
         "_by_weight",
         "_draw_ns",
+        "_drawn",
         "_is_drawing",
         "_me",
         "_peer",
@@ -53,8 +56,10 @@ class Sync:
         self._me = me
         self._retry_ns = parameters.timer_base_ns
         self._by_weight = parameters.sync_by_weight
-        self._draw_ns = self._retry_ns // 4
-        """The wait before the next draw. It doubles, so that slow downloads are seldom repeated."""
+        self._draw_ns = self._retry_ns // _FIRST_DRAW
+        """The wait before the next draw. It doubles until the peer that was drawn last answers, so
+        that slow downloads are seldom repeated."""
+        self._drawn = me
         self._is_drawing = False
         """Whether the timer for `ask_by_weight` runs."""
         self._asked_ns: int | None = None
@@ -120,7 +125,7 @@ class Sync:
         for ever. They get no more of these draws than their share of the weight.
         """
         self._is_drawing, epoch = False, chain.epoch
-        peer = drawn_by_weight(epoch, digest("sync", epoch.beacon, self._me, now_ns))
+        peer = self._drawn = drawn_by_weight(epoch, digest("sync", epoch.beacon, self._me, now_ns))
         if peer != self._me and not self.paused:
             above = max(epoch.root_height, chain.tree.final.height)
             # An older certificate may be of an abandoned block, which an attacker has planted.
@@ -135,6 +140,8 @@ class Sync:
         Only that response may trigger the next request. Otherwise every duplicated response would
         double the requests.
         """
+        if sender == self._drawn:
+            self._draw_ns = self._retry_ns // _FIRST_DRAW
         earlier = bool(response.blocks) and response.blocks[0].height != self._above + 1
         if self._asked_ns is not None and (earlier or sender != self._peer):
             return False

@@ -334,6 +334,10 @@ class Validator:
             # peer that sent the first of them.
             if self._early:
                 self.sync.ask(number, ANYTHING, self.chain, self._now_ns, out)
+            if self._early and self.parameters.sync_by_weight:
+                # That peer may have lied, only to use up this timer.
+                self.sync.ask_by_weight(self.chain, self._now_ns, out)
+                out.append(SetTimer(event.timer_id, self.parameters.timer_base_ns // 2))
         elif purpose == SYNC_TIMER:
             self.sync.ask_by_weight(self.chain, self._now_ns, out)
         elif purpose == "poll":
@@ -564,6 +568,9 @@ class Validator:
             self._accuse(double_vote(result.first, result.second), out, tell=True)
         elif type(result) is RejectedVote and result.reason != "late":
             out.append(Rejected(sender, "vote", result.reason))
+            if result.reason == "stranger":
+                # It has nothing to lose, and its small vote must not cause a large broadcast.
+                return
         if self._invalid_blocks and vote.block in self._invalid_blocks:
             # The vote is for a block that the voting rule forbids.
             evidence = tc_rule(vote, self._invalid_blocks[vote.block])
@@ -766,7 +773,8 @@ class Validator:
         """
         chain = self.chain
         view = qc.view
-        if view and chain.tree.certificate(qc.block) is not None:
+        is_higher = view > chain.high_qc.view and qc.epoch == self.epoch
+        if view and not is_higher and chain.tree.certificate(qc.block) is not None:
             # The block is already certified here, so the QC adds nothing.
             return qc.epoch == self.epoch
         old = chain.epoch
@@ -1084,10 +1092,7 @@ class Validator:
         mine = evidence.offender == self.me
         if mine or self.ledger.check_accusation(self.chain.tree.final.id, evidence) is not None:
             return
-        refused = self.pool.add_evidence(evidence)
-        if refused == "full":
-            out.append(Dropped("evidence", 1, "full"))
-        elif refused is None:
+        if self.pool.add_evidence(evidence, out):
             out.append(Accused(evidence))
             if tell:
                 out.append(Broadcast(EvidenceMessage(evidence)))

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from itertools import count, islice
 
-from sim.attacks.base import Alarm, ValidatorAttack, message_of, own_vote, with_blocks
+from sim.attacks.base import Alarm, Delayed, ValidatorAttack, message_of, own_vote, with_blocks
 from sim.protocol.effects import Broadcast, Send
 from sim.protocol.events import MessageReceived
 from sim.protocol.evidence import double_proposal
@@ -18,7 +18,10 @@ from sim.protocol.messages import (
     VoteMessage,
 )
 from sim.protocol.pacemaker import drawn_by_weight
-from sim.protocol.types import QC, Block, Operation, Timeout, Vote, digest
+from sim.protocol.state_sync.messages import Chunk, ChunkRequest
+from sim.protocol.state_sync.of_chain import ChainSource
+from sim.protocol.state_sync.server import offer
+from sim.protocol.types import QC, Block, Evidence, Operation, Outline, Timeout, Vote, digest
 
 MS = 1_000_000
 
@@ -124,6 +127,54 @@ class AccuseThemselves(ValidatorAttack):
             signed = [self.coalition.sign(me, Proposal(each)).block for each in blocks]
             yield Broadcast(EvidenceMessage(double_proposal(*signed)))
         yield Alarm(0, 20 * MS)
+
+
+class AccuseThemselvesAtLength(ValidatorAttack):
+    """Send proofs of 60 kB that the attackers have voted against the voting rule."""
+
+    def prepare(self):
+        self.views = count(1_000)
+
+    def begin(self, me, now_ns):
+        epoch, root = self.coalition.cores[me].epoch, bytes(32)
+        for view in islice(self.views, 4):
+            block = Outline(epoch, view, 1, me, root, QC(epoch, 0, root, 0), None, bytes(60_000))
+            vote = self.coalition.sign(me, VoteMessage(Vote(epoch, view, block.id, me))).vote
+            yield Broadcast(EvidenceMessage(Evidence("tc_rule", me, epoch, view, (vote,), block)))
+
+
+class VoteForInvalidBlock(ValidatorAttack):
+    """Show the next leader a block that breaks the voting rule, and have all attackers vote."""
+
+    def begin(self, me, now_ns):
+        core, root = self.coalition.cores[me], bytes(32)
+        view = next((v for v in range(20, 60) if core.leader(v) == me != core.leader(v + 1)), 0)
+        if not view:
+            return
+        block, collector = Block(1, view, 1, me, root, QC(0, 0, root, 0)), core.leader(view + 1)
+        yield Send(collector, Proposal(block))
+        for voter in self.coalition.members:
+            vote = self.coalition.sign(voter, VoteMessage(Vote(1, view, block.id, voter)))
+            yield Delayed(Send(collector, vote), 20 * MS)
+
+
+class SendEmptyChunks(ValidatorAttack):
+    """Offer validator 6 a snapshot again and again, and answer with empty chunks after 100 ms."""
+
+    def begin(self, me, now_ns):
+        return [Alarm(None, 1)]
+
+    def on_alarm(self, me, token, now_ns):
+        core = self.coalition.cores[me]
+        again = Send(6, offer(ChainSource(core.chain), 0, core.parameters))
+        return (
+            [again, Alarm(None, 20 * MS)] if token is None else [Send(6, Chunk(token, b"")), again]
+        )
+
+    def receive(self, me, event, now_ns):
+        if isinstance(getattr(event, "message", None), ChunkRequest):
+            return [Alarm(event.message, 100 * MS)]
+        return None
 
 
 class GrindLeaders(ValidatorAttack):

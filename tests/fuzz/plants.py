@@ -42,8 +42,8 @@ Patch = pytest.MonkeyPatch
 def lost_evidence(patch: Patch) -> None:
     """Who accuses keeps no evidence to propose."""
 
-    def add(self: Mempool, evidence: Evidence) -> str | None:
-        return "known" if evidence.key() in self.evidence else None
+    def add(self: Mempool, evidence: Evidence, out: list) -> bool:
+        return evidence.key() not in self.evidence
 
     patch.setattr(Mempool, "add_evidence", add)
 

@@ -14,6 +14,7 @@ from sim.protocol.effects import (
     Rejected,
     RequestBlocks,
     Send,
+    SetTimer,
 )
 from sim.protocol.events import MessageReceived, OperationSubmitted, TimerFired
 from sim.protocol.gate import Refused, root_certificate
@@ -237,6 +238,21 @@ def test_a_proof_of_a_block_that_is_not_the_last_opens_nothing() -> None:
     assert core.epoch == 1
 
 
+def test_such_a_proof_leaves_no_certificate_above_the_highest() -> None:
+    """Else the validator could vote on that QC, time out without it, and be convicted."""
+    network = Network(4, ledger=rules(epoch_blocks=50)).start()
+    network.run(20_000 * MS, stop=lambda: len(network.chains[0]) > 8)
+    tree = network.validators[0].chain.tree
+    parent, root, last = tree.path(tree.final.id, 0, 3)[:3]
+    late = Network(4, ledger=rules(epoch_blocks=50)).start().validators[1]
+    proof = EpochProof(root, (last,), tree.certificate(last.id))
+    for message in (Proposal(parent), EpochProofMessage(proof)):
+        late.handle(MessageReceived(0, message), 0)
+    assert parent.id in late.chain.tree
+    assert late.chain.certificate(parent.id) is None
+    assert late.chain.high_qc.view == 0
+
+
 def test_a_proof_of_an_earlier_block_of_a_closed_epoch_is_no_conflict() -> None:
     """True blocks and certificates, put together as if the epoch had ended sooner."""
     network, closing = closing_proof()
@@ -266,6 +282,17 @@ def test_a_message_of_the_next_epoch_waits_for_the_proof() -> None:
     timer = next(e for e in effects if hasattr(e, "timer_id"))
     effects = fresh.handle(TimerFired(timer.timer_id), timer.delay_ns)
     assert [e.peer for e in effects if isinstance(e, RequestBlocks)] == [0]
+
+
+def test_a_false_message_of_the_next_epoch_does_not_use_up_the_request_for_the_proof() -> None:
+    network = Network(7, parameters=settings(sync_by_weight=True)).start()
+    core, asked = network.validators[2], set()
+    effects = core.handle(MessageReceived(0, TimeoutMessage(Timeout(2, 1, 0, bytes(32), 0))), 0)
+    for now_ns in range(0, 10_000 * MS, 1_000 * MS):
+        early = (e for e in effects if isinstance(e, SetTimer) and e.timer_id[2] == "early")
+        effects = core.handle(TimerFired(next(early).timer_id), now_ns)
+        asked |= {e.peer for e in effects if isinstance(e, RequestBlocks)}
+    assert len(asked) > 3
 
 
 def test_a_root_certificate_is_good_for_the_epochs_own_root_only() -> None:

@@ -98,12 +98,17 @@ def test_operations_are_bounded_by_validator_and_in_all() -> None:
 
 
 def test_evidence_is_kept_once_a_key() -> None:
-    mempool = pool()
+    mempool, out = pool(), []
     for view in range(EVIDENCE_PER_OFFENDER):
-        assert mempool.add_evidence(Evidence("double_vote", 1, 1, view)) is None
-    assert mempool.add_evidence(Evidence("double_vote", 1, 1, 0)) == "known"
-    assert mempool.add_evidence(Evidence("double_vote", 1, 1, 9)) == "full"
-    assert mempool.add_evidence(Evidence("double_vote", 2, 1, 9)) is None, "another offender"
+        assert mempool.add_evidence(Evidence("double_vote", 1, 1, view), out)
+    assert not mempool.add_evidence(Evidence("double_vote", 1, 1, 0), out)
+    assert not out
+    assert not mempool.add_evidence(Evidence("double_vote", 1, 1, 9), out)
+    assert len(out) == 1
+    assert mempool.add_evidence(Evidence("tc_rule", 1, 1, 9), out), "another kind"
+    assert mempool.add_evidence(Evidence("double_vote", 1, 2, 0), out), "a later epoch"
+    assert ("double_vote", 1, 1, 0) not in mempool.evidence
+    assert mempool.add_evidence(Evidence("double_vote", 2, 1, 9), out), "another offender"
 
 
 def test_a_conflicting_late_vote_is_given_back_and_the_oldest_gives_way() -> None:

@@ -11,9 +11,10 @@ another one after `patience_ns`. Either way, a faulty peer only costs time.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterator
 from hashlib import sha256
-from itertools import chain, islice
+from itertools import accumulate, chain, islice
 from typing import Any, Final, NamedTuple
 
 from sim.protocol.effects import Effect, FellBehind, Rejected, Send, SetTimer
@@ -34,7 +35,7 @@ from sim.protocol.state_sync.messages import (
     SnapshotRequest,
 )
 from sim.protocol.state_sync.server import application_chunk, application_chunks
-from sim.protocol.types import QC, Block, EpochParameters, ValidatorId
+from sim.protocol.types import QC, Block, EpochParameters, ValidatorId, digest
 
 TIMER = "(download)"
 """The purpose of the timer on which a download checks for silent peers."""
@@ -169,11 +170,7 @@ class Download:
         under_way = [request for request, _ in self.asked.values()]
         wanted = (request for request in self._wanted() if request not in under_way)
         for request in islice(wanted, min(len(self._idle), PARALLEL_CHUNKS - len(under_way))):
-            holders = (peer for peer in self._idle if self._holds(peer, request))
-            if self._parameters.sync_by_weight:
-                peer = max(holders, key=self._own.weights.weights.__getitem__, default=None)
-            else:
-                peer = next(holders, None)
+            peer = self._holder(request, now_ns)
             if peer is None:
                 break
             del self._idle[peer]
@@ -184,6 +181,17 @@ class Download:
             out.append(Send(peer, request))
         if self._progressed and not self.asked:
             self._request_offers(out)
+
+    def _holder(self, request: ChunkRequest, now_ns: int) -> ValidatorId | None:
+        """Return the idle peer to ask for a chunk: the next in turn, or one drawn by weight."""
+        holders = (peer for peer in self._idle if self._holds(peer, request))
+        if not self._parameters.sync_by_weight:
+            return next(holders, None)
+        # Peers without weight count as 1, so that they are asked if nobody else has the chunk.
+        peers, weights = list(holders), self._own.weights.weights
+        sums = list(accumulate([weights[peer] or 1 for peer in peers]))
+        draw = int.from_bytes(digest("holder", self._me, now_ns, *request))
+        return peers[bisect_right(sums, draw % sums[-1])] if peers else None
 
     def _wanted(self) -> Iterator[ChunkRequest]:
         """Return the requests for the missing chunks of the first part that is incomplete."""

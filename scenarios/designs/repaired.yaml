@@ -18,8 +18,11 @@ consensus:
   # A few identities with the minimum stake could otherwise use up the CPU of the next leaders.
   fair_queueing: {}
   shut_out: 10 s
-# A few hundred agents could otherwise fill the gateways' uplinks with large transactions.
-agents: {admission: {per_agent: {}}}
+agents:
+  # A few hundred agents could otherwise fill the gateways' uplinks with large transactions.
+  admission: {per_agent: {}}
+  # One gateway could otherwise stall the chain by sending its batches slowly to a third of the voters.
+  pull_after: 100 ms
 
 expect:
   - safety: held

@@ -7,7 +7,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
-from tests.engine.worlds import MS, SECOND, WEST, ran
+from tests.engine.worlds import AGENTS, MS, SECOND, WEST, ran
 
 
 def attack(name: str, ids: list[int]) -> list[dict[str, Any]]:
@@ -65,16 +65,81 @@ def test_one_validator_cannot_keep_half_of_the_others_from_a_certificate(
     assert 4 * SECOND < metrics["longest_commit_gap_ns"] < most_s * SECOND
 
 
-def test_identities_without_stake_cannot_crowd_out_evidence(tmp_path: Path) -> None:
-    double = {"kind": "double_vote", "nodes": {"ids": [3]}, "start": "100 ms", "end": "200 ms"}
+@pytest.mark.parametrize("unbonded", [1, 1_000_000])
+def test_identities_without_stake_cannot_crowd_out_evidence(unbonded: int, tmp_path: Path) -> None:
+    double = {"kind": "double_vote", "nodes": {"ids": [3]}, "start": "300 ms", "end": "400 ms"}
     run = ran(
         tmp_path,
         duration="1 s",
-        validators={"count": 4, "candidates": {"placement": {WEST: 3}}},
+        validators={"count": 5, "candidates": {"placement": {WEST: 3}}},
         consensus={"max_block_evidence": 1},
-        adversaries=[double, *attack("AccuseThemselves", [4, 5, 6])],
+        operations=[{"kind": "unbond", "validator": 3, "amount": unbonded, "at": "0 s"}],
+        adversaries=[double, *attack("AccuseThemselves", [5, 6, 7])],
     )
     assert run.rows("evidence", event="punished", offender=3)
+
+
+def test_long_evidence_is_spread_over_blocks(tmp_path: Path) -> None:
+    validators = {"count": 4, "candidates": {"placement": {WEST: 2}}}
+    attackers = attack("AccuseThemselvesAtLength", [4, 5])
+    run = ran(tmp_path, duration="1 s", validators=validators, adversaries=attackers)
+    assert len(run.rows("evidence", event="punished")) == 8
+    assert max(row["size_bytes"] for row in run.rows("blocks")) < 3 * 60_000
+    assert run.verdict == "met"
+
+
+def test_a_vote_without_weight_causes_no_broadcast_of_evidence(tmp_path: Path) -> None:
+    validators = {"count": 7, "candidates": {"placement": {WEST: 2}}}
+    attackers = attack("VoteForInvalidBlock", [0, 7, 8])
+    run = ran(tmp_path, duration="500 ms", validators=validators, adversaries=attackers)
+    assert {row["offender"] for row in run.rows("evidence")} == {0}
+
+
+def test_the_heaviest_peers_cannot_keep_a_validator_from_a_snapshot(tmp_path: Path) -> None:
+    stake = {"kind": "listed", "amounts": [1_300_000] * 2 + [1_000_000] * 8}
+    run = ran(
+        tmp_path,
+        duration="4 s",
+        validators={"count": 10, "stake": stake},
+        consensus={"store_blocks": 16, "fair_queueing": {}, "leader_reputation": {}},
+        faults=[{"kind": "crash", "nodes": {"ids": [6]}, "at": "100 ms", "until": "3 s"}],
+        adversaries=[attack("SendEmptyChunks", [0, 1])[0] | {"start": "2900 ms"}],
+    )
+    assert run.metric("validators_rejoined") == 1
+
+
+@pytest.mark.parametrize("pull_after", [None, "100 ms"])
+def test_a_gateway_that_is_slow_to_half_stalls_the_chain_unless_voters_pull(
+    pull_after: str | None, tmp_path: Path
+) -> None:
+    links = {"from": {"ids": [0]}, "to": {"ids": [1, 2, 3]}}
+    run = ran(
+        tmp_path,
+        duration="4 s",
+        validators={"count": 7},
+        consensus={"timer_base": "1 s"},
+        agents=AGENTS | {"pull_after": pull_after},
+        faults=[{"kind": "link_delay", "at": "0 s", "amount": "60 s", **links}],
+    )
+    late = [row for row in run.rows("blocks", status="committed") if row["proposed_ns"] > SECOND]
+    assert (sum(row["transactions"] for row in late) > 50) == (pull_after is not None)
+
+
+def test_blocks_that_a_stall_has_filled_are_not_named_as_the_limit(tmp_path: Path) -> None:
+    slow = {"kind": "link_delay", "at": "0 s", "amount": "6 s", "until": "1 s"}
+    scenario = {"duration": "8 s", "validators": {"count": 7, "placement": [WEST]}}
+    scenario |= {
+        "agents": AGENTS,
+        "faults": [slow | {"from": {"ids": [0]}, "to": {"ids": [1, 2, 3]}}],
+    }
+    scenario["consensus"] = {
+        "max_block_refs": 7,
+        "min_block_interval": "100 ms",
+        "timer_max": "1 s",
+    }
+    run = sim.run(scenario, tmp_path, progress=False)
+    assert run.table("blocks").collect()["batches"][-5:].to_list() == [7] * 5
+    assert "space for batches" not in " ".join(str(run).split())
 
 
 def test_the_last_leader_of_an_epoch_can_choose_to_fail_views_of_the_next(tmp_path: Path) -> None:

@@ -443,11 +443,11 @@ def test_deny_tries_the_parts_that_a_scenario_has() -> None:
             parts = {"adversaries": list(each.adversaries), "faults": list(each.faults)}
             attacked = sim.load_scenario(scenario | parts)
             found |= {part.kind for part in (*attacked.adversaries, *attacked.faults)}
-        return found - {"agent_spam", "registration_flood", "link_loss"}
+        return found - {"agent_spam", "registration_flood", "link_loss", "link_delay"}
 
     assert kinds(failover={}, transaction_fanout=2) == {"lying_host", "crash", "withhold_batches"}
     dht = {"routing": {"kind": "kademlia", "nodes": {"kind": "agents"}, "k": 2}}
-    assert kinds(directory=dht) == {"lookup_drop", "table_poisoning", "link_delay"}
+    assert kinds(directory=dht) == {"lookup_drop", "table_poisoning"}
 
 
 def test_service_that_is_late_anyway_has_no_price_and_no_damage(

@@ -106,7 +106,7 @@ def pull_lacking(
         if UNDER_WAY in held:
             lacking.append(ref)
             if now_ns % GRID_NS == 0:
-                plane.pull(puller % len(held), (ref,))
+                plane.pull(puller % len(held), (ref,), overdue=puller % 3)
     return lacking
 
 

@@ -52,6 +52,11 @@ class TransactionBatch:
     def uid(self) -> int:
         return self.gateway << 40 | self.first
 
+    def settle(self, node: int, held_ns: int) -> None:
+        """Note that a copy has arrived, or with NEVER that it is lost. The first arrival counts."""
+        if self.held_ns[node] >= UNDER_WAY:
+            self.held_ns[node] = held_ns
+
 
 class PayloadReference:
     """All transaction batches of a run."""
@@ -62,7 +67,7 @@ class PayloadReference:
         self.nodes = len(plane.p.node_region)
         self.open: dict[int, TransactionBatch] = {}
         self.joining: list[tuple[Message, int, simpy.Event]] = []
-        self.wanted: list[tuple[TransactionBatch, int]] = []
+        self.wanted: list[tuple[TransactionBatch, int, bool]] = []
         self.batches: list[TransactionBatch] = []
         self.by_first: dict[tuple[int, int], TransactionBatch] = {}
         self.newest: dict[int, TransactionBatch] = {}
@@ -173,7 +178,7 @@ class PayloadReference:
             yield self._check(batch, batch.gateway)
         except Lost:
             self.plane.ledgers.note("kept_through_a_crash")
-        batch.held_ns[batch.gateway] = self.env.now
+        batch.settle(batch.gateway, self.env.now)
 
     def _pass_on(self, batch: TransactionBatch, sender: int) -> list[simpy.Event]:
         """Hand the copies for a validator's children to its uplink; return when each has left."""
@@ -211,7 +216,7 @@ class PayloadReference:
         try:
             yield from self._cross(batch, sender, node, node, RESENT if failures else SENT)
         except Lost:
-            batch.held_ns[node] = NEVER
+            batch.settle(node, NEVER)
             self._abandon_children(batch, node, left_ns, failures + 1)
             return
         if node in self.withholding and batch.children[node]:
@@ -258,7 +263,7 @@ class PayloadReference:
 
     def _lose(self, batch: TransactionBatch, node: int) -> None:
         """Mark the copy for `node` as lost, and all copies that would have been relayed from it."""
-        batch.held_ns[node] = NEVER
+        batch.settle(node, NEVER)
         self._lose_children(batch, node)
 
     def _lose_children(self, batch: TransactionBatch, node: int) -> None:
@@ -310,35 +315,36 @@ class PayloadReference:
         try:
             yield self._check(batch, node)
         except Lost:
-            batch.held_ns[node] = NEVER
+            batch.settle(node, NEVER)
         else:
-            batch.held_ns[node] = self.env.now
+            batch.settle(node, self.env.now)
 
     # -- pulls --------------------------------------------------------------------------------
 
-    def pull(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
+    def pull(self, validator: int, refs: tuple[PayloadRef, ...], overdue: int) -> None:
         for batch in map(self._find, refs):
-            if batch.held_ns[validator] == NEVER:
+            if batch.held_ns[validator] >= (UNDER_WAY if overdue else NEVER):
                 batch.held_ns[validator] = UNDER_WAY
-                self.wanted.append((batch, validator))
+                self.wanted.append((batch, validator, overdue > 1))
 
     def request_wanted(self) -> None:
         """Send the requests for all missing copies, at the boundary between two time steps."""
         wanted, self.wanted = self.wanted, []
-        for batch, node in wanted:
-            holders = [] if self.plane.down[node] else self._nearest_holders(batch, node)
+        for batch, node, anywhere in wanted:
+            holders = [] if self.plane.down[node] else self._holders(batch, node, anywhere)
             if holders:
                 self.env.process(self._fetch(batch, node, holders))
             else:
-                batch.held_ns[node] = NEVER
+                batch.settle(node, NEVER)
 
-    def _nearest_holders(self, batch: TransactionBatch, node: int) -> list[int]:
+    def _holders(self, batch: TransactionBatch, node: int, anywhere: bool) -> list[int]:
+        """Return the nearest validators that can serve a pull, or with `anywhere` all of them."""
         links, trips = self.plane.links, {}
         for other, held_ns in enumerate(batch.held_ns):
             cut = links.blocked(node, other) or links.blocked(other, node)
             refuses = other in self.withholding and other != batch.gateway
             if held_ns <= self.env.now and not (self.plane.down[other] or cut or refuses):
-                trips[other] = self._round_trip_ns(node, other)
+                trips[other] = 0 if anywhere else self._round_trip_ns(node, other)
         return [other for other, trip_ns in trips.items() if trip_ns == min(trips.values())]
 
     def _fetch(self, batch: TransactionBatch, node: int, holders: list[int]) -> Steps:
@@ -350,7 +356,7 @@ class PayloadReference:
             yield self._send(batch, holder, number)
             yield from self._cross(batch, holder, node, number, PULLED)
         except Lost:
-            batch.held_ns[node] = NEVER
+            batch.settle(node, NEVER)
         else:
             self.plane.ledgers.note("pulled")
             yield from self._keep(batch, node)

@@ -167,8 +167,8 @@ class Reference:
     def held_by_all(self, refs: tuple[PayloadRef, ...]) -> list[int]:
         return self.payload.held_by_all(refs)
 
-    def pull(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        self.payload.pull(validator, refs)
+    def pull(self, validator: int, refs: tuple[PayloadRef, ...], overdue: int = 0) -> None:
+        self.payload.pull(validator, refs, overdue)
 
     def commit(self, refs: tuple[PayloadRef, ...], now_ns: int) -> None:
         for ref in refs:

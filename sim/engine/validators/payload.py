@@ -20,12 +20,18 @@ class PlanePayload:
     """Supplies validators with references to the agents' transaction batches.
 
     `horizon(now_ns)` returns the time before which no fault affects the agent model, so that the
-    model may run ahead up to it.
+    model may run ahead up to it. A voter pulls batches that are still in transit after
+    `pull_after_ns`, and again whenever its wait has doubled.
     """
 
-    def __init__(self, plane: AgentPlane, horizon: Callable[[int], int]) -> None:
+    def __init__(
+        self, plane: AgentPlane, horizon: Callable[[int], int], pull_after_ns: int | None
+    ) -> None:
         self._plane = plane
         self._horizon = horizon
+        self._pull_after_ns = pull_after_ns
+        self._waits: dict[tuple[int, tuple[PayloadRef, ...]], tuple[int, int]] = {}
+        """When each wait of a voter began, and how often it has timed out."""
         self._returned: dict[int, list[PayloadRef]] = {}
         self._held: dict[int, tuple[tuple[PayloadRef, ...], list[int] | None]] = {}
         """For each list of references, when each validator holds all; None if any is forged."""
@@ -51,11 +57,25 @@ class PlanePayload:
             return NEVER
         held = known[validator]
         if held < UNDER_WAY:
+            if self._waits:
+                self._waits.pop((validator, refs), None)
             return held
-        if held == NEVER:
-            self._plane.pull(validator, refs)
+        overdue = self._timed_out(validator, refs, now_ns)
+        if overdue or held == NEVER:
+            self._plane.pull(validator, refs, overdue)
         # The rest arrives after the time up to which the agent model has run.
         return self._plane.now_ns + 1
+
+    def _timed_out(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
+        """Return the number of the timeout of a voter's wait that is due, or 0 if none is."""
+        if self._pull_after_ns is None:
+            return 0
+        since_ns, timeouts = self._waits.setdefault((validator, refs), (now_ns, 0))
+        # A pull leaves no earlier than the time up to which the agent model has run.
+        if self._plane.now_ns - since_ns < self._pull_after_ns << timeouts:
+            return 0
+        self._waits[validator, refs] = (since_ns, timeouts + 1)
+        return timeouts + 1
 
     def _all_held(self, refs: tuple[PayloadRef, ...]) -> list[int] | None:
         """Return when each validator holds all of `refs`. This is computed once per block.

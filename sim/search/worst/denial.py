@@ -92,12 +92,21 @@ def _by_validators(scenario: Scenario, seed: int, flood: dict[str, Any]) -> Iter
         return
     own, late = {"ids": list(ids)}, DURATION.format(min(scenario.deadline_ns, _LATEST_NS))
     drop = {"kind": "link_loss", "from": own, "at": "0 s"}
+    delay = {**drop, "kind": "link_delay", "amount": late}
+    # The others propose the batches of the smallest validator, and too few voters hold them.
+    least = min(ids, key=dealt.__getitem__)
+    some = [who for who in range(len(dealt)) if who != least][: len(dealt) // 2]
+    partly = {**delay, "from": {"ids": [least]}, "to": {"ids": some}}
+    yield Denial(
+        deed=f"send traffic {late} late to half of the others",
+        faults=(partly,),
+        validators=1,
+        stake_ppm=dealt[least] * PPM // sum(dealt),
+    )
     moves: dict[str, dict[str, Any]] = {"pass no traffic on": {"faults": (drop,)}}
     if agents.transaction_relays or agents.transaction_fanout:
-        # The model never replaces a slow relay, so a delay would stall voters that could pull.
         moves["relay no batches"] = {"adversaries": ({"kind": "withhold_batches", "relays": own},)}
     else:
-        delay = {**drop, "kind": "link_delay", "amount": late}
         moves[f"pass traffic on {late} late"] = {"faults": (delay,)}
     if isinstance(agents.directory.routing, OneHop):
         lie = {"kind": "lying_host", "hosts": own, "lie": "deny"}

@@ -123,8 +123,13 @@ class BatchNetwork:
     def kernel_calls(self, plane: PlaneState, closed: I64, places: I32) -> Iterator[KernelCall]:
         """Yield an example of each call of a kernel that the network may make."""
         yield copies.solve, plane, self._net, closed, places, 0, 0
-        yield copies.want, self._net, places, 0
+        yield copies.want, self._net, places, 0, 0
         yield copies.crash, plane, self._net, 0, 0
+
+    @property
+    def queues(self) -> CopyQueues:
+        """The tables themselves, for other kernels to read."""
+        return self._net
 
     @property
     def held(self) -> I64:
@@ -170,10 +175,10 @@ class BatchNetwork:
         if len(closed) or self._net.cursor["free"][0] < len(self._net.copies):
             copies.solve(plane, self._net, closed, places, t0, t1)
 
-    def pull(self, validator: int, places: I32) -> None:
-        """At the next step boundary, request those batches that are neither held nor in transit."""
+    def pull(self, validator: int, places: I32, overdue: int) -> None:
+        """At the next step boundary, request the batches that a validator lacks."""
         self._make_room(len(places))
-        copies.want(self._net, places, validator)
+        copies.want(self._net, places, validator, overdue)
 
     def throttle(self, node: int, service_ppm: int, links_ppm: int) -> None:
         """Slow down a validator's signature checks and transmissions, starting with the next

@@ -120,7 +120,7 @@ class PayloadBook:
         """Yield an example of each call of a kernel that the book and its network may make."""
         book, held, closed, places = self._book, self.network.held, self.closed[0], self._free
         yield enter_all, book, closed, places, 0, 0
-        yield release_places, book, held, 0, 0, places
+        yield release_places, book, self.network.queues, 0, 0, places
         yield hand_over, book, held, 0, 0, 0, 0, book.before
         yield lose_open, state, self.open, 0, 0
         for name in _COLUMNS:
@@ -177,9 +177,9 @@ class PayloadBook:
 
         No later call asks about an earlier time, so the exact times are no longer needed.
         """
-        held = self.network.held
-        freed = np.empty(len(held) - len(self._free), dtype=np.int32)
-        count = release_places(self._book, held, self._size, before_ns, freed)
+        queues = self.network.queues
+        freed = np.empty(len(queues.held) - len(self._free), dtype=np.int32)
+        count = release_places(self._book, queues, self._size, before_ns, freed)
         self._free = np.concatenate((self._free, freed[:count]))
 
     def crash(self, state: PlaneState, node: int, now_ns: int) -> None:
@@ -232,10 +232,9 @@ class PayloadBook:
         """
         return np.asarray(self.network.held[self._places(refs)].max(axis=0, initial=0), np.int64)
 
-    def pull(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        """At the next step boundary, request those of `refs` that are neither held nor in
-        transit."""
-        self.network.pull(validator, self._places(refs))
+    def pull(self, validator: int, refs: tuple[PayloadRef, ...], overdue: int) -> None:
+        """At the next step boundary, request those of `refs` that a validator lacks."""
+        self.network.pull(validator, self._places(refs), overdue)
 
     def _places(self, refs: tuple[PayloadRef, ...]) -> I32:
         places = self._book.place[self._rows(refs)]

@@ -517,6 +517,9 @@ class Agents:
     transaction_relays: TransactionRelays | None = None
     """Sends each transaction batch only once to each other region, where a relay forwards it.
     Write `{}` for the defaults. If omitted, batches spread without regard to regions."""
+    pull_after_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
+    """How long a voter waits for batches of a proposal that are still in transit, before it pulls
+    them from other validators. If omitted, it pulls only batches whose copies were lost."""
     compression: Compression = Compression()
     """Compression of the batches that gateways send to each other."""
     retries: Retries = Retries()

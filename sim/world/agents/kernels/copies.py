@@ -73,6 +73,7 @@ COPY_ROW = line_dtype(
     ("stage", np.uint8),
     ("is_last", np.uint8),
     ("failures", np.uint8),
+    ("from_anywhere", np.uint8),
     itemsize=40,
 )
 """One batch in transit to one validator.
@@ -87,6 +88,7 @@ COPY_ROW = line_dtype(
 - `child`: the first of the copies that its receiver must forward.
 - `is_last`: whether it is the last copy of its batch to leave the gateway.
 - `failures`: if its receiver replaces a region's relay, the number of relays that failed before.
+- `from_anywhere`: for a pull, whether any holder may be asked instead of one of the nearest.
 """
 
 BATCH_ROW = np.dtype(
@@ -205,9 +207,14 @@ def new_copy(net: Any, place: int, receiver: int) -> int:
 
 @inlined
 def finish(net: Any, copy: int, held_ns: int) -> None:
-    """Free a copy, and record that its receiver holds the batch from `held_ns` on (or NEVER)."""
+    """Free a copy, and record that its receiver holds the batch from `held_ns` on (or NEVER).
+
+    If an overdue copy was pulled, there are several, and the first to arrive counts.
+    """
     row = net.copies[copy]
-    net.held[row.place, row.receiver] = held_ns
+    known_ns = net.held[row.place, row.receiver]
+    if known_ns == UNDER_WAY or held_ns < known_ns:
+        net.held[row.place, row.receiver] = held_ns
     net.batches[row.place].under_way -= 1
     net.unused[net.cursor[0].free] = copy
     net.cursor[0].free += 1
@@ -535,31 +542,31 @@ def launch(plane: Any, net: Any, place: int, closed: Any) -> None:
 
 
 @compiled
-def want(net: Any, places: Any, validator: int) -> None:
-    """Register a validator's pulls for those batches that are neither held nor in transit to it."""
+def want(net: Any, places: Any, validator: int, overdue: int) -> None:
+    """Register a validator's pulls for the batches that it lacks; see `AgentPlane.pull`."""
     cursor = net.cursor[0]
     for place in places:
-        if net.held[place, validator] == NEVER:
+        if net.held[place, validator] >= (UNDER_WAY if overdue else NEVER):
             copy = new_copy(net, place, validator)
             net.copies[copy].following, cursor.wanted = cursor.wanted, copy
+            net.copies[copy].from_anywhere = overdue > 1
 
 
 @inner
-def nearest_holders(plane: Any, net: Any, place: int, node: int, now_ns: int) -> int:
-    """Write the nearest usable holders of a batch to `net.order`, and return their number.
+def nearest_holders(plane: Any, net: Any, pull: Any, now_ns: int) -> int:
+    """Write the nearest usable holders of a pulled batch to `net.order`, and return their number.
 
-    A usable holder is up and can be reached from `node` in both directions. A validator that
-    withholds batches is usable only for its own. The nearest are those with the shortest median
-    round trip.
+    A usable holder is up and can be reached in both directions. A validator that withholds batches
+    is usable only for its own. The nearest are those with the shortest median round trip.
     """
-    links, best_ns, found = plane.links, NEVER, 0
+    links, best_ns, found, place, node = plane.links, NEVER, 0, pull.place, pull.receiver
     gateway = net.batches[place].ident >> _GATEWAY_SHIFT
     for other in range(len(net.order)):
         if net.held[place, other] > now_ns or plane.down[other]:
             continue
         if net.withholds[other] and other != gateway:
             continue
-        trip_ns = round_trip_ns(links, node, other)
+        trip_ns = 0 if pull.from_anywhere else round_trip_ns(links, node, other)
         if trip_ns > best_ns or blocked(links, node, other) or blocked(links, other, node):
             continue
         if trip_ns < best_ns:
@@ -577,7 +584,7 @@ def request_wanted(plane: Any, net: Any, now_ns: int) -> None:
     while copy != NONE:
         row = net.copies[copy]
         following, node, ident = row.following, row.receiver, row.ident
-        holders = 0 if plane.down[node] else nearest_holders(plane, net, row.place, node, now_ns)
+        holders = 0 if plane.down[node] else nearest_holders(plane, net, row, now_ns)
         if holders == 0:
             lose(net, copy)
         else:

@@ -128,7 +128,7 @@ def settled(book: Any, row: int, validator: int) -> bool:
 
 
 @holds_gil
-def release_places(book: Any, held: Any, rows: int, before_ns: int, freed: Any) -> int:
+def release_places(book: Any, net: Any, rows: int, before_ns: int, freed: Any) -> int:
     """Free the dissemination rows (places) of batches held by all validators since `before_ns`.
 
     The places are written to `freed`, and their number is returned. `freed` has one entry per
@@ -140,7 +140,8 @@ def release_places(book: Any, held: Any, rows: int, before_ns: int, freed: Any) 
         place = book.place[rows]
         if place >= 0:
             left -= 1
-            if most_of(held[place]) <= before_ns:
+            # The slow copy of a batch that was pulled may still be in transit.
+            if most_of(net.held[place]) <= before_ns and net.batches[place].under_way == 0:
                 freed[count], book.place[rows] = place, -1
                 count += 1
     return count

@@ -133,7 +133,7 @@ class AccuseThemselvesAtLength(ValidatorAttack):
     """Send proofs of 60 kB that the attackers have voted against the voting rule."""
 
     def prepare(self):
-        self.views = count(1_000)
+        self.views = count(2**64 - 100)  # No table holds such a number.
 
     def begin(self, me, now_ns):
         epoch, root = self.coalition.cores[me].epoch, bytes(32)

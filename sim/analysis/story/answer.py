@@ -49,6 +49,8 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
         )
     elif stored.result.metrics.get("stake_slashed"):
         happened += "; stake was slashed for downtime"
+    if behind := stored.result.metrics.get("validators_not_rejoined"):
+        happened += f"; {plural(behind, 'validator')} needed a snapshot and had not rejoined"
     why = _why_collected(stored) if run.is_collected else _why(stored, found)
     if worst is not None and worst.kind == "pause":
         why += f"{', but' if stored.result.verdict == 'met' and not found else ';'} "

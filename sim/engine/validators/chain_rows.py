@@ -600,7 +600,7 @@ class ChainRows:
             kind=evidence.kind,
             offender=evidence.offender,
             epoch=evidence.epoch,
-            view=evidence.view,
+            view=_clamped(evidence.view),
             height=height,
             slashed=slashed,
         )

@@ -140,10 +140,10 @@ class Consensus:
     leader_reputation: LeaderReputation | None = None
     """Give the turns of members that have stopped voting to others. `{}` selects the defaults.
     Default: every member leads, as we read the status document."""
-    leader_seed: Literal["block", "vrf"] = "block"
+    leader_seed: Literal["block", "vrf"] | None = None
     """What seeds the leaders of an epoch. `block` is the id of the previous epoch's last block,
     which its proposer can grind. `vrf` is that proposer's output of a verifiable random function
-    for its view, which it cannot vary."""
+    for its view, which it cannot vary. Default: `block`."""
     late_vote_leaders: Annotated[int, Count(0, 100)] = _CORE.late_vote_leaders
     """Number of upcoming leaders to which a late vote is sent, so that it still counts as
     attendance."""

@@ -417,7 +417,10 @@ class LiveNode:
         self._sequence += 1
         others = [peer for peer in range(self._cluster.size) if peer != self.id]
         number = self.id << 32 | self._sequence
-        for peer in star_order(others, self._cluster.order_key, number):
+        order = star_order(others, self._cluster.order_key, number)
+        if self._limits.stakeless_ppm:
+            order = self._fair.lightest_last(self.validator.chain, order)
+        for peer in order:
             self._queue(peer, message)
 
     def _signed(self, message: Message) -> Message:

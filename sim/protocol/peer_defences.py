@@ -21,6 +21,8 @@ PEER_METRICS: Final = {
 }
 """The reasons for a rejection that alerts count by its sender, each with its metric."""
 _STAKELESS: Final = -1
+_LIGHT: Final = 4
+"""A peer with less than the mean stake divided by this gets a broadcast after the others."""
 
 
 class StakeShares:
@@ -49,6 +51,17 @@ class StakeShares:
         clock_ns += work_ns * PPM // self._shares_ppm[account]
         self._clocks_ns[account] = clock_ns = min(clock_ns, now_ns + self._burst_ns)
         return clock_ns
+
+    def lightest_last(self, chain: Chain, peers: list[ValidatorId]) -> list[ValidatorId]:
+        """Return the receivers of a broadcast in their order, but those with little stake last.
+
+        Each identity takes a copy, so many of them would otherwise delay the votes that count.
+        """
+        if chain.epoch is not self._epoch:
+            self._weigh(chain)
+        shares = self._shares_ppm
+        least_ppm = PPM // (_LIGHT * len(shares))
+        return sorted(peers, key=lambda peer: shares.get(peer, 0) < least_ppm)
 
     def _weigh(self, chain: Chain) -> None:
         # Stake counts instead of voting weight, because weight may be given per identity.

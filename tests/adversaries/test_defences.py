@@ -46,6 +46,18 @@ def calm(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return flooded(tmp_path_factory.mktemp("calm"), None)
 
 
+def test_idle_identities_delay_proposals_only_without_fair_queueing(tmp_path: Path) -> None:
+    def blocks(idle: int, fair: Any) -> int:
+        validators = {"count": 7} | ({"candidates": {"placement": {WEST: idle}}} if idle else {})
+        consensus = {"min_block_interval": "0 s", "timer_base": "2 s", "fair_queueing": fair}
+        sections = {"duration": "2 s", "network": {"bandwidth": "50 Mbit/s"}}
+        run = ran(tmp_path, **sections, validators=validators, consensus=consensus)
+        return run.metric("blocks_committed")
+
+    calm = blocks(0, None)
+    assert blocks(14, None) < calm / 2 < blocks(14, {})
+
+
 @pytest.mark.parametrize("what", ["forged_votes", "valid_votes", "requests", "blocks"])
 def test_fair_queueing_keeps_the_block_rate(what: str, calm: Ran, tmp_path: Path) -> None:
     blocks = calm.metric("blocks_committed")

@@ -42,7 +42,7 @@ class FairQueue:
 
     def __init__(self, transport: Transport, node: Node, limits: Limits) -> None:
         self.transport, self.node, self.events = transport, node, transport.queue
-        self._shares = StakeShares(limits.stakeless_ppm, limits.burst_ns)
+        self.shares = StakeShares(limits.stakeless_ppm, limits.burst_ns)
         self._most_bytes = max(limits.by_kind.values())
         self._waiting: dict[int, deque[PeerWork]] = {}
         self._bytes = Counter[int]()
@@ -99,7 +99,7 @@ class FairQueue:
         work_ns = min(SLICE_NS, self._waiting[peer][0].left * SECOND_NS // self.per_second())
         chain = core_of(self.node).chain
         self._serial += 1
-        clock_ns = self._shares.charge(chain, peer, self.events.now_ns, work_ns)
+        clock_ns = self.shares.charge(chain, peer, self.events.now_ns, work_ns)
         heappush(self._turns, (clock_ns, self._serial, peer))
 
     def _feed(self, _: None) -> None:

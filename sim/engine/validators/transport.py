@@ -32,7 +32,7 @@ from sim.engine.validators.coding import Coding
 from sim.engine.validators.draws import FEW, LOSS_BITS, LOSS_MASK, SenderDraws
 from sim.engine.validators.fair_queues import FairQueues
 from sim.engine.validators.message_trace import MessageTrace
-from sim.engine.validators.node import Node
+from sim.engine.validators.node import Node, core_of
 from sim.engine.validators.overlay import NO_ROUTE, Flooding, Overlay
 from sim.engine.validators.pacing import Pacing
 from sim.engine.validators.traffic import ConsensusTraffic, Flow
@@ -484,6 +484,11 @@ class Transport:
         draws = self._draws[source.id]
         if self._mesh is not None:
             self._flood(self._mesh, source, sent, number, ready_ns)
+        elif self._fair:
+            others = [to for to in self._members if to != source.id]
+            order = star_order(others, self._order_key, number)
+            shares = self._fair[source.id].uplink.shares
+            self.fan_out(source, sent, shares.lightest_last(core_of(source).chain, order), ready_ns)
         elif many and IS_PACKED:
             self.fan_out(source, sent, draws.order(source.sequence), ready_ns)
         elif many or is_statement(sent.message):

@@ -8,7 +8,6 @@ import pytest
 from sim.scenario.loading.load import load_scenario
 from sim.search.explore.counterexample import Counterexample
 from sim.search.explore.judging import is_real
-from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.ongoing_attack import Behaviour
 from sim.search.explore.portfolio import explore
@@ -52,7 +51,7 @@ def hotstuff_that_declares(folder, leaders):
     ids=lambda each: Path(str(each)).name,
 )
 def test_only_a_pipelined_commit_rule_is_granted_several_honest_leaders(kind, needed):
-    assert honest_leaders(network(kind)) == needed
+    assert network(kind).honest_leaders == needed
 
 
 @pytest.mark.parametrize(("declared", "counts"), [(None, False), (3, True), (4, False)])
@@ -81,7 +80,7 @@ def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path)
 
 def test_a_livelock_that_needs_no_rotation_counts_in_a_pipelined_protocol():
     small = network(f"{OWN}:Resentful")
-    assert (honest_leaders(small), small.play(ONGOING_BY_1)[0]) == (8, LIVELOCK)
+    assert (small.honest_leaders, small.play(ONGOING_BY_1)[0]) == (8, LIVELOCK)
     assert is_real(small, ONGOING_BY_1, LIVELOCK)
 
 

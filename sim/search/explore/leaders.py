@@ -8,42 +8,16 @@ consecutive honest leaders as the protocol needs.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from itertools import cycle, groupby, islice
 
-from sim.protocol.rules import AuthorError
-from sim.search.explore.history import PROPOSAL, History, Slot
+from sim.search.explore.history import History
 from sim.search.explore.network import SmallNetwork
-from sim.search.explore.schedule import ONGOING, STABLE, Schedule, Step, liars_of
-from sim.search.explore.script_rules import drop
-
-PIPELINED = 8
-"""The default of `honest_leaders` for a protocol that needs later proposals to commit a block."""
-_TIMERS_TO_COMMIT = 10
-
-
-def honest_leaders(network: SmallNetwork) -> int:
-    """Return how many honest leaders in a row a protocol declares, or else is taken to need."""
-    declared: int | None = getattr(network.rules, "honest_leaders", 1)
-    return declared or (PIPELINED if network.chained and _is_pipelined(network) else 1)
-
-
-def _is_pipelined(network: SmallNetwork) -> bool:
-    """Return whether the first block stays uncommitted for as long as no later proposal arrives."""
-    first = network.first_proposal_round
-    end = first + _TIMERS_TO_COMMIT * network.timer_rounds
-    phases = [phase for phase, role in network.roles.items() if role == PROPOSAL]
-    lost = (drop(first + 1, Slot(phase, -1, 0), None, None) for phase in phases)
-    execution = network.execution((*lost, Step(end, STABLE)))
-    with suppress(AuthorError):  # The search reports such errors, with a schedule.
-        while execution.number < end and not execution.chain and not execution.play_round():
-            pass
-    return not execution.chain
+from sim.search.explore.schedule import ONGOING, Schedule, liars_of
 
 
 def needs_rotation(network: SmallNetwork, schedule: Schedule) -> bool:
     """Return whether a livelock ends if enough honest validators lead in a row after the heal."""
-    needed = honest_leaders(network)
+    needed = network.honest_leaders
     if needed == 1:
         return False
     faulty = [step.nodes[0] for step in schedule if step.kind in (ONGOING, "down")]

@@ -8,9 +8,11 @@ partition is a cut, and a Byzantine action is a lie.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from copy import copy
 from dataclasses import replace
 from decimal import Decimal
+from functools import cached_property
 from itertools import pairwise
 from typing import Any
 
@@ -23,7 +25,7 @@ from sim.protocol.words import BlockWord, phases_of
 from sim.scenario.model import validate
 from sim.scenario.sections.script import Numbers, ScriptRule
 from sim.search.explore.execution import NO_GOAL, Execution, Witness
-from sim.search.explore.history import PROPOSAL, REPORT, VOTE, History
+from sim.search.explore.history import PROPOSAL, REPORT, VOTE, History, Slot
 from sim.search.explore.schedule import (
     BYZANTINE,
     CUTS,
@@ -40,8 +42,9 @@ from sim.search.explore.schedule import (
 )
 from sim.search.explore.schedule import Step as Step
 from sim.search.explore.schedule import longer as longer
+from sim.search.explore.script_rules import drop
 from sim.search.explore.shapes import NetworkShape
-from sim.search.explore.stakes import Changes, Weights, heaviest_faulty, may_be_faulty
+from sim.search.explore.stakes import Changes, Weights, first_within, may_be_faulty
 from sim.search.explore.watched import ERROR, LIVELOCK, STANDSTILL, Chain, WatchedNode
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
@@ -60,6 +63,9 @@ _TIMERS_PER_WAIT = 4
 """The wait for two blocks lasts at least this many of the protocol's longest usual timer."""
 ONGOING_TIMERS = 300
 """Replaces `STILL_TIMERS` while a Byzantine validator attacks, since it may spoil many views."""
+_PIPELINED = 8
+"""The default of `honest_leaders` for a protocol that needs later proposals to commit a block."""
+_TIMERS_TO_COMMIT = 10
 BREACH = "breach"
 """The kind of a violation that only the engine's monitors detect."""
 _BELOW_THE_TOP_LEVEL = {
@@ -105,8 +111,6 @@ class SmallNetwork:
         """The length of the protocol's first timer."""
         self.monitors, self._slowness = monitors, 1
         self.shape = NetworkShape(size, weights, has_long_timers, changes, has_heavy_faulty)
-        self.needs_one_leader = False
-        """Whether it is known that one honest leader can commit a block."""
         self._sets = (weights or (1,) * size, *dict(changes).values())
         self.most_lag = 0
         """The rounds by which an honest message may be late after the heal."""
@@ -158,8 +162,10 @@ class SmallNetwork:
         self.has_rules = rules is not None
         self.tolerated, self.fallible = may_be_faulty(self._sets[0], self.model, *self._sets[1:])
         """Any `tolerated` of the `fallible` validators together are within the fault model."""
-        if self.shape.has_heavy_faulty and (heavy := heaviest_faulty(self.model, *self._sets)):
-            self.tolerated, self.fallible = len(heavy), sorted(heavy)
+        if self.shape.has_heavy_faulty:
+            heaviest = sorted(range(self.size), key=lambda me: -self._sets[0][me])
+            if heavy := first_within(self.model.tolerated, heaviest, self._sets):
+                self.tolerated, self.fallible = len(heavy), sorted(heavy)
         self.needs_clocks: bool = getattr(rules, "synchronous_clocks", False)
         self.symmetric: bool = getattr(rules, "symmetric", False)
         self.chained: bool = getattr(rules, "chained", True)
@@ -175,11 +181,30 @@ class SmallNetwork:
 
     def may_crash(self, candidates: Iterable[int]) -> list[int]:
         """Return the first of some validators that may crash besides the f faulty ones."""
-        found, most = list[int](), self.model.crashes
-        for me in candidates:
-            if all(sum(w[each] for each in (*found, me)) <= most(sum(w)) for w in self._sets):
-                found.append(me)
-        return found
+        return first_within(self.model.crashes, candidates, self._sets)
+
+    @cached_property
+    def honest_leaders(self) -> int:
+        """The number of honest leaders in a row that the protocol declares, or is taken to need."""
+        declared: int | None = getattr(self.rules, "honest_leaders", 1)
+        return declared or (_PIPELINED if self.chained and self._is_pipelined() else 1)
+
+    @property
+    def needs_one_leader(self) -> bool:
+        """Whether it is known that one honest leader can commit a block."""
+        return self.chained and self.honest_leaders == 1
+
+    def _is_pipelined(self) -> bool:
+        """Return whether the first block stays uncommitted while no later proposal arrives."""
+        first = self.first_proposal_round
+        end = first + _TIMERS_TO_COMMIT * self.timer_rounds
+        phases = [phase for phase, role in self.roles.items() if role == PROPOSAL]
+        lost = (drop(first + 1, Slot(phase, -1, 0), None, None) for phase in phases)
+        execution = self.execution((*lost, Step(end, STABLE)))
+        with suppress(AuthorError):  # The search reports such errors, with a schedule.
+            while execution.number < end and not execution.chain and not execution.play_round():
+                pass
+        return not execution.chain
 
     def _fit_into_the_bound(self, timer_ns: int) -> None:
         """Make a round a half or a third of the protocol's bound on message delays."""
@@ -331,7 +356,7 @@ class SmallNetwork:
             if faulty > self.model.tolerated(sum(weights)):
                 return True
         by_heads = self.model.tolerated(self.size) + self.model.crashes(self.size)
-        if self.weights and not self.needs_one_leader and len(faulty_of(schedule)) > by_heads:
+        if self.weights and len(faulty_of(schedule)) > by_heads and not self.needs_one_leader:
             return True
         excuses = (HASTY, "early") if self.needs_clocks else (HASTY,)
         return any(step.kind in excuses for step in schedule)

@@ -7,6 +7,7 @@ import shlex
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -19,7 +20,7 @@ from sim.plots.simple import bars
 from sim.protocol.rules import FaultModel
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.explore.counterexample import Counterexample, Saved
-from sim.search.explore.leaders import honest_leaders
+from sim.search.explore.network import SmallNetwork
 from sim.search.explore.schedule import fault_count
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
@@ -217,13 +218,18 @@ class Explored(Answer):
             changed = f"changed in {plural(reconfigured, 'schedule')}"
         return [*lines, f"There were no transactions, and the validator set {changed}.", no_proof]
 
+    @cached_property
+    def _network(self) -> SmallNetwork:
+        """The smallest network, which tells what the protocol declares and needs."""
+        return self.request.network(self.request.sizes[0])
+
     def _delays(self) -> str:
         if not (slowed := sum(each.slowed for each in self.lanes)):
             return "After the heal, every honest message took one round."
         limit = "a quarter of the first timer; declare `timers_grow` for more"
         if self.model.delay_bound_ns is not None:
             limit = "the bound"
-        elif getattr(self.request.network(self.request.sizes[0], 1).rules, "timers_grow", False):
+        elif getattr(self._network.rules, "timers_grow", False):
             limit = "5/3 of the first timer"
         elif not is_own(self.request.protocol["kind"]):
             limit = limit.partition(";")[0]
@@ -238,14 +244,13 @@ class Explored(Answer):
         tried = sum((each.weighted for each in self.lanes), Counter[Weights]())
         others = (f"{ratio_text(each)} in {plural(n, 'schedule')}" for each, n in tried.items())
         text = f"{join('The stakes were equal', *others, by=', or ')}."
-        shapes = (shape for shape, _ in self.request.shares if shape.weights in tried)
-        if tried and not self.request.network(next(shapes)).needs_one_leader:
+        if tried and not self._network.needs_one_leader:
             text += " With more light validators faulty than f by heads, only safety was checked."
         return text
 
     def _leaders(self) -> Iterator[str]:
         """Yield the assumed number of consecutive honest leaders, and any round-robin livelocks."""
-        needed = honest_leaders(self.request.network(self.request.sizes[0]))
+        needed = self._network.honest_leaders
         if needed > 1 and self.model.byzantine and self.request.faults is None:
             yield (
                 f"A livelock counted only if it outlasted {needed} honest leaders in a row, which "
@@ -267,8 +272,7 @@ class Explored(Answer):
         }
         total, complete = sum(counts.values()), self.complete
         if not total or (strategy == EXHAUSTIVE and complete < 0):
-            network = self.request.network(self.request.sizes[0], EXHAUSTIVE_VIEWS)
-            if strategy == EXHAUSTIVE and not can_copy(network):
+            if strategy == EXHAUSTIVE and not can_copy(self._network):
                 return f"nothing: compiled validators cannot be copied; start with {SWITCH}=0"
             return "nothing: it had no time"
         if strategy == EXHAUSTIVE and not complete:

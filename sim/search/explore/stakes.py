@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from math import gcd
 from typing import TypeAlias
 
@@ -68,11 +68,13 @@ def may_be_faulty(
     return 0, list(range(len(weights)))
 
 
-def heaviest_faulty(model: FaultModel, *sets: Sequence[int]) -> list[int]:
-    """Return validators, the heaviest first, that together weigh at most f in each of some sets."""
+def first_within(
+    limit: Callable[[int], int], candidates: Iterable[int], sets: Sequence[Weights]
+) -> list[int]:
+    """Take candidates in turn, if they stay within the `limit` for the total of each set."""
     found = list[int]()
-    for me in sorted(range(len(sets[0])), key=lambda each: -sets[0][each]):
-        if all(sum(w[each] for each in (*found, me)) <= model.tolerated(sum(w)) for w in sets):
+    for me in candidates:
+        if all(sum(w[each] for each in (*found, me)) <= limit(sum(w)) for w in sets):
             found.append(me)
     return found
 

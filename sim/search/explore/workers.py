@@ -25,7 +25,6 @@ from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.execution import Execution
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.judging import breach, is_real
-from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.ongoing_attack import Behaviour
 from sim.search.explore.schedule import (
@@ -89,10 +88,7 @@ class ExploreRequest:
         options = (NetworkShape(shape) if isinstance(shape, int) else shape)._asdict()
         options |= {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
         options |= {"paced": self.paced, "views": self.views or views, "seed": self.seed}
-        network = SmallNetwork(self.protocol, **options)
-        if network.weights and network.chained:
-            network.needs_one_leader = honest_leaders(network) == 1
-        return network
+        return SmallNetwork(self.protocol, **options)
 
 
 class FoundViolation(NamedTuple):

@@ -1,5 +1,6 @@
 """A counterexample draws its blocks, says what a restart forgot, and is as small as can be."""
 
+from itertools import count
 from pathlib import Path
 
 from sim.search.explore.counterexample import Counterexample
@@ -50,6 +51,16 @@ def test_a_violation_is_found_again_among_fewer_validators():
     found = in_simplest_network(request, FoundViolation("conflict", (), "timed", 5), lambda: False)
     assert (found.shape, found.first_network) == (NetworkShape(4), "5 validators")
     assert request.network(4).play(found.schedule)[0] == "conflict"
+
+
+def test_two_false_witnesses_are_shown_among_seven_validators():
+    """Two liars need 3 * 2 + 1 validators."""
+    protocol, played = parts_of(f"{WIDE}:TwoWitnesses")["protocol"], count()
+    request = ExploreRequest(protocol, (4, 5, 6, 7, 10, 13), 1, False, ("timed",))
+    first = FoundViolation("conflict", (), "timed", 13)
+    found = in_simplest_network(request, first, lambda: next(played) >= 150)
+    assert (found.shape, found.first_network) == (NetworkShape(7), "13 validators")
+    assert request.network(7).play(found.schedule)[0] == "conflict"
 
 
 def test_a_restart_says_what_it_forgot():

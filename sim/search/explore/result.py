@@ -186,7 +186,7 @@ class Explored(Answer):
         text = f"Found among {among} by {strategy}, after {played} and {took}."
         if finding.first_network:
             text += f" It is shown among {finding.shape}."
-        if finding.is_shortened and simpler_shapes(finding.shape, self.request.sizes[0]):
+        if finding.is_shortened and simpler_shapes(finding.shape, self.request.sizes, self.model):
             text += " A short search of simpler networks did not find it."
         return text
 

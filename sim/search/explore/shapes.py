@@ -85,9 +85,17 @@ def changing_shapes(least: int, model: FaultModel) -> list[NetworkShape]:
     return [each for each in shapes if each.size in SIZES]
 
 
-def simpler_shapes(shape: NetworkShape, least: int) -> list[NetworkShape]:
-    """Return the networks with equal stakes from `least` validators up to the size of another."""
-    return [each for each in map(NetworkShape, range(least, shape.size + 1)) if each != shape]
+def simpler_shapes(
+    shape: NetworkShape, sizes: Sequence[int], model: FaultModel
+) -> dict[NetworkShape, float]:
+    """Return the networks with equal stakes up to the size of another, with shares of the time.
+
+    A schedule's cost grows with the square of the size. Sizes without a spare validator get three
+    times as many schedules as the others, because their quorums overlap least.
+    """
+    smaller = sorted({shape.size, *(size for size in sizes if size < shape.size)})
+    shares = {NetworkShape(n): n**2 * (3 if n in _tight(model, smaller) else 1) for n in smaller}
+    return {each: share for each, share in shares.items() if each != shape}
 
 
 def own_shape(scenario: Scenario, model: FaultModel, *, has_rules: bool) -> NetworkShape | None:

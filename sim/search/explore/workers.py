@@ -52,6 +52,8 @@ REPORT_EVERY_S = 0.5
 _COUNTERS = ("schedules", "faults", "rotation_livelocks", "weighted")
 _SHRINKING_SCHEDULES = 300
 """The number of schedules in which simpler networks may show a violation again."""
+_SHRINKING_WORKER = 1_000
+"""Workers from this number on play other schedules than those that the search has tried in vain."""
 _GROWTH = 25
 """About how much longer the exhaustive search takes with one more fault."""
 
@@ -286,10 +288,10 @@ def in_simplest_network(
     request: ExploreRequest, finding: FoundViolation, stop: Callable[[], bool]
 ) -> FoundViolation:
     """Return the same kind of violation among fewer validators, if a short search finds one."""
-    first = finding
-    while shapes := simpler_shapes(finding.shape, request.sizes[0]):
-        shares = tuple((shape, 1.0) for shape in shapes)
-        worker = Worker(replace(request, shares=shares, strategies=(TIMED, GUIDED)), 0)
+    first, model = finding, request.network(request.sizes[0], 1).model
+    while shares := (*simpler_shapes(finding.shape, request.sizes, model).items(),):
+        simpler = replace(request, shares=shares, strategies=(TIMED, GUIDED))
+        worker = Worker(simpler, _SHRINKING_WORKER + finding.size)
         covered = worker.covered
         worker.sample(stop, _SHRINKING_SCHEDULES)
         if covered.finding is None or covered.finding.broke != first.broke:

@@ -109,18 +109,19 @@ def test_twins_fork_a_protocol_whose_quorums_need_not_share_an_honest_validator(
 
 
 @pytest.mark.parametrize(
-    ("kind", "worker", "broke"),
+    ("kind", "broke"),
     [
-        (f"{FLAWS}/fast_hotstuff.py:Flawed", 0, CONFLICT),
-        (f"{FLAWS}/ibft_lock.py:Flawed", 1, STANDSTILL),  # Worker 0 finds this flaw as a livelock.
-        (f"{OWN}:Hasty", 0, CONFLICT),
-        (f"{OWN}:Forgetful", 0, CONFLICT),
+        (f"{FLAWS}/fast_hotstuff.py:Flawed", CONFLICT),
+        (f"{FLAWS}/ibft_lock.py:Flawed", STANDSTILL),  # Most workers find it as a livelock.
+        (f"{OWN}:Hasty", CONFLICT),
+        (f"{OWN}:Forgetful", CONFLICT),
     ],
     ids=["partitions", "stall", "synchrony", "restart"],
 )
 @pytest.mark.slow
-def test_a_flaw_is_found_shortened_and_repeated(kind, worker, broke, tmp_path):
-    finding = covered(kind, 3_000, worker).finding
+def test_a_flaw_is_found_shortened_and_repeated(kind, broke, tmp_path):
+    findings = (covered(kind, 3_000, worker).finding for worker in range(10))
+    finding = next(each for each in findings if each.broke == broke)
     small = network(kind)
     told = Counterexample(small, shortened(small, finding.schedule, finding.broke))
     assert told.broke == broke

@@ -16,6 +16,7 @@ QUIET = {"workers": 0, "shorten": False, "progress": False}
         ("FastWithAQuorum", 4),
         ("ForgetsFastVotes", 4),
         ("IgnoresSkippedSlots", 6),
+        ("FastWithSixtyPercent", 6),
         ("HalfIsAQuorum", 6),
     ],
 )

@@ -17,8 +17,7 @@ from sim.search.explore.schedule import ONGOING, Schedule, liars_of
 
 def needs_rotation(network: SmallNetwork, schedule: Schedule) -> bool:
     """Return whether a livelock ends if enough honest validators lead in a row after the heal."""
-    needed = network.honest_leaders
-    if needed == 1:
+    if (needed := network.honest_leaders) == 1:
         return False
     faulty = [step.nodes[0] for step in schedule if step.kind in (ONGOING, "down")]
     rotation = network.rotation()

@@ -262,10 +262,8 @@ class _Search:
         deepest = max(earlier, key=lambda each: each.complete, default=worker.covered)
         if self._finder() is not None or deepest.complete == request.faults:
             return
-        worker.covered.complete, worker.covered.last_level_s = (
-            deepest.complete,
-            deepest.last_level_s,
-        )
+        worker.covered.complete = deepest.complete
+        worker.covered.last_level_s = deepest.last_level_s
         again = f", after {self._earlier_s:,.1f} s of earlier searches" if earlier else ""
         self._work.say(f"searching networks of {listed(request.sizes)} validators{again}")
         self._covered.append(worker.covered)

@@ -236,10 +236,6 @@ class Explored(Answer):
         late = f"honest messages were late in {plural(slowed, 'schedule')}"
         return f"After the heal, {late}. They took no longer than {limit}."
 
-    def _unused(self) -> Iterator[str]:
-        if self.request.unused:
-            yield f"These settings of the scenario were not used: {', '.join(self.request.unused)}."
-
     def _stakes(self) -> str:
         tried = sum((each.weighted for each in self.lanes), Counter[Weights]())
         others = (f"{ratio_text(each)} in {plural(n, 'schedule')}" for each, n in tried.items())
@@ -303,7 +299,9 @@ class Explored(Answer):
             (file, *pictures), outcome, no_picture = self.saved
             files = [f"creto-sim run {shlex.quote(str(file))} repeats it: {outcome}"]
             files += [f"wrote {each}" for each in pictures] or [f"no picture: {no_picture}"]
-        lines = [self.effort(), model_text(self.model), *self._unused()]
+        lines = [self.effort(), model_text(self.model)]
+        if unused := ", ".join(self.request.unused):
+            lines.append(f"These settings of the scenario were not used: {unused}.")
         lines += () if found else self.coverage()
         return Card(
             title=self.headline(),

@@ -76,13 +76,11 @@ def changing_shapes(least: int, model: FaultModel) -> list[NetworkShape]:
     """
     first, last = (1,) * least + (0,), (0,) + (1,) * least
     sets = last, (1,) * (least + 1), lopsided(least + 1, model.resilience), first
-    shapes = [NetworkShape(least + 1, first, changes=(*enumerate(sets, 2),))]
+    shifts = NetworkShape(least + 1, first, changes=(*enumerate(sets, 2),))
     members, others = (1,) * least, (0,) * model.resilience
     size = least + model.resilience
-    shapes += [
-        NetworkShape(size, members + others, changes=((2, (1,) * size), (5, others + members)))
-    ]
-    return [each for each in shapes if each.size in SIZES]
+    grows = NetworkShape(size, members + others, changes=((2, (1,) * size), (5, others + members)))
+    return [each for each in (shifts, grows) if each.size in SIZES]
 
 
 def simpler_shapes(

@@ -25,7 +25,6 @@ from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.execution import Execution
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.judging import breach, is_real
-from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.ongoing_attack import Behaviour
 from sim.search.explore.schedule import (
@@ -53,6 +52,8 @@ REPORT_EVERY_S = 0.5
 _COUNTERS = ("schedules", "faults", "rotation_livelocks", "weighted")
 _SHRINKING_SCHEDULES = 300
 """The number of schedules in which simpler networks may show a violation again."""
+_SHRINKING_WORKER = 1_000
+"""Workers from this number on play other schedules than those that the search has tried in vain."""
 _GROWTH = 25
 """About how much longer the exhaustive search takes with one more fault."""
 
@@ -89,10 +90,7 @@ class ExploreRequest:
         options = (NetworkShape(shape) if isinstance(shape, int) else shape)._asdict()
         options |= {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
         options |= {"paced": self.paced, "views": self.views or views, "seed": self.seed}
-        network = SmallNetwork(self.protocol, **options)
-        if network.weights and network.chained:
-            network.needs_one_leader = honest_leaders(network) == 1
-        return network
+        return SmallNetwork(self.protocol, **options)
 
 
 class FoundViolation(NamedTuple):
@@ -290,10 +288,10 @@ def in_simplest_network(
     request: ExploreRequest, finding: FoundViolation, stop: Callable[[], bool]
 ) -> FoundViolation:
     """Return the same kind of violation among fewer validators, if a short search finds one."""
-    first = finding
-    while shapes := simpler_shapes(finding.shape, request.sizes[0]):
-        shares = tuple((shape, 1.0) for shape in shapes)
-        worker = Worker(replace(request, shares=shares, strategies=(TIMED, GUIDED)), 0)
+    first, model = finding, request.network(request.sizes[0], 1).model
+    while shares := (*simpler_shapes(finding.shape, request.sizes, model).items(),):
+        simpler = replace(request, shares=shares, strategies=(TIMED, GUIDED))
+        worker = Worker(simpler, _SHRINKING_WORKER + finding.size)
         covered = worker.covered
         worker.sample(stop, _SHRINKING_SCHEDULES)
         if covered.finding is None or covered.finding.broke != first.broke:

@@ -1,5 +1,6 @@
 """Identities with little or no stake can neither hold up block sync nor fill honest blocks."""
 
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -123,6 +124,17 @@ def test_a_gateway_that_is_slow_to_half_stalls_the_chain_unless_voters_pull(
     )
     late = [row for row in run.rows("blocks", status="committed") if row["proposed_ns"] > SECOND]
     assert (sum(row["transactions"] for row in late) > 50) == (pull_after is not None)
+
+
+def test_a_voter_that_is_slow_itself_does_not_fill_its_link_with_pulls(tmp_path: Path) -> None:
+    network = {"bandwidth": "1 Gbit/s", "dissemination_share": "1 %"}
+    slow = {"kind": "throttle", "nodes": {"ids": [3]}, "at": "0 s", "bandwidth_left": "10 %"}
+    agents = AGENTS | {"pull_after": "100 ms"}
+    run = ran(tmp_path, duration="3 s", network=network, agents=agents, faults=[slow])
+    sent = Counter()
+    for row in run.rows("traffic", outcome="offered"):
+        sent[row["kind"]] += row["messages"]
+    assert sent["pulled_batch"] < sent["transaction_batch"] / 4
 
 
 def test_blocks_that_a_stall_has_filled_are_not_named_as_the_limit(tmp_path: Path) -> None:

@@ -15,13 +15,16 @@ from sim.world.agents.kinds import NEVER, UNDER_WAY
 if TYPE_CHECKING:
     from sim.world.agents.plane import AgentPlane
 
+_MOST_TIMEOUTS = 10
+"""A voter pulls the overdue batches of one proposal at most so many times."""
+
 
 class PlanePayload:
     """Supplies validators with references to the agents' transaction batches.
 
     `horizon(now_ns)` returns the time before which no fault affects the agent model, so that the
     model may run ahead up to it. A voter pulls batches that are still in transit after
-    `pull_after_ns`, and again whenever its wait has doubled.
+    every `pull_after_ns` of its wait.
     """
 
     def __init__(
@@ -72,7 +75,11 @@ class PlanePayload:
             return 0
         since_ns, timeouts = self._waits.setdefault((validator, refs), (now_ns, 0))
         # A pull leaves no earlier than the time up to which the agent model has run.
-        if self._plane.now_ns - since_ns < self._pull_after_ns << timeouts:
+        is_due = self._plane.now_ns - since_ns >= self._pull_after_ns * (timeouts + 1)
+        if not is_due or timeouts >= _MOST_TIMEOUTS:
+            return 0
+        if self._plane.batch_backlog_ns(validator) >= self._pull_after_ns:
+            # Its own queues are the cause, and further copies would keep them full for ever.
             return 0
         self._waits[validator, refs] = (since_ns, timeouts + 1)
         return timeouts + 1

@@ -140,6 +140,11 @@ class BatchNetwork:
         """Return for each batch's row (place) whether no copy of that batch is in transit."""
         return np.asarray(self._net.batches["under_way"][places] == 0)
 
+    def backlog_ns(self, validator: int, now_ns: int) -> int:
+        """Return how long the oldest copy in a validator's queues has been there."""
+        heads = np.asarray(self._net.queues["head"])[:, validator]
+        return now_ns - int(self._net.copies["time_ns"][heads[heads != NONE]].min(initial=now_ns))
+
     def add_places(self, count: int) -> None:
         """Make room for `count` more batches."""
         net = self._net

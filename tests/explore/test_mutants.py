@@ -1,6 +1,7 @@
 """The mutator makes one mistake at a time, and `explore --mutants` counts those that it catches."""
 
 import json
+import sys
 from pathlib import Path
 
 import pytest
@@ -103,6 +104,15 @@ def test_a_mutant_in_an_endless_loop_does_not_hold_up_the_others(monkeypatch):
     text = PROTOCOL.replace("super().start()", "while True: pass").encode()
     job = scoring._MutantJob({"kind": own_kind((("mine.py", text),), "Mine")}, 1, 0.1)
     assert scoring._search(job).outcome == "raises an exception"
+
+
+def test_a_mutant_does_not_stay_loaded_at_the_cost_of_later_ones(tmp_path):
+    mutator = mutator_of(tmp_path)
+    before = {name for name in sys.modules if name.startswith("own_")}
+    for sources in (mutator.mutants()[0].sources, mutator.sources()):
+        scoring._search(scoring._MutantJob({"kind": own_kind(sources, "Mine")}, 1, 0.01))
+    assert {name for name in sys.modules if name.startswith("own_")} == before
+    assert mutator.mutants(), "the protocol itself is still loaded"
 
 
 def test_the_score_leaves_out_what_fails_without_faults_and_is_stored(monkeypatch, tmp_path):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -221,7 +222,7 @@ def _results(
 def _search(job: _MutantJob) -> MutantSearch:
     began_s = time.process_time()
     try:
-        with _cpu_limit(job.cpu_s + _HANGS_AFTER_S):
+        with _cpu_limit(job.cpu_s + _HANGS_AFTER_S), _unloading():
             covered = searched_alone(parts_of(job.protocol)["protocol"], job.seed, job.cpu_s)
     except (AuthorError, ScenarioErrors, Unworkable, TimeoutError):
         return MutantSearch(RAISES, ERROR)
@@ -230,6 +231,22 @@ def _search(job: _MutantJob) -> MutantSearch:
         outcome = RAISES if found.broke == ERROR else CAUGHT if found.schedule else OBVIOUS
     took = covered.schedules.total(), time.process_time() - began_s
     return MutantSearch(outcome, found.broke if found else "", *took)
+
+
+@contextmanager
+def _unloading() -> Iterator[None]:
+    """Unload a mutant's files after its search.
+
+    Each new network checks the state of all loaded files. After 200 mutants, that would take
+    seconds from the budget of each later one.
+    """
+    before = {*sys.modules}
+    try:
+        yield
+    finally:
+        for name in sys.modules.keys() - before:
+            if getattr(sys.modules[name], "__dict__", {}).get("__source__"):
+                del sys.modules[name]
 
 
 @contextmanager

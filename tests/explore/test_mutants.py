@@ -2,7 +2,9 @@
 
 import json
 import sys
+import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from typer.testing import CliRunner
@@ -66,6 +68,19 @@ def test_each_kind_of_mistake_is_made_at_its_line(tmp_path):
     assert not [change for change in inherited if "parent.view" in change], "it is overridden"
 
 
+def test_a_restart_repeats_no_assignment_that_needs_a_local_variable(tmp_path):
+    more = """
+    def __init__(self, replica):
+        super().__init__(replica)
+        size = 4
+        self.holds, self.size, self.seen = replica.holds, size, [at for at in range(4)]
+"""
+    made = [m.change for m in mutator_of(tmp_path, PROTOCOL + more).mutants() if m.line == 22]
+    assert [each for each in made if " sets " in each] == [
+        "a restart sets `self.seen = [at for at in range(4)]`"
+    ]
+
+
 @pytest.mark.parametrize("protocol", [HotStuff, Bullshark])
 def test_every_mutant_loads_and_keeps_the_lines_of_the_original(protocol):
     mutator = Mutator(protocol)
@@ -104,6 +119,19 @@ def test_a_mutant_in_an_endless_loop_does_not_hold_up_the_others(monkeypatch):
     text = PROTOCOL.replace("super().start()", "while True: pass").encode()
     job = scoring._MutantJob({"kind": own_kind((("mine.py", text),), "Mine")}, 1, 0.1)
     assert scoring._search(job).outcome == "raises an exception"
+
+
+def test_a_search_that_overruns_its_budget_is_not_taken_for_an_endless_loop(monkeypatch):
+    def confirm_slowly(protocol, seed, cpu_s):
+        rules, end_s = load(protocol["kind"]), time.process_time() + 0.35
+        while time.process_time() < end_s:
+            rules.on_notarized_chain(SimpleNamespace(lock=0, quorum=3), None)
+        return Covered(finding=FoundViolation("standstill", ["a fault"], "timed", 4))
+
+    monkeypatch.setattr(scoring, "_HANGS_AFTER_S", 0.1)
+    monkeypatch.setattr(scoring, "searched_alone", confirm_slowly)
+    job = scoring._MutantJob({"kind": own_kind((("mine.py", PROTOCOL.encode()),), "Mine")}, 1, 0.01)
+    assert scoring._search(job).outcome == "caught"
 
 
 def test_a_mutant_does_not_stay_loaded_at_the_cost_of_later_ones(tmp_path):

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import polars as pl
@@ -18,7 +19,7 @@ import polars as pl
 from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import percent, plural
 from sim.plots.simple import bars
-from sim.protocol.rules import AuthorError
+from sim.protocol.rules import OWN_MARK, AuthorError
 from sim.record.machine import versions
 from sim.scenario.sections.protocols import rules_of
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
@@ -33,12 +34,16 @@ from sim.settings.errors import ScenarioErrors
 from sim.settings.own import OwnKind, Sources
 
 if TYPE_CHECKING:
+    from types import FrameType
+
     from matplotlib.figure import Figure
 
 CAUGHT, SURVIVED, OBVIOUS = "caught", "survived", "fails without faults"
 RAISES = "raises an exception"
-_HANGS_AFTER_S = 30
-"""The CPU time beyond its budget after which a mutant is taken to be in an endless loop."""
+_HANGS_AFTER_S = 5
+"""The CPU time after which one call of a mutant's rules is taken to be an endless loop."""
+_LONGEST_OVERRUN_S = 600
+"""The CPU time that a search may take beyond its budget. Confirming one stall can take minutes."""
 
 
 class _MutantJob(NamedTuple):
@@ -222,7 +227,7 @@ def _results(
 def _search(job: _MutantJob) -> MutantSearch:
     began_s = time.process_time()
     try:
-        with _cpu_limit(job.cpu_s + _HANGS_AFTER_S), _unloading():
+        with _cpu_limit(job.cpu_s + _LONGEST_OVERRUN_S), _unloading():
             covered = searched_alone(parts_of(job.protocol)["protocol"], job.seed, job.cpu_s)
     except (AuthorError, ScenarioErrors, Unworkable, TimeoutError):
         return MutantSearch(RAISES, ERROR)
@@ -251,15 +256,20 @@ def _unloading() -> Iterator[None]:
 
 @contextmanager
 def _cpu_limit(seconds: float) -> Iterator[None]:
-    """Raise TimeoutError after so much CPU time, where the system and the thread allow it."""
+    """Raise TimeoutError if the rules hang or the CPU time ends, where the system allows it."""
+    end_s = time.process_time() + seconds
+    running: list[FrameType] = []
 
-    def expire(*_: object) -> None:
-        raise TimeoutError("the rules do not return")
+    def expire(_: int, top: FrameType | None) -> None:
+        call = [frame for frame, _ in walk_stack(top) if frame.f_globals.get(OWN_MARK)][-1:]
+        if (call and call == running) or time.process_time() > end_s:
+            raise TimeoutError("the rules do not return")
+        running[:] = call
 
     before = None
     with suppress(AttributeError, ValueError):
         before = signal.signal(signal.SIGPROF, expire)
-        signal.setitimer(signal.ITIMER_PROF, seconds, 1)
+        signal.setitimer(signal.ITIMER_PROF, _HANGS_AFTER_S, _HANGS_AFTER_S)
     try:
         yield
     finally:

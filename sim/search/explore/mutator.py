@@ -161,10 +161,14 @@ class Mutator:
 
     def _forgetful(self, file: str, start: ast.FunctionDef) -> Iterator[Mutant]:
         """Yield a mutant for each attribute, in which a restart repeats its first assignment."""
+        arguments = {each.arg for each in start.args.args[1:]}
+        local = arguments | _names(start, ast.Store)
         for node in start.body:
             if isinstance(node, ast.Assign | ast.AnnAssign) and node.value is not None:
                 targets = node.targets if isinstance(node, ast.Assign) else [node.target]
                 for target, value in (pair for e in targets for pair in _assigned(e, node.value)):
+                    if local & _names(value, ast.Load) - _names(value, ast.Store):
+                        continue  # A restart does not have the variables of `start`.
                     statement = f"{ast.unparse(target)} = {ast.unparse(value)}"
                     sources = self._extended(_FORGETTING, self._texts, statement=statement)
                     yield Mutant(
@@ -230,6 +234,11 @@ def _comparisons(node: ast.Compare) -> Iterator[_Change]:
     if len(operators) > 1:
         yield _replaced(CONDITION, node, ast.Compare(left, operators[:-1], right[:-1]))
         yield _replaced(CONDITION, node, ast.Compare(right[0], operators[1:], right[1:]))
+
+
+def _names(node: ast.AST, use: type[ast.expr_context]) -> set[str]:
+    """Return the variables that some code reads, or those that it assigns."""
+    return {e.id for e in ast.walk(node) if isinstance(e, ast.Name) and isinstance(e.ctx, use)}
 
 
 def _has(node: ast.AST, kind: type[ast.AST]) -> bool:

@@ -113,3 +113,9 @@ def test_the_verdict_names_the_settings_that_it_did_not_use():
     found = sim.explore(scenario, budget="10 ms", strategies=["random"], workers=1, progress=False)
     assert "were not used: consensus.timer_base, faults." in str(found)
     assert NetworkShape(9) in dict(found.request.shares)
+
+
+def test_a_poll_is_not_taken_for_the_view_timer():
+    polling = network(f"{WIDE}:Polling")
+    assert polling.round_ns == network("simplex").round_ns
+    assert not polling.outcome(polling.execution((Step(1, "down", (0,)), Step(2, STABLE))))

@@ -33,6 +33,24 @@ class TwoWitnesses(Simplex):
         super().upon()
 
 
+class Polling(Simplex):
+    """Is correct, but also has a timer of 5 ms, and leaders that wait for 50 ms."""
+
+    def __init__(self, replica):
+        super().__init__(replica)
+        at_once = self.propose
+
+        def after_a_wait(phase, view, *more, **named):
+            if view == 1 or self.timer("wait", 50_000_000, view):
+                at_once(phase, view, *more, **named)
+
+        self.propose = after_a_wait
+
+    def upon(self):
+        self.timer("poll", 5_000_000, self.view)
+        super().upon()
+
+
 class WithCrashes(Simplex):
     """Needs n >= 3f + 2c + 1 validators."""
 

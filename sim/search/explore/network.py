@@ -66,6 +66,7 @@ ONGOING_TIMERS = 300
 _PIPELINED = 8
 """The default of `honest_leaders` for a protocol that needs later proposals to commit a block."""
 _TIMERS_TO_COMMIT = 10
+_POLLS_PER_TIMER = 8
 BREACH = "breach"
 """The kind of a violation that only the engine's monitors detect."""
 _BELOW_THE_TOP_LEVEL = {
@@ -133,6 +134,9 @@ class SmallNetwork:
         first = self.nodes()[-1]
         first.act(1, [])
         own = [due for name, (due, _) in first.timers.items() if name != REPAIR]
+        if (base_ns := self.round_ns * TIMER_ROUNDS) in own:
+            # Beside a timer of `timer_base`, a far shorter one is a poll and not the view timer.
+            own = [due for due in own if due * _POLLS_PER_TIMER >= base_ns]
         if own:
             self.round_ns = _ticks(min(own) // TIMER_ROUNDS)
             self._resolve()

@@ -256,7 +256,7 @@ def never_idle(
 def block_loads(account: MachineAccount, first: int | None = None) -> list[ClassLoad]:
     """Return how full the committed blocks were, from the second `first` or the warm-up's end.
 
-    Nothing is returned if timeouts took most of that time, since their backlog fills any block.
+    Nothing is returned if pauses took most of that time, since their backlog fills any block.
     """
     scenario = account.scenario
     if scenario.agents is None and scenario.clients is None:
@@ -272,7 +272,8 @@ def block_loads(account: MachineAccount, first: int | None = None) -> list[Class
         return []
     gaps_ns = np.diff([after_ns, *blocks["proposed_ns"].sort(), account.ended_ns])
     view_ns = scenario.consensus.timer_base_ns + scenario.consensus.min_block_interval_ns
-    if 2 * gaps_ns[gaps_ns > view_ns].sum() > gaps_ns.sum():
+    # Some protocols wait that long for every block, so a pause must also be unusually long.
+    if 2 * gaps_ns[gaps_ns > max(view_ns, 3 * int(np.median(gaps_ns)))].sum() > gaps_ns.sum():
         return []
     limits = {
         "transactions": scenario.consensus.max_block_transactions,

@@ -154,6 +154,15 @@ def test_blocks_that_a_stall_has_filled_are_not_named_as_the_limit(tmp_path: Pat
     assert "space for batches" not in " ".join(str(run).split())
 
 
+def test_blocks_that_take_a_timer_each_are_still_named_as_the_limit(tmp_path: Path) -> None:
+    scenario = {"duration": "8 s", "validators": {"count": 4, "placement": [WEST]}}
+    scenario["protocol"] = {"kind": "tendermint", "commit_wait": "500 ms"}
+    scenario["consensus"] = {"timer_base": "200 ms", "max_block_transactions": 100}
+    scenario["clients"] = {"rate": "1000 /s"}
+    run = sim.run(scenario, tmp_path, progress=False)
+    assert "space for transactions" in " ".join(str(run).split())
+
+
 def test_the_last_leader_of_an_epoch_can_choose_to_fail_views_of_the_next(tmp_path: Path) -> None:
     sections = {"duration": "4 s", "validators": {"count": 10}}
     consensus = {"timer_base": "200 ms", "leader": "weighted"}

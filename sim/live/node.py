@@ -418,8 +418,8 @@ class LiveNode:
         others = [peer for peer in range(self._cluster.size) if peer != self.id]
         number = self.id << 32 | self._sequence
         order = star_order(others, self._cluster.order_key, number)
-        if self._limits.stakeless_ppm:
-            order = self._fair.lightest_last(self.validator.chain, order)
+        if self._limits.small_stakes_last:
+            order = self._fair.small_stakes_last(self.validator.chain, order)
         for peer in order:
             self._queue(peer, message)
 

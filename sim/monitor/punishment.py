@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 from sim.monitor.base import NOBODY, Monitor, MonitorContext, OffenceRules, first, remember
 from sim.protocol.effects import Accused, Certified, Committed, Dropped, ViewChanged
-from sim.protocol.evidence import fills_block
+from sim.protocol.evidence import has_room
 from sim.protocol.messages import Message, VoteMessage
 from sim.protocol.stake_manager import StakeState
 from sim.protocol.types import Block, BlockId, Vote
@@ -131,7 +131,7 @@ class EvidenceProposed(OffenceMonitor):
 
     When a block of an honest proposer is committed, all evidence that the proposer held must be in
     that block or in an earlier one. Exceptions are a full block, an offence that is too old or was
-    repeated in a later epoch, and evidence that was lost in a restart.
+    repeated in another epoch, and evidence that was lost in a restart.
     """
 
     name = "evidence_proposed"
@@ -160,18 +160,19 @@ class EvidenceProposed(OffenceMonitor):
             (key, since_ns)
             for key, since_ns in held.items()
             if key not in here and key not in self._punished and oldest <= key[2] <= block.epoch
+            if has_room(block.evidence, key[0], self._rules.max_block_evidence)
         ]
         for key in [key for key in held if key in self._punished]:
             del held[key]
-        if due and not fills_block(block.evidence, self._rules.max_block_evidence):
+        if due:
             remember(self._due, block.id, due)
 
     def _accused(self, node: int, now_ns: int, seen: Accused) -> None:
         held, key = self._held[node], seen.evidence.key()
         first(held, key, now_ns)
-        # In a full pool, this replaces the same offence of an earlier epoch.
-        for earlier in [each for each in held if each[:2] == key[:2] and each[2] < key[2]]:
-            del held[earlier]
+        # In a full pool, this may replace the same offence of another epoch.
+        for other in [each for each in held if each[:2] == key[:2] and each[2] != key[2]]:
+            del held[other]
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         block = self._first_committed(seen.block)

@@ -15,8 +15,9 @@ from collections.abc import Sequence
 from sim.protocol.types import TC, Block, Evidence, Header, Outline, Timeout, Vote, canonical
 
 KINDS = ("double_vote", "double_proposal", "stale_timeout", "tc_rule")
+_WITH_OUTLINE = ("stale_timeout", "tc_rule")
 OUTLINE_BYTES = 64 * 1024
-"""A leader adds no further evidence to a block once the outlines in it have this size."""
+"""A leader adds no further outline to a block once those in it have this size."""
 
 
 def vote_rule(block: Block | Outline) -> str | None:
@@ -114,10 +115,10 @@ def _speaks_of(vote: Vote, block: Outline) -> bool:
     return (vote.epoch, vote.view, vote.block) == (block.epoch, block.view, block.id)
 
 
-def fills_block(evidence: Sequence[Evidence], most: int) -> bool:
-    """Return whether a block has no room for more than this evidence, by count or by size."""
+def has_room(evidence: Sequence[Evidence], kind: str, most: int) -> bool:
+    """Return whether a block with this evidence takes a further piece of `kind`."""
     size = sum([len(each.voted.body) for each in evidence if each.voted is not None])
-    return len(evidence) >= most or size >= OUTLINE_BYTES
+    return len(evidence) < most and (size < OUTLINE_BYTES or kind not in _WITH_OUTLINE)
 
 
 def header_of(block: Block) -> Header:

@@ -137,11 +137,12 @@ class Mempool:
         self.operations[key] = operation
         return None
 
-    def add_evidence(self, evidence: Evidence, out: list[Effect]) -> bool:
+    def add_evidence(self, evidence: Evidence, oldest_epoch: int, out: list[Effect]) -> bool:
         """Queue evidence once per offence, and return whether it was queued now.
 
-        An offender must not be able to fill its places with evidence that is about to expire, or
-        that costs it little. So each kind has its own places, in which the later epoch wins.
+        An offender must not be able to take its places with evidence that costs it less. So each
+        kind has its own places, and evidence of a new epoch replaces a piece that is from before
+        `oldest_epoch`, or that shares its epoch with another.
         """
         key = evidence.key()
         if key in self.evidence:
@@ -149,9 +150,11 @@ class Mempool:
         rivals = [known for known in self.evidence if known[:2] == key[:2]]
         if len(rivals) >= EVIDENCE_PER_OFFENDER:
             out.append(Dropped("evidence", 1, "full"))
-            if min(rivals)[2] >= evidence.epoch:
+            epochs = [known[2] for known in rivals]
+            spare = [e for e in rivals if e[2] < oldest_epoch or epochs.count(e[2]) > 1]
+            if evidence.epoch in epochs or not spare:
                 return False
-            del self.evidence[min(rivals)]
+            del self.evidence[spare[-1]]
         self.evidence[key] = evidence
         return True
 

@@ -52,7 +52,7 @@ class StakeShares:
         self._clocks_ns[account] = clock_ns = min(clock_ns, now_ns + self._burst_ns)
         return clock_ns
 
-    def lightest_last(self, chain: Chain, peers: list[ValidatorId]) -> list[ValidatorId]:
+    def small_stakes_last(self, chain: Chain, peers: list[ValidatorId]) -> list[ValidatorId]:
         """Return the receivers of a broadcast in their order, but those with little stake last.
 
         Each identity takes a copy, so many of them would otherwise delay the votes that count.

@@ -9,9 +9,10 @@ from typing import Any
 
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Dropped, Effect, Rejected
-from sim.protocol.evidence import fills_block
+from sim.protocol.evidence import has_room
 from sim.protocol.mempool import Mempool
 from sim.protocol.pacemaker import ConsensusParameters
+from sim.protocol.stake_manager import stake_at_risk
 from sim.protocol.types import TC, Block, Evidence, Operation, ValidatorId, Vote
 
 _VERDICTS_KEPT = 64
@@ -148,7 +149,7 @@ def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
 def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Evidence, ...]:
     """Drop evidence that the final chain has made useless, and choose from the rest.
 
-    If there is too much, that against the most stake goes first. Identities without stake could
+    If there is too much, what can burn the most stake goes first. Identities without any could
     otherwise accuse themselves until real evidence has expired.
     """
     if not pool.evidence:
@@ -157,13 +158,11 @@ def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[E
     final = chain.tree.final.id
     for key in [k for k, e in pool.evidence.items() if judge(final, e) is not None]:
         del pool.evidence[key]
-    books = chain.ledger.state(final).books
-    stake = list(books.stake.bonded)
-    for leaving in books.stake.unbonding:
-        stake[leaving.validator] += leaving.amount
+    stake, terms = chain.ledger.state(final).books.stake, chain.ledger.parameters.stake
+    ranked = [(-stake_at_risk(stake, key[1], key[2], terms), key) for key in pool.evidence]
     chosen: list[Evidence] = []
-    for key in sorted(pool.evidence, key=lambda key: (-stake[key[1]], key)):
-        if not fills_block(chosen, limit) and judge(parent.id, pool.evidence[key]) is None:
+    for _, key in sorted(ranked):
+        if has_room(chosen, key[0], limit) and judge(parent.id, pool.evidence[key]) is None:
             chosen.append(pool.evidence[key])
     return tuple(sorted(chosen, key=lambda each: each.key()))
 

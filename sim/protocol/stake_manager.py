@@ -277,6 +277,13 @@ def _release(state: StakeState, epoch: int, parameters: StakeParameters) -> Stak
     return state._replace(free=tuple(free), unbonding=_merge(tuple(waiting)))
 
 
+def stake_at_risk(
+    state: StakeState, validator: ValidatorId, offence_epoch: int, parameters: StakeParameters
+) -> int:
+    """Return the stake of a validator that `slash` reaches for an offence of that epoch."""
+    return _burn(state, validator, 0, 1, offence_epoch, parameters)[0]
+
+
 def _burn(
     state: StakeState,
     validator: ValidatorId,

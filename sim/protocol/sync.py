@@ -36,10 +36,12 @@ class Sync:
 
     __slots__ = (
         "_above",
+        "_answered_ns",
         "_asked_ns",
         "_by_weight",
         "_draw_ns",
         "_drawn",
+        "_drawn_ns",
         "_is_drawing",
         "_me",
         "_peer",
@@ -57,12 +59,13 @@ class Sync:
         self._retry_ns = parameters.timer_base_ns
         self._by_weight = parameters.sync_by_weight
         self._draw_ns = self._retry_ns // _FIRST_DRAW
-        """The wait before the next draw. It doubles until the peer that was drawn last answers, so
-        that slow downloads are seldom repeated."""
-        self._drawn = me
+        """The wait before the next draw. It doubles with each draw, and an answer sets it to twice
+        the time that the answer took. Slow downloads are thus seldom repeated."""
+        self._drawn, self._drawn_ns = me, 0
         self._is_drawing = False
         """Whether the timer for `ask_by_weight` runs."""
         self._asked_ns: int | None = None
+        self._answered_ns: int | None = None
         self._above = 0
         self._peer = me
         self.in_vain: dict[ValidatorId, int] = {}
@@ -76,6 +79,13 @@ class Sync:
         """The height up to which the wanted branch has arrived, once a response has connected."""
         self.paused = False
         """Whether a snapshot is being fetched, so that requests for blocks are pointless."""
+
+    def for_next_epoch(self, parameters: ConsensusParameters, now_ns: int) -> Sync:
+        """Return a new state. If a response has ended this epoch, the slow pace of draws stays."""
+        following = Sync(self._me, parameters)
+        if self._answered_ns == now_ns:
+            following._draw_ns = self._draw_ns
+        return following
 
     def keep_orphan(self, sender: ValidatorId, proposal: Proposal, out: list[Effect]) -> None:
         """Keep a proposal until its parent arrives. Per parent, keep the highest view's first."""
@@ -102,7 +112,7 @@ class Sync:
         if peer == self._me:
             return
         if awaited and self.in_vain.get(self._peer, 0) <= asked + _USELESS_REQUESTS:
-            self._draw_later(chain, out)
+            self.draw_later(chain, out)
             return
         self._asked_ns, self._peer, self.in_vain[peer] = now_ns, peer, asked + 1
         floor = self.floor
@@ -111,7 +121,7 @@ class Sync:
         self._above = floor
         out.append(RequestBlocks(peer, wanted, floor, chain.epoch.epoch))
 
-    def _draw_later(self, chain: Chain, out: list[Effect]) -> None:
+    def draw_later(self, chain: Chain, out: list[Effect]) -> None:
         """Start the timer for `ask_by_weight`, if that option is on and the timer is idle."""
         if self._by_weight and not self._is_drawing:
             self._is_drawing = True
@@ -126,22 +136,25 @@ class Sync:
         """
         self._is_drawing, epoch = False, chain.epoch
         peer = self._drawn = drawn_by_weight(epoch, digest("sync", epoch.beacon, self._me, now_ns))
+        self._drawn_ns = now_ns
         if peer != self._me and not self.paused:
             above = max(epoch.root_height, chain.tree.final.height)
             # An older certificate may be of an abandoned block, which an attacker has planted.
             wanted = max(chain.pending, key=lambda id_: chain.pending[id_].view, default=ANYTHING)
             out.append(RequestBlocks(peer, wanted, above, epoch.epoch))
         if chain.pending:
-            self._draw_later(chain, out)
+            self.draw_later(chain, out)
 
-    def answered(self, sender: ValidatorId, response: BlocksResponse) -> bool:
+    def answered(self, sender: ValidatorId, response: BlocksResponse, now_ns: int) -> bool:
         """Return whether a response answers the outstanding request, and if so clear that.
 
         Only that response may trigger the next request. Otherwise every duplicated response would
         double the requests.
         """
+        self._answered_ns = now_ns
         if sender == self._drawn:
-            self._draw_ns = self._retry_ns // _FIRST_DRAW
+            twice_ns, self._drawn = 2 * (now_ns - self._drawn_ns), self._me
+            self._draw_ns = min(max(twice_ns, self._retry_ns // _FIRST_DRAW), self._retry_ns)
         earlier = bool(response.blocks) and response.blocks[0].height != self._above + 1
         if self._asked_ns is not None and (earlier or sender != self._peer):
             return False

@@ -336,7 +336,7 @@ class Validator:
                 self.sync.ask(number, ANYTHING, self.chain, self._now_ns, out)
             if self._early and self.parameters.sync_by_weight:
                 # That peer may have lied, only to use up this timer.
-                self.sync.ask_by_weight(self.chain, self._now_ns, out)
+                self.sync.draw_later(self.chain, out)
                 out.append(SetTimer(event.timer_id, self.parameters.timer_base_ns // 2))
         elif purpose == SYNC_TIMER:
             self.sync.ask_by_weight(self.chain, self._now_ns, out)
@@ -838,7 +838,7 @@ class Validator:
         self.pool.votes.clear()
         self._join_epoch()
         self._last_replies.clear()
-        self.sync = Sync(self.me, self.parameters)
+        self.sync = self.sync.for_next_epoch(self.parameters, self._now_ns)
         self._start_epoch(out)
         self._poll(out)
         # Process the messages of this epoch that arrived before its proof.
@@ -974,7 +974,7 @@ class Validator:
     def _on_blocks(self, event: BlocksReceived, out: list[Effect]) -> None:
         """Store the blocks of a sync response if they are certified, then request the rest."""
         sender, response, signatures_hold = event
-        awaited = self.sync.answered(sender, response)
+        awaited = self.sync.answered(sender, response, self._now_ns)
         if not signatures_hold:
             out.append(Rejected(sender, "blocks", "invalid_signature"))
             return
@@ -1092,7 +1092,8 @@ class Validator:
         mine = evidence.offender == self.me
         if mine or self.ledger.check_accusation(self.chain.tree.final.id, evidence) is not None:
             return
-        if self.pool.add_evidence(evidence, out):
+        oldest = self.epoch - self.ledger.parameters.stake.evidence_epochs + 1
+        if self.pool.add_evidence(evidence, oldest, out):
             out.append(Accused(evidence))
             if tell:
                 out.append(Broadcast(EvidenceMessage(evidence)))

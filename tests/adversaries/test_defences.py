@@ -8,11 +8,14 @@ from typing import Any
 
 import pytest
 
+import sim
+from sim.engine.probe import Probe
+from sim.engine.validators.node import core_of
 from sim.engine.validators.transmission import Transmission
 from sim.protocol.peer_defences import LONGEST_SHUT_OUT_NS, ShutOuts, StakeShares
 from sim.settings.errors import ScenarioErrors
 from tests.adversaries.shut_outs import campaign
-from tests.engine.worlds import AGENTS, MS, SECOND, WEST, Ran, ran, scenario, world
+from tests.engine.worlds import AGENTS, EAST, EUROPE, MS, SECOND, WEST, Ran, ran, scenario, world
 
 FAIR: dict[str, Any] = {"fair_queueing": {}}
 BOTH: dict[str, Any] = {**FAIR, "shut_out": "300 ms"}
@@ -46,7 +49,18 @@ def calm(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return flooded(tmp_path_factory.mktemp("calm"), None)
 
 
-def test_idle_identities_delay_proposals_only_without_fair_queueing(tmp_path: Path) -> None:
+def test_draws_by_weight_do_not_keep_a_validator_on_a_slow_link_behind() -> None:
+    slow = {"kind": "throttle", "nodes": {"ids": [14]}, "at": "0 s", "bandwidth_left": "1 %"}
+    down = {"kind": "crash", "nodes": {"ids": [14]}, "at": "1 s", "until": "3 s"}
+    changes = {"agents": None, "operations": [], "adversaries": [], "expect": []}
+    changes |= {"duration": "12 s", "clients": {"rate": "2000 /s"}, "faults": [slow, down]}
+    changes |= {"validators.count": 20, "validators.placement": [WEST, EAST, EUROPE]}
+    probe = Probe(sim.load_scenario("designs/repaired", changes)).run()
+    height = core_of(probe.world.nodes[14]).chain.tree.final.height
+    assert height > probe.metrics["blocks_committed"] - 5 > 50
+
+
+def test_idle_identities_delay_proposals_unless_they_are_served_last(tmp_path: Path) -> None:
     def blocks(idle: int, fair: Any) -> int:
         validators = {"count": 7} | ({"candidates": {"placement": {WEST: idle}}} if idle else {})
         consensus = {"min_block_interval": "0 s", "timer_base": "2 s", "fair_queueing": fair}
@@ -55,7 +69,7 @@ def test_idle_identities_delay_proposals_only_without_fair_queueing(tmp_path: Pa
         return run.metric("blocks_committed")
 
     calm = blocks(0, None)
-    assert blocks(14, None) < calm / 2 < blocks(14, {})
+    assert blocks(14, {}) < calm / 2 < blocks(14, {"small_stakes_last": True})
 
 
 @pytest.mark.parametrize("what", ["forged_votes", "valid_votes", "requests", "blocks"])

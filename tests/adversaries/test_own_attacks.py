@@ -89,6 +89,16 @@ def test_long_evidence_is_spread_over_blocks(tmp_path: Path) -> None:
     assert run.verdict == "met"
 
 
+def test_long_evidence_against_heavier_validators_delays_no_double_vote(tmp_path: Path) -> None:
+    stake = {"kind": "listed", "amounts": [1_100_000] * 2 + [1_000_000] * 8}
+    double = {"kind": "double_vote", "nodes": {"ids": [9]}, "end": "60 ms"}
+    attackers = [double, *attack("AccuseThemselvesAtLength", [0, 1])]
+    sections = {"duration": "1 s", "validators": {"count": 10, "stake": stake}}
+    rows = ran(tmp_path, **sections, adversaries=attackers).rows("evidence", event="punished")
+    first = min(row["height"] for row in rows if row["offender"] == 9)
+    assert first < max(row["height"] for row in rows if row["offender"] < 2)
+
+
 def test_a_vote_without_weight_causes_no_broadcast_of_evidence(tmp_path: Path) -> None:
     validators = {"count": 7, "candidates": {"placement": {WEST: 2}}}
     attackers = attack("VoteForInvalidBlock", [0, 7, 8])

@@ -462,6 +462,14 @@ def test_service_that_is_late_anyway_has_no_price_and_no_damage(
     assert "reached without any attack" in found.errors[0]
 
 
+def test_late_batches_go_to_half_of_the_stake_however_it_is_sorted() -> None:
+    amounts = [100_000 * 2**who for who in range(7)]
+    validators = {"count": 7, "stake": {"kind": "listed", "amounts": amounts}}
+    scenario = sim.load_scenario(served_by([0]) | {"validators": validators})
+    (late,) = (each for each in denials(scenario, 1) if "half" in each.deed)
+    assert (late.faults[0]["from"], late.faults[0]["to"]) == ({"ids": [0]}, {"ids": [2, 4, 6]})
+
+
 def test_spam_fills_the_token_that_it_pays_for() -> None:
     scenario = sim.load_scenario(served_by([0], admission={"per_agent": {"token_size": "9 KiB"}}))
     spam = [each.adversaries[0] for each in denials(scenario, 1) if not each.deed]

@@ -233,7 +233,7 @@ def with_options() -> list[dict[str, Any]]:
         {"duration": "1 s", "consensus": {"dissemination": mesh}},
         {
             "duration": "1 s",
-            "consensus": {"fair_queueing": {}, "shut_out": "1 s"},
+            "consensus": {"fair_queueing": {"small_stakes_last": True}, "shut_out": "1 s"},
             "quorum": {"stability": {}},
             "ledger": {"reputation": {"penalties": {}}},
         },

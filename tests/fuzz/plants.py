@@ -42,7 +42,7 @@ Patch = pytest.MonkeyPatch
 def lost_evidence(patch: Patch) -> None:
     """Who accuses keeps no evidence to propose."""
 
-    def add(self: Mempool, evidence: Evidence, out: list) -> bool:
+    def add(self: Mempool, evidence: Evidence, oldest_epoch: int, out: list) -> bool:
         return evidence.key() not in self.evidence
 
     patch.setattr(Mempool, "add_evidence", add)

@@ -291,6 +291,8 @@ def test_a_false_message_of_the_next_epoch_does_not_use_up_the_request_for_the_p
     for now_ns in range(0, 10_000 * MS, 1_000 * MS):
         early = (e for e in effects if isinstance(e, SetTimer) and e.timer_id[2] == "early")
         effects = core.handle(TimerFired(next(early).timer_id), now_ns)
+        for timer in [e for e in effects if isinstance(e, SetTimer) and e.timer_id[2] == "sync"]:
+            effects += core.handle(TimerFired(timer.timer_id), now_ns + 1)
         asked |= {e.peer for e in effects if isinstance(e, RequestBlocks)}
     assert len(asked) > 3
 

@@ -99,16 +99,21 @@ def test_operations_are_bounded_by_validator_and_in_all() -> None:
 
 def test_evidence_is_kept_once_a_key() -> None:
     mempool, out = pool(), []
-    for view in range(EVIDENCE_PER_OFFENDER):
-        assert mempool.add_evidence(Evidence("double_vote", 1, 1, view), out)
-    assert not mempool.add_evidence(Evidence("double_vote", 1, 1, 0), out)
+
+    def add(epoch, view, kind="double_vote", offender=1, oldest=1):
+        return mempool.add_evidence(Evidence(kind, offender, epoch, view), oldest, out)
+
+    assert all(add(1, view) for view in range(EVIDENCE_PER_OFFENDER))
+    assert not add(1, 0)
     assert not out
-    assert not mempool.add_evidence(Evidence("double_vote", 1, 1, 9), out)
+    assert not add(1, 9)
     assert len(out) == 1
-    assert mempool.add_evidence(Evidence("tc_rule", 1, 1, 9), out), "another kind"
-    assert mempool.add_evidence(Evidence("double_vote", 1, 2, 0), out), "a later epoch"
-    assert ("double_vote", 1, 1, 0) not in mempool.evidence
-    assert mempool.add_evidence(Evidence("double_vote", 2, 1, 9), out), "another offender"
+    assert all(add(epoch, 0) for epoch in (2, 3, 4)), "each takes a spare place of epoch 1"
+    assert not add(5, 0), "the earliest reaches the most stake, so it stays"
+    assert add(5, 0, oldest=2)
+    assert [key[2] for key in mempool.evidence] == [2, 3, 4, 5]
+    assert add(2, 9, kind="tc_rule"), "another kind"
+    assert add(2, 9, offender=2), "another offender"
 
 
 def test_a_conflicting_late_vote_is_given_back_and_the_oldest_gives_way() -> None:

@@ -60,8 +60,8 @@ def test_draws_by_weight_back_off_only_until_the_drawn_peer_answers() -> None:
         sync.ask(2, ANYTHING, chain, now_ns, out)
         sync.ask_by_weight(chain, now_ns, out)
         if now_ns == 3:
-            sync.answered(sync._drawn, BlocksResponse(()))
-    assert [each.delay_ns for each in out if isinstance(each, SetTimer)] == [100, 200, 400, 100]
+            sync.answered(sync._drawn, BlocksResponse(()), now_ns + 70)
+    assert [each.delay_ns for each in out if isinstance(each, SetTimer)] == [100, 200, 400, 140]
 
 
 def test_one_that_lost_its_seat_while_cut_off_is_offered_a_snapshot() -> None:

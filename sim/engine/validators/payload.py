@@ -10,13 +10,14 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from sim.protocol.types import Block, PayloadRef
-from sim.world.agents.kinds import NEVER, UNDER_WAY
+from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
 
 if TYPE_CHECKING:
     from sim.world.agents.plane import AgentPlane
 
-_MOST_TIMEOUTS = 10
-"""A voter pulls the overdue batches of one proposal at most so many times."""
+_EVEN_TIMEOUTS = 10
+"""A voter pulls overdue batches so many times at even intervals, and then whenever its wait has
+doubled."""
 
 
 class PlanePayload:
@@ -24,7 +25,7 @@ class PlanePayload:
 
     `horizon(now_ns)` returns the time before which no fault affects the agent model, so that the
     model may run ahead up to it. A voter pulls batches that are still in transit after
-    every `pull_after_ns` of its wait.
+    `pull_after_ns`.
     """
 
     def __init__(
@@ -75,10 +76,10 @@ class PlanePayload:
             return 0
         since_ns, timeouts = self._waits.setdefault((validator, refs), (now_ns, 0))
         # A pull leaves no earlier than the time up to which the agent model has run.
-        is_due = self._plane.now_ns - since_ns >= self._pull_after_ns * (timeouts + 1)
-        if not is_due or timeouts >= _MOST_TIMEOUTS:
+        intervals = min(timeouts + 1, _EVEN_TIMEOUTS) << max(0, timeouts + 1 - _EVEN_TIMEOUTS)
+        if self._plane.now_ns - since_ns < self._pull_after_ns * intervals:
             return 0
-        if self._plane.batch_backlog_ns(validator) >= self._pull_after_ns:
+        if self._plane.batch_backlog_ns(validator) >= GRID_NS:
             # Its own queues are the cause, and further copies would keep them full for ever.
             return 0
         self._waits[validator, refs] = (since_ns, timeouts + 1)

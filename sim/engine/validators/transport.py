@@ -311,6 +311,7 @@ class Transport:
         self._received = Pacing(self.queue, limits, cpus, self._resume_received)
         self._replies = Pacing(self.queue, limits, [1] * len(nodes), self._resume_reply)
         self._fair = [FairQueues(self, node, limits) for node in nodes if limits.stakeless_ppm]
+        self._small_stakes_last = limits.small_stakes_last
         self._shut_outs = [ShutOuts(limits.shut_out_ns) for _ in nodes if limits.shut_out_ns]
         self.coding: Coding | None = None
 
@@ -484,11 +485,12 @@ class Transport:
         draws = self._draws[source.id]
         if self._mesh is not None:
             self._flood(self._mesh, source, sent, number, ready_ns)
-        elif self._fair:
+        elif self._small_stakes_last:
             others = [to for to in self._members if to != source.id]
             order = star_order(others, self._order_key, number)
             shares = self._fair[source.id].uplink.shares
-            self.fan_out(source, sent, shares.lightest_last(core_of(source).chain, order), ready_ns)
+            order = shares.small_stakes_last(core_of(source).chain, order)
+            self.fan_out(source, sent, order, ready_ns)
         elif many and IS_PACKED:
             self.fan_out(source, sent, draws.order(source.sequence), ready_ns)
         elif many or is_statement(sent.message):

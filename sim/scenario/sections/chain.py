@@ -110,6 +110,9 @@ class FairQueueing:
 
     stakeless_ppm: Annotated[int, share("0.01 %", "50 %")] = 10_000
     """The share of all peers together that are not members of the epoch."""
+    small_stakes_last: bool | None = None
+    """Whether a broadcast goes last to the peers with less than a quarter of the mean stake, so
+    that many identities do not delay it. Default: false."""
 
 
 _CORE = ConsensusParameters()

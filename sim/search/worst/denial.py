@@ -95,7 +95,9 @@ def _by_validators(scenario: Scenario, seed: int, flood: dict[str, Any]) -> Iter
     delay = {**drop, "kind": "link_delay", "amount": late}
     # The others propose the batches of the smallest validator, and too few voters hold them.
     least = min(ids, key=dealt.__getitem__)
-    some = [who for who in range(len(dealt)) if who != least][: len(dealt) // 2]
+    # Every other one by stake makes half of the weight, however stakes count towards it.
+    others = sorted((who for who in range(len(dealt)) if who != least), key=dealt.__getitem__)
+    some = sorted(others[::-2])
     partly = {**delay, "from": {"ids": [least]}, "to": {"ids": some}}
     yield Denial(
         deed=f"send traffic {late} late to half of the others",

@@ -141,8 +141,8 @@ class BatchNetwork:
         return np.asarray(self._net.batches["under_way"][places] == 0)
 
     def backlog_ns(self, validator: int, now_ns: int) -> int:
-        """Return how long the oldest copy in a validator's queues has been there."""
-        heads = np.asarray(self._net.queues["head"])[:, validator]
+        """Return how long the oldest copy in a validator's downlink or workers has been there."""
+        heads = np.asarray(self._net.queues["head"])[DOWNLINK:, validator]
         return now_ns - int(self._net.copies["time_ns"][heads[heads != NONE]].min(initial=now_ns))
 
     def add_places(self, count: int) -> None:

@@ -422,13 +422,13 @@ def served_by(gateways: list[int], **more: Any) -> dict[str, Any]:
     }
 
 
-def test_the_only_gateway_denies_service_by_passing_nothing_on(
+def test_the_only_gateway_denies_service_by_sending_its_batches_late(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sim.search.worst.denial._SPAM", [("transactions", 1 << 20)])
     found = search(served_by([0]), tmp_path, "deny", seeds=1)
     assert found.best.price == (0.1, 1, 0, 0)
-    assert "validators (1) pass no traffic on" in dict(found.card().lines)["how"]
+    assert "validators (1) send traffic 1 s late to half" in dict(found.card().lines)["how"]
     assert "seats held from the start: used" in dict(found.card().lines)["powers"]
     assert shows("deny", found.scenario_file)
     (axis,) = found.plot().axes

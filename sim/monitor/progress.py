@@ -53,6 +53,7 @@ class Liveness(Monitor):
     def _judge(self, node: int, now_ns: int) -> None:
         waited_ns = now_ns - self._since_ns
         if waited_ns > self._bound_ns:
+            self._has_ended = node != NOBODY
             self._fire(
                 node,
                 now_ns,

@@ -3,7 +3,7 @@
 A verdict has one line per expectation, and the worst line determines its outcome and exit code:
 
 - violated: an invariant was violated that the scenario does not expect to be.
-- missed: no invariant was violated, but a metric is outside its expected bounds.
+- missed: no invariant was violated, but a metric or a pause is outside its expected bounds.
 - inconclusive: the run ended early, or there was nothing to measure.
 - not tested: the run finished, but the situation that the expectation is about never arose.
 - met: everything else. For several replicates, the verdict gives a confidence bound, not a proof.
@@ -339,12 +339,10 @@ def _liveness(
     for each in violations:
         ours = each.proof.get("bound_ns", within_ns) == within_ns
         if each.monitor == LivenessMonitor.name and ours and each.window_from_ns >= after_ns:
-            # If the chain recovered within the bound after the fault ended, the expectation is only
-            # missed, not violated.
-            back = "healed_ns" in each.proof and each.time_ns - each.proof["healed_ns"] <= within_ns
             if halt:
                 return VerdictLine(words, "violated", f"{halt}; {each}")
-            return VerdictLine(words, "missed" if back else "violated", str(each))
+            # A pause that ended is a missed bound. Only a chain that stays stopped is not live.
+            return VerdictLine(words, "missed" if each.has_ended else "violated", str(each))
     if halt:
         return VerdictLine(words, "violated", halt)
     if complete:

@@ -48,6 +48,17 @@ class FindingsCell:
     reaches_goal: bool = True
 
 
+CHEAPER = {
+    "silence_documented": "**3.56 %**, 62 identities",
+    "twins_repaired": "**30 %**, 3 identities, if downtime is punished",
+    "pauses_repaired": "**20 %**, 50 identities",
+    "no_proposals_repaired": "**5 %**, 1 identity",
+    "denial_repaired": "**20 %**, 2 identities",
+    "framing_repaired": "**25 %**, 2 identities",
+}
+"""The cells for which a custom attack is cheaper than the shipped scenario, with its price."""
+
+
 def _cells(*names: str) -> tuple[FindingsCell, ...]:
     return tuple(FindingsCell(name) for name in names)
 
@@ -156,6 +167,8 @@ def goals_table(runs: pl.DataFrame, *, names_scenarios: bool) -> str:
     by_scenario = {row["scenario"]: row for row in runs.to_dicts()}
 
     def text(cell: FindingsCell) -> str:
+        if cell.scenario in CHEAPER:
+            return f"{CHEAPER[cell.scenario]} (a custom attack)"
         needed = _cell_text(cell, by_scenario[cell.scenario])
         return f"{needed} (`{cell.scenario}`)" if names_scenarios else needed
 

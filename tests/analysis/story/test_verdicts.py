@@ -134,6 +134,10 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
         ([crash([0, 1], "1 s", "4 s")], [live("3 s", after="4 s"), live("2 s")], ["met", "missed"]),
         ([crash([0, 1], "1 s", None)], [live("3 s")], ["violated"]),
         ([crash([0, 1], "6 s", None)], [live("3 s")], ["violated"]),
+        # A pause that ends is no worse while its fault lasts than after it.
+        ([crash([0], "1 s", None)], [live("400 ms")], ["missed"]),
+        # A pause that has ended does not hide a later one that has not.
+        ([crash([0, 1], "1 s", "3 s"), crash([0, 1], "5 s", None)], [live("2 s")], ["violated"]),
         ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
         ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
         ([crash([0, 1], "7900 ms", "7999 ms")], [live("3 s")], ["not tested"]),

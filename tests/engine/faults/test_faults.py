@@ -122,7 +122,7 @@ def test_liveness_may_be_asked_for_from_a_time_on(tmp_path: Path) -> None:
     """A loss of everything for two seconds, which no heal ends: asked for later on, all is well."""
     cut = {"kind": "drop", "from": {"ids": [3, 4, 5, 6]}, "start": "1 s", "end": "3 s"}
     network = {"bandwidth": "1 Gbit/s", "rules": [cut]}
-    for after, verdict in ((None, "violated"), ("4500 ms", "met")):
+    for after, verdict in ((None, "missed"), ("4500 ms", "met")):
         live = {"commit_within": "1500 ms"} | ({} if after is None else {"after": after})
         done = faulty(tmp_path / str(after), network=network, expect=[{"liveness": live}])
         assert done.verdict == verdict

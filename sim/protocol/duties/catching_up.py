@@ -35,10 +35,13 @@ def on_certificate_request(
     qc = core.chain.certificate(ref.block) or core.chain.high_qc
     tc = core.timeouts.last_tc
     if qc.epoch != ref.epoch:
+        # Views of different epochs cannot be compared, so this QC does not answer the request.
         return
     if qc.view >= ref.view:
         out.append(Send(sender, CertificateResponse(qc)))
     elif ref.block == ANYTHING and tc is not None and tc.view >= ref.view:
+        # No QC here is high enough, but the requester only needs to know that the view has ended. A
+        # TC shows that too, and lets it enter the next view.
         out.append(Send(sender, TimeoutCertificateMessage(tc)))
 
 
@@ -46,6 +49,8 @@ def on_certificate(core: Validator, sender: ValidatorId, qc: QC, out: list[Effec
     if qc.epoch == core.epoch:
         core.certificates.receive(core, sender, qc, out)
     elif qc.epoch > core.epoch:
+        # The weights of a later epoch are unknown here, so the QC cannot be checked. It counts only
+        # as the sender's claim to have reached that epoch.
         core.sync.note(core, sender, start_of(qc.epoch), out)
 
 
@@ -55,6 +60,8 @@ def on_blocks_request(
     """Send the requested blocks, or offer a snapshot if the first of them has been pruned."""
     source = ChainSource(core.chain)
     if core.state_sync.offer_if_pruned(source, sender, request.epoch, request.above_height, out):
+        # The offer replaces the blocks. An empty response still answers the request, so that the
+        # requester does not wait for it until it is overdue.
         out.append(Send(sender, BlocksResponse(())))
     else:
         out.append(Send(sender, answer(core.chain, request, core.parameters.sync_blocks)))
@@ -68,6 +75,8 @@ def on_blocks(core: Validator, event: BlocksReceived, out: list[Effect]) -> None
     # everything twice.
     is_current = asked is not None and (asked.epoch, asked.news) == (core.epoch, core.sync.news)
     if not signatures_hold:
+        # The response is forged or corrupt. If its sender is the source of the download, the next
+        # source is drawn now, and not only when the answer is overdue.
         out.append(Rejected(sender, "blocks", "invalid_signature"))
         core.sync.finished(core, sender, out)
         return
@@ -78,10 +87,14 @@ def on_blocks(core: Validator, event: BlocksReceived, out: list[Effect]) -> None
             # The peer's branch does not connect to any block here, so it forks lower down.
             _search_fork_point(core, sender, asked, out)
         elif asked is not None:
+            # The answer is invalid, or its request is outdated. Waiting longer for this peer would
+            # only delay the download.
             core.sync.finished(core, sender, out)
         return
     epoch = core.epoch
     new_blocks = _store(core, sender, verified, out)
+    # A block carries only its parent's QC, so the last block's QC and the epoch proof come
+    # separately. Each step may close the epoch, and the rest of the response is then obsolete.
     if core.epoch == epoch and response.certificate is not None:
         core.certificates.receive(core, sender, response.certificate, out)
     if core.epoch == epoch and response.proof is not None:
@@ -95,8 +108,12 @@ def on_blocks(core: Validator, event: BlocksReceived, out: list[Effect]) -> None
         core.sync.continue_from(core, sender, asked, above, out)
         core.sync.is_delivering = new_blocks >= NEAR
     elif asked is not None and is_current and not new_blocks:
+        # Nothing is new, although no other answer has come first. The request may have started at
+        # the wrong height, so the peer may still hold what it has claimed.
         _follow_up(core, event, asked, out)
     elif asked is not None:
+        # The answer had room for more blocks, so the peer has no more. Or else the request is
+        # outdated, because another answer has come first.
         core.sync.finished(core, sender, out)
 
 
@@ -110,6 +127,8 @@ def _store(
         if block.id in chain.tree:
             continue
         if block.epoch == core.epoch and block.justify.view:
+            # The block's QC certifies its parent, and may commit earlier blocks. A QC of view 0
+            # only stands for the epoch's root, and is skipped.
             core.certificates.process(core, sender, justification(block), out)
         if block.epoch != core.epoch:
             # A block closed the epoch. The remaining ones are its tail, which is discarded.
@@ -129,10 +148,13 @@ def _follow_up(
     is_empty = not blocks and event.response.proof is None
     is_wanted_missing = asked.wanted != ANYTHING and asked.wanted not in core.chain.tree
     if len(blocks) == core.parameters.sync_blocks and blocks[-1].height > asked.above_height:
-        # The answer was full of blocks that are here already.
+        # The answer was full of blocks that are here already. The same request would bring them
+        # again, so the next one starts above them.
         core.sync.ask_blocks(core, sender, asked.wanted, blocks[-1].height, out)
     elif is_wanted_missing and is_empty and not core.state_sync.is_busy:
         # The peer has nothing above the requested height, so its block lies on a lower branch.
+        # A peer that has pruned the blocks sends none either, so there is no search while a
+        # snapshot is on its way.
         _search_fork_point(core, sender, asked, out)
     else:
         core.sync.finished(core, sender, out)
@@ -149,6 +171,8 @@ def _search_fork_point(
     """
     root_height = core.chain.epoch.root_height
     if asked.above_height <= root_height:
+        # The search has reached the epoch's root and cannot go lower. If the peer has another root,
+        # our proof shows it the fork.
         core.epochs.send_last_proof(core, sender, out)
         core.sync.finished(core, sender, out)
         return
@@ -164,12 +188,16 @@ def on_state_sync(
     chain = core.chain
     fetched = core.state_sync.receive(ChainSource(chain), sender, message, core.now_ns, out)
     if fetched is None or not install(chain, fetched, out):
+        # No snapshot is complete yet, or blocks have brought the chain that far meanwhile.
         return
     core.sync.news += 1
     if chain.epoch.epoch > core.epoch:
+        # The snapshot is of a later epoch. The messages that wait are for the epoch after the old
+        # one, which the snapshot may have skipped.
         core.epochs.early.clear()
         core.enter_epoch(out)
     else:
         # Within an epoch the record of what was signed stays, so no view is voted in twice.
         core.progressed(out)
+    # The chain may have grown during the download, so ask for the blocks after the snapshot.
     core.sync.poll(core, sender, out)

@@ -75,6 +75,8 @@ class Certificates:
         if formed:
             self._formed = qc.block
         if view:
+            # A QC of view 0 has no signers to convict. Any other is compared before it is adopted,
+            # because the comparison does not need its block, which may never arrive.
             self._compare(core, qc, out)
         if chain.adopt(qc, out) == "unknown_block":
             # A quorum certified a block that this validator missed. Its sender claims to hold it,
@@ -82,6 +84,8 @@ class Certificates:
             for peer in (sender, *members(qc.signers)) if formed else (sender,):
                 core.sync.note(core, peer, qc.ref, out)
         if chain.conflict is not None:
+            # The QC commits a block that conflicts with a final one, so safety has been violated.
+            # The certificates of the two branches show who broke the rules.
             convict_conflict(core, out)
         if chain.epoch is not old:
             # The QC committed the epoch's last block. The rest of the message belongs to the old
@@ -89,6 +93,9 @@ class Certificates:
             core.epochs.change(core, old, out, formed=formed)
             return False
         if chain.returned:
+            # The commit has abandoned certified blocks of another branch. A gateway's batches
+            # commit without gaps, so any of theirs that are uncommitted would hold up all later
+            # ones.
             core.requeue_payload(out)
         core.progressed(out)
         return not chain.halted
@@ -97,9 +104,12 @@ class Certificates:
         """Keep a QC, and convict the double voters if its view has one for another block."""
         first = self._by_view.setdefault(qc.view, qc)
         if first.block != qc.block:
+            # Two quorums voted for different blocks in one view. Each validator that is in both has
+            # voted twice, and the two QCs hold its signatures.
             for evidence in accountability.double_votes(first, qc):
                 accuse(core, evidence, out, tell=False)
         if len(self._by_view) > 2 * CERTIFICATES_COMPARED:
+            # Old views are dropped to bound the memory, and many at once, so that sorting is rare.
             newest = sorted(self._by_view)[-CERTIFICATES_COMPARED:]
             self._by_view = {view: self._by_view[view] for view in newest}
 

@@ -46,9 +46,14 @@ def is_open(core: Validator, claim: Claim) -> bool:
     if asked_ns is not None and core.now_ns - asked_ns >= core.parameters.timer_base_ns // 2:
         return False
     if ref.epoch != core.epoch:
+        # Views of different epochs cannot be compared. A peer in a later epoch has something that
+        # we lack, and a peer in an earlier one has nothing that we need.
         return ref.epoch > core.epoch
     if ref.block == ANYTHING:
+        # The peer claims only that a view has ended. That is of use until we have left that view.
         return ref.view >= core.view
+    # The peer names a QC. Even one that is not higher than ours is of use if we hold the QC without
+    # its block, since the peer claims the block too.
     return ref.view > core.chain.high_qc.view or ref.block in core.chain.pending
 
 
@@ -60,7 +65,11 @@ def needs_no_block(core: Validator, ref: CertificateRef) -> bool:
 def is_near(core: Validator, ref: CertificateRef) -> bool:
     """Return whether the answer to a claim holds at most a few blocks."""
     if ref.epoch == core.epoch:
+        # A view adds at most one block to a branch, so a few views mean a few blocks. Any number of
+        # views is near if the answer is a certificate alone.
         return ref.view < core.view + NEAR or needs_no_block(core, ref)
+    # The claim is of another epoch. The answer holds the rest of our epoch, so it is small only if
+    # that is almost over. A peer beyond the next epoch is at least a whole epoch ahead.
     last_height = core.chain.epoch.root_height + core.ledger.parameters.epoch_blocks
     return ref.epoch == core.epoch + 1 and last_height <= final_height(core) + NEAR
 

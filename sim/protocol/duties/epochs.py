@@ -87,8 +87,12 @@ class Epochs:
         has_room = len(self.early.get(sender, ())) < EARLY_MESSAGES
         is_kept = is_next and has_room and _may_have_a_seat(core, sender)
         if is_kept:
+            # The message cannot be checked until its epoch's weights are known. Dropping it could
+            # cost the new epoch a proposal or a vote, and thereby its first view.
             self.early.setdefault(sender, []).append(message)
         else:
+            # The epoch is too far ahead, or the sender has no place here. Keeping every such
+            # message would let any peer exhaust this validator's memory.
             out.append(Dropped("early", 1, "full" if is_next else "far_epoch"))
         # If the message is kept, it has probably only overtaken the larger proof.
         core.sync.note(core, sender, start_of(epoch), out, at_once=not is_kept)
@@ -101,6 +105,7 @@ class Epochs:
         if proof is not None:
             out.append(Send(peer, EpochProofMessage(proof)))
         else:
+            # The proof has been pruned, or a snapshot has skipped its epoch.
             core.state_sync.offer_if_pruned(ChainSource(core.chain), peer, epoch, 0, out)
 
     def send_last_proof(self, core: Validator, peer: ValidatorId, out: list[Effect]) -> None:
@@ -150,13 +155,19 @@ class Epochs:
             reason = None
             chain.contradict(verdict, out)
         if chain.conflict is not None:
+            # The proof commits a block that conflicts with a final one. The certificates of the two
+            # branches show who broke the rules.
             convict_conflict(core, out)
         if reason == "unknown_root":
             # The proof is valid, but the blocks that lead to its root are missing.
             core.sync.note(core, sender, start_of(closed + 1), out)
         elif reason is not None:
+            # The proof commits a block that is not the epoch's last. Other committed blocks have
+            # such proofs too, so accepting it would let a peer end the epoch early.
             out.append(Rejected(sender, "epochproof", reason))
         elif chain.epoch is not old:
+            # The proof has closed the epoch. Only the validator that formed the closing QC
+            # broadcasts it, or else every validator would send it to every other.
             self.change(core, old, out, formed=False)
 
 

@@ -10,7 +10,8 @@ answers, which cost a downlink as much as one proposal costs the uplink of a lea
 
 **Far claims** have large answers, so the validator asks one source at a time, and draws it by
 weight for each answer. If an answer is overdue, it draws a further source. Its patience follows the
-fastest recent answer, so a faulty source costs a few times as long as an honest one.
+fastest recent answer. The draw is only among the peers that have claimed so far, which may all be
+faulty, and a source that was overdue can be drawn again if it repeats its claim.
 
 Aptos also asks the peer that named a block first, and several others after an interval
 (consensus/src/block_storage/block_retriever.rs in aptos-labs/aptos-core).
@@ -94,11 +95,16 @@ class Fetching:
         `at_once` is False if the missing part is probably on its way already.
         """
         if peer == core.me:
+            # A validator receives its own messages too, but cannot fetch anything from itself.
             return
         known = self.claims.get(peer)
         if known is None or known.ref != ref or not is_open(core, known):
+            # The claim is new, or the last one is no longer open. A mere repetition keeps the time
+            # of its request, so that the peer is not asked again while its answer is on the way.
             self.claims[peer] = Claim(ref)
         if at_once and not is_near(core, ref):
+            # The answer will be large. Such answers would share the downlink and bring the same
+            # blocks, so the peer only becomes a candidate for the source of the download.
             source = self._source
             if source is not None and weight_of(core, peer) and not weight_of(core, source):
                 # An identity that costs nothing must not make a member's claim wait.
@@ -106,6 +112,8 @@ class Fetching:
                 self.is_delivering = False
             self._serve_far(core, out)
         elif not self._is_ticking:
+            # This is the first claim after a quiet period. Later near claims wait for the tick, by
+            # which time the first answer may have settled them without further requests.
             if at_once:
                 self._serve_near(core, out)
             self._start_tick(core, out)
@@ -150,6 +158,8 @@ class Fetching:
         asked_weight = 0
         for *_, peer in sorted(ranked):
             if asked_weight > epoch.join:
+                # No quorum can do without all the peers so far. If the honest validators form a
+                # quorum, one of these peers is honest, and further answers are not needed.
                 return
             asked_weight += weight_of(core, peer)
             self.ask_now(core, peer, out)
@@ -164,6 +174,7 @@ class Fetching:
             return
         self.claims[peer] = Claim(claim.ref, core.now_ns)
         if needs_no_block(core, claim.ref):
+            # The block is here, or the claim names none, so a request for blocks would be wasted.
             out.append(Send(peer, CertificateRequest(claim.ref)))
         else:
             # The answer holds the certificate of its last block too.
@@ -186,6 +197,8 @@ class Fetching:
         if asked is None or (
             response.blocks and response.blocks[0].height != asked.above_height + 1
         ):
+            # Nothing was asked, or the blocks do not start at the requested height. An outstanding
+            # request is kept, since its own answer may still come.
             return None
         return self._asked.pop(peer)
 
@@ -194,6 +207,8 @@ class Fetching:
     def is_far_behind(self, core: Validator) -> bool:
         """Return whether so much weight claims to be far ahead that an honest validator is."""
         far = self._claimants(core, near=False) if self.claims else []
+        # A peer that is only polled has claimed nothing. If it counted, a validator that is up to
+        # date could take itself to be behind, and withhold its timeouts.
         stated = [peer for peer in far if self.claims[peer].ref != FAR_AHEAD]
         return sum([weight_of(core, peer) for peer in stated]) > core.chain.epoch.join
 
@@ -212,6 +227,7 @@ class Fetching:
         self._source = peer
         self._position = (core.epoch, core.view)
         claim = self.claims.get(peer)
+        # A peer whose last answer has settled its claim is asked for whatever else it holds.
         self.ask_blocks(core, peer, ANYTHING if claim is None else claim.ref.block, above, out)
         out.append(SetTimer((0, 0, SOURCE_TIMER), self._patience_ns))
 
@@ -244,12 +260,17 @@ class Fetching:
         self._patience_ns = min(self._patience_ns or _tick_ns(core), enough_ns)
         peers = [peer]
         if asked is None or final_height(core) > asked.final_height:
+            # Blocks have become final, so other peers can continue from them. An answer that nobody
+            # asked for leads to a draw too, so that its sender cannot simply displace the
+            # claimants.
             peers += [each for each in self._claimants(core, near=False) if each != peer]
         self._download(core, _drawn(core, peers), above, out)
 
     def finished(self, core: Validator, peer: ValidatorId, out: list[Effect]) -> None:
         """Note that `peer` has nothing more to give. If it is the source, draw the next."""
         if peer == self._source:
+            # The source's claim is forgotten, so that it is not drawn again unless it claims anew.
+            # Any other peer's answer leaves the download as it is.
             self._source = None
             self.is_delivering = False
             self.claims.pop(peer, None)

@@ -65,12 +65,16 @@ class Leading:
         if type(result) is Accepted:
             qc = result.certificate
             if qc is not None:
+                # This vote completes the quorum. Processing the QC normally moves this validator
+                # into the next view, whose proposal then shows the QC to the others.
                 out.append(Certified(qc, bitmap_weight(qc.signers, core.chain.epoch.weights)))
                 core.certificates.receive(core, sender, qc, out, formed=True)
         elif type(result) is Conflict:
             # Votes go only to the collector, so no other validator has seen this offence.
             accuse(core, double_vote(result.first, result.second), out, tell=True)
         elif type(result) is RejectedVote and result.reason != "late":
+            # The vote is a duplicate, or its voter is not a member. A vote that merely arrives
+            # after the QC is normal, and is not reported.
             out.append(Rejected(sender, "vote", result.reason))
             if result.reason == "stranger":
                 # It has nothing to lose, and its small vote must not cause a large broadcast.
@@ -90,11 +94,14 @@ class Leading:
         for old in [each for each in self.collectors if each <= view - 2]:
             collector = self.collectors[old]
             if collector.late:
+                # These votes missed the QC, and earn attendance only if a block includes them. They
+                # go to the leaders of several views, since one may fail or omit them.
                 message = LateVotes(tuple(collector.late))
                 collector.late.clear()
                 coming = range(view + 1, view + 1 + core.parameters.late_vote_leaders)
                 out.extend([Send(to, message) for to in dict.fromkeys(map(core.leader, coming))])
             if old < view - VIEWS_BEHIND:
+                # `on_vote` opens no collector for so old a view, so its later votes are rejected.
                 del self.collectors[old]
 
     def maybe_propose(self, core: Validator, out: list[Effect]) -> None:
@@ -106,6 +113,7 @@ class Leading:
             # Keep the minimum interval after the parent block.
             wait_ns = voting.latest_ns + core.parameters.min_block_interval_ns - core.now_ns
             if wait_ns > 0:
+                # It is too early. The timer calls this method again, unless the view has ended.
                 out.append(SetTimer((core.epoch, core.view, "propose"), wait_ns))
                 return
         if self.request_id is None:
@@ -124,6 +132,8 @@ class Leading:
         block = assemble(core.chain, core.pool, core.parameters, me=core.me, view=core.view, tc=tc)
         core.safety.propose(core.view)
         message = Proposal(block)
+        # The write precedes the proposal. Otherwise a restart could lead to a second proposal in
+        # this view, which is an offence.
         core.persist(out)
         out += (Send(core.me, message), Broadcast(message))
 
@@ -144,5 +154,7 @@ def justification(core: Validator) -> TC | bool | None:
         return None
     tc = core.timeouts.last_tc
     if tc is not None and tc.view == core.view - 1 and high >= tc.high_qc_view:
+        # The previous view failed. The TC lets the block skip it, but only on a QC as high as any
+        # that the TC names. A lower one could abandon a block that is committed elsewhere.
         return tc
     return False

@@ -28,6 +28,8 @@ def accuse(core: Validator, evidence: Evidence, out: list[Effect], *, tell: bool
         return
     oldest = core.epoch - core.ledger.parameters.stake.evidence_epochs + 1
     if core.pool.add_evidence(evidence, oldest, out):
+        # The pool did not hold this offence yet. Further evidence of an offence that is queued
+        # causes neither a report nor another broadcast.
         out.append(Accused(evidence))
         if tell:
             out.append(Broadcast(EvidenceMessage(evidence)))
@@ -36,14 +38,18 @@ def accuse(core: Validator, evidence: Evidence, out: list[Effect], *, tell: bool
 def on_late_votes(core: Validator, message: LateVotes, out: list[Effect]) -> None:
     """Keep late votes for a proposal, and convict a voter whose late votes conflict."""
     weights = core.chain.epoch.weights.weights
+    # An honest collector forwards at most one vote of each validator, so any more are ignored.
     for vote in message.votes[: len(weights)]:
         if vote.epoch != core.epoch or not 0 <= vote.voter < len(weights):
+            # The voter is unknown, or the vote is of another epoch. The pool keeps votes by view,
+            # and views restart, so such a vote could take the place of one of this epoch.
             continue
         known = core.pool.add_vote(vote) if weights[vote.voter] else None
         if isinstance(known, Vote):
             # Anybody can send such votes to all, and each would broadcast the evidence.
             accuse(core, double_vote(known, vote), out, tell=False)
         elif known == "full":
+            # The voter's places were all taken, and its vote of the lowest view has given way.
             out.append(Dropped("late_votes", 1, "full"))
 
 
@@ -58,9 +64,13 @@ def on_operation(
     if reason == "known" and _replaces(core, operation):
         core.pool.operations[operation.validator, operation.nonce] = operation
     if reason == "full":
+        # Operations that never take effect must not shut out the others. The second attempt fails
+        # too if the pool holds nothing that is committed or of less use.
         make_room(core.chain, core.pool, operation, out)
         reason = core.pool.add_operation(operation, nonces[operation.validator])
     if reason is not None and reason != "known":
+        # The signer is unknown, the nonce is used or too far ahead, or the pool is still full. A
+        # nonce that is queued already is not reported, since honest validators repeat requests.
         out.append(Rejected(sender, "operation", reason))
 
 

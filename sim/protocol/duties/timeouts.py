@@ -1,6 +1,6 @@
 """End a view that has failed: send, count and join timeouts, and act on their certificate.
 
-Three rules keep honest validators in one view, whatever the others send:
+Three rules bring honest validators back into one view:
 
 - A view is entered only with a certificate of the view before it. A timeout is thus a true claim to
   hold that certificate, which a validator that lags can fetch.
@@ -9,6 +9,9 @@ Three rules keep honest validators in one view, whatever the others send:
   leader has.
 - A validator that leaves a view through a TC has sent its own timeout for that view. Every other
   one can then form the TC itself, and none depends on a peer to pass it on.
+
+The rules do not make validators enter a view together after a QC. If a leader shows its QC to only
+some of them, the others may follow a whole timer later.
 
 Sources: Gelashvili et al., "Jolteon and Ditto", arXiv:2106.10362; DiemBFT v4.
 """
@@ -62,17 +65,25 @@ class Timeouts:
             core.epochs.send_last_proof(core, sender, out)
         weights = chain.epoch.weights.weights
         if not 0 <= timeout.signer < len(weights) or not weights[timeout.signer]:
+            # The signer is not a member. Its timeout has no weight, and must not take a place among
+            # the deferred ones or cause a request.
             out.append(Rejected(sender, "timeout", "stranger"))
         elif timeout.view < core.view:
-            # A signer that is stuck asks for the certificate when it sees our next message.
+            # The view has ended here, and the signer gets no answer. If it is stuck, it asks for
+            # the certificate when it sees a proposal or a timeout of a later view, which may take a
+            # whole timer.
             out.append(Rejected(sender, "timeout", "late"))
         elif timeout.high_qc_view <= chain.high_qc.view:
+            # This validator holds a QC at least as high as the named one, and its block. The
+            # timeout thus cannot make a TC demand more than this validator could propose on.
             self._count(core, sender, timeout, out)
         elif sender == timeout.signer:
             # The named QC or its block is missing. A peer speaks only for itself, so a replay by
             # another one changes neither the timeout that waits nor the requests to its signer.
             known = self.deferred.get(sender)
             if known is None or known.view <= timeout.view:
+                # Each signer has one place, which bounds the memory. A timeout that was delayed on
+                # its way does not displace one of a later view.
                 self.deferred[sender] = timeout
                 core.sync.note(core, sender, _named_qc(timeout), out)
 
@@ -94,12 +105,18 @@ class Timeouts:
         if type(result) is RejectedVote:
             out.append(Rejected(sender, "timeout", result.reason))
         elif type(result) is AcceptedTimeout and result.certificate is not None:
+            # This timeout completes a quorum. Its view may be later than the current one, and the
+            # TC then lets this validator skip the views between.
             tc = result.certificate
             out.append(TimeoutCertified(tc, pacemaker.weight(tc.view)))
             self.receive_tc(core, sender, tc, out)
         elif timeout.view == core.view:
+            # There is no TC yet, but the view may be lost already. The timeouts of a later view are
+            # only collected, and `Validator.enter` looks at them when that view begins.
             self.maybe_join(core, out)
         if sender != timeout.signer:
+            # Another peer has passed the timeout on. It counts, but only the signer claims to hold
+            # what it names, so nothing is requested.
             return
         if timeout.view > core.view:
             # The signer has passed this view through a TC whose timeouts did not arrive here.
@@ -123,6 +140,8 @@ class Timeouts:
         if isinstance(verdict, Refused):
             core.refuse(sender, verdict, out)
         elif tc.view >= core.view and tc.high_qc_view > core.chain.high_qc.view:
+            # The TC would end the view, but names a higher QC than ours. Without that QC and its
+            # block, this validator could not justify a proposal in the next view.
             best = max(tc.timeouts, key=lambda timeout: timeout.high_qc_view)
             core.sync.note(core, sender, _named_qc(best), out)
         else:
@@ -148,16 +167,21 @@ class Timeouts:
         view = timeout.view
         epoch = chain.epoch
         if chain.halted or timeout.epoch != core.epoch or view > core.view:
+            # There is no room, so the driver must hand over each timeout alone. One of another
+            # epoch or a later view may cause a reply or a request, whatever its weight.
             return 0, ()
         if not timeout.high_qc_view and timeout.high_qc_block != epoch.root:
+            # The signer's epoch has another root, so even one such timeout may cause a reply.
             return 0, ()
         if view < core.view:
             # Late timeouts are only rejected, however many they are.
             return epoch.weights.total + 1, epoch.weights.weights
         if timeout.high_qc_view > chain.high_qc.view or timeout.high_qc_block in chain.pending:
+            # The named QC or its block is missing, so each such timeout is a claim to be noted.
             return 0, ()
         threshold = epoch.quorum
         if _owes_timeout(core, view):
+            # This validator has yet to time out, and may join in before a TC can form.
             threshold = min(threshold, epoch.join + 1)
         return threshold - core.pacemaker.weight(view), epoch.weights.weights
 

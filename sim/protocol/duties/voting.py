@@ -61,6 +61,8 @@ class Voting:
             return
         tc = ticket(verified)
         if tc is not None:
+            # The block follows a failed view. Its TC lets a validator that has missed the timeouts
+            # enter the block's view, without which it could not vote for the block.
             core.timeouts.process_tc(core, tc, out)
         if block.parent not in tree:
             # The sender claims the parent through its QC. Only the leader's own copy is kept, since
@@ -71,6 +73,8 @@ class Voting:
             return
         reason = _insert(core, verified, out)
         if reason is not None:
+            # The block is invalid, or its leader has sent too many for this view. It gets no vote,
+            # but its certificates are valid and have been processed all the same.
             out.append(Rejected(sender, "proposal", reason))
             return
         self._maybe_vote(core, verified, out)
@@ -81,12 +85,17 @@ class Voting:
         view = block.view
         reason = None
         if view < 1 or block.proposer != core.leader(view):
+            # Only a view's leader may propose, and view 0 has none. The block's QC is not looked
+            # at, so it makes no claim. With leader reputation, a validator that lags may thus
+            # reject a block whose QC would have changed its choice of the leader.
             reason = "not_the_leader"
         elif core.view - VIEWS_BEHIND <= view <= core.view + VIEWS_AHEAD:
             # Remember the first proposal of each nearby view. The window bounds the memory that a
             # Byzantine leader can use up with proposals for distant views.
             first = self.proposals.setdefault(view, block)
             if first is not block and first.id != block.id and first.proposer == block.proposer:
+                # One proposer has signed two blocks for this view. The second is still processed,
+                # since it may be the one that a quorum certifies.
                 accuse(core, double_proposal(first, block), out, tell=True)
         if reason is None:
             reason = vote_rule(block)
@@ -107,6 +116,8 @@ class Voting:
         orphans = self.orphans
         known = orphans.get(proposal.block.parent)
         if known is not None and known.block.view >= proposal.block.view:
+            # Each missing parent has one place. A proposal of the same or a later view holds it,
+            # and must not give way to one whose view has ended.
             return
         orphans[proposal.block.parent] = proposal
         if len(orphans) > ORPHANS:
@@ -136,6 +147,8 @@ class Voting:
             core.certificates.on_block(core, sender, block.id, out)
         orphan = self.orphans.pop(block.id, None) if self.orphans else None
         if orphan is not None and orphan.block.epoch == core.epoch:
+            # A proposal was waiting for this block as its parent, and now passes all checks anew.
+            # It is dropped instead if the block's QC has just closed the epoch.
             core.receive(orphan.block.proposer, orphan, out)
 
     def forget_old_views(self, view: int) -> None:
@@ -150,6 +163,8 @@ class Voting:
             return
         reason = "not_the_view" if block.view != core.view else core.safety.refusal(block)
         if reason is not None:
+            # The block is not of the current view, or the safety rules forbid a vote. It stays in
+            # the tree, since the other validators may certify it without this vote.
             out.append(NoVote(block.epoch, block.view, block.id, reason))
         elif block.payload:
             # Vote only once the driver says that the transactions are available. A certificate then
@@ -179,6 +194,8 @@ class Voting:
 def _insert(core: Validator, block: VerifiedBlock, out: list[Effect]) -> str | None:
     """Store a proposed block if its content is valid, or else return the reason."""
     chain = core.chain
+    # A block whose QC is here already is exempt from the limit on blocks in one view. Otherwise a
+    # leader that equivocates could shut out the very block that was certified.
     certified = block.id in chain.pending
     # Check for room first, so that a flood of blocks in one view never reaches the ledger.
     return (
@@ -190,5 +207,7 @@ def _insert(core: Validator, block: VerifiedBlock, out: list[Effect]) -> str | N
 
 def _vote(core: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
     vote = core.safety.vote(block)
+    # The write precedes the vote. Otherwise a restart could lead to a second vote in this view,
+    # which is an offence.
     core.persist(out)
     out.append(Send(core.leader(block.view + 1), VoteMessage(vote)))

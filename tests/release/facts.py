@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from contextlib import chdir
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -25,8 +26,10 @@ Facts: TypeAlias = dict[str, int | str]
 
 def facts_of(world: World, out: Path) -> tuple[Facts, list[str]]:
     """Run a world; return its facts, and what should have happened in it but did not."""
-    scenario = load_scenario(ROOT / "scenarios" / f"{world.scenario}.yaml", world.overrides())
-    outcome = run(scenario, out)
+    # The scenario's digest covers the paths of its files, which are relative to the working folder.
+    with chdir(ROOT):
+        scenario = load_scenario(f"scenarios/{world.scenario}.yaml", world.overrides())
+        outcome = run(scenario, out)
     found: Facts = {"scenario": scenario.digest}
     for result in outcome.results:
         place = f"point {result.point}, replicate {result.replicate}"

@@ -3,8 +3,8 @@ extends: ../million_agents.yaml
 title: The main scenario on a repaired design
 question: >-
   Voting weight is stake alone, the quorum stays at 67 %, and members that stop voting stop leading.
-  Do 150 validators still serve a million agents, and convict three that vote twice? The command
-  `creto-sim worst designs/repaired` shows what an attack on this design costs.
+  Do 150 validators still serve a million agents, and convict three that vote twice? Less than a
+  third of the stake still breaks this design, as the scenarios in `findings/` show.
 
 # Weight for each identity lets an attacker multiply its stake by splitting it.
 weights: {stake: 100 %, reputation: 0 %, uptime: 0 %}
@@ -16,11 +16,14 @@ ledger:
   min_stake: 250000
   max_seats: 500
   # If downtime is punished, faulty leaders could otherwise get a validator jailed in one epoch.
+  # Leaders that capture leader reputation still can, in 20.
   downtime_epochs: 20
-# A dead leader would otherwise cost two views each time that it is drawn.
+# A dead leader would otherwise cost two views each time that it is drawn. Attackers can abuse this
+# defence to lead nearly every view: see `findings/captured_framing_repaired`.
 consensus:
   leader_reputation: {}
-  # The last leader of an epoch could otherwise choose the leaders of the next.
+  # The last leader of an epoch could otherwise choose the seed of the next. It can still choose
+  # the weights, and with them the leaders: see `findings/moved_weights_repaired`.
   leader_seed: vrf
   # Honest validators that were jailed would otherwise leave their weight to the attacker for good.
   ask_to_return: true

@@ -4,6 +4,7 @@ title: 8 % of the stake never proposes, on the repaired design
 question: >-
   The attacker takes 59 seats, whose votes enlarge the blocks, and withholds their proposals. Is the
   block rate halved? Expected: yes. `calm_validators_repaired` commits twice as many blocks.
+  `mute_leader_repaired` needs less stake.
 duration: 20 s
 operations: []
 # The attack does not concern the agents.

@@ -4,6 +4,7 @@ title: 4.64 % of the stake stops voting, on the design as documented
 question: >-
   An attacker splits its stake among 82 identities, which never vote. Does the quorum rise above the
   weight that is left? Expected: yes, and the chain halts for good.
+  `mute_then_silent_documented` needs less stake.
 duration: 93 s
 operations: []
 # The attack does not concern the agents.

@@ -16,6 +16,7 @@ from simpy.events import URGENT
 from sim.engine.agents.over_graph import GatewayPaths
 from sim.engine.agents.parameters import plane_parameters
 from sim.engine.agents.resending import schedule_resending
+from sim.engine.agents.steps import schedule_steps
 from sim.engine.alert_feed import AlertFeed
 from sim.engine.attacks import carried
 from sim.engine.attacks.on_agents import turning_points
@@ -162,7 +163,8 @@ def build_chain_rows(resolved: ResolvedScenario, rows: RowStream) -> ChainRows:
 def schedule_agents(
     resolved: ResolvedScenario, plane: AgentPlane, faults: PlaneFaults, transport: Transport
 ) -> None:
-    """Schedule changes to the agents' links, and the resending of lost batches."""
+    """Schedule the agents' time steps, changes to their links, and the resending of batches."""
+    schedule_steps(resolved.env, plane)
     schedule_resending(resolved.env, plane)
     if transport.overlay is not None:
         paths = GatewayPaths(transport, plane, resolved.regions)

@@ -14,7 +14,8 @@ import struct
 from collections.abc import Callable
 from typing import Any, Final
 
-from sim.engine.events.event_queue import NORMAL
+from simpy.events import NORMAL
+
 from sim.engine.events.loop import Loop
 from sim.engine.links.downlinks import AFTER_ARRIVALS, Downlink
 from sim.engine.links.shares import NEVER
@@ -38,7 +39,7 @@ class _WallClockEvents:
     """Runs the events of a loop when the clock reaches their times, less `ahead_ns`."""
 
     def __init__(self, env: Loop, now_ns: Clock, after: After, ahead_ns: int) -> None:
-        self._queue = env.queue
+        self._env = env
         self._now_ns = now_ns
         self._after = after
         self._ahead_ns = ahead_ns
@@ -48,17 +49,17 @@ class _WallClockEvents:
         self, when_ns: int, act: Callable[[Any], None], value: Any, priority: int = NORMAL
     ) -> None:
         """Call `act(value)` at a time, or as soon as possible if that has passed."""
-        self._queue.at(max(when_ns, self._queue.now_ns), act, value, priority)
+        self._env.at(max(when_ns, self._env.now), act, value, priority)
         self._run_due()
 
     def _run_due(self) -> None:
         until_ns = self._now_ns() + self._ahead_ns
-        while (next_ns := self._queue.next_ns()) is not None and next_ns <= until_ns:
-            self._queue.pop().run()
+        while self._env.peek() <= until_ns:
+            self._env.step()
         if self._timer_ns <= until_ns:
             self._timer_ns = NEVER
-        if next_ns is not None and next_ns < self._timer_ns:
-            self._timer_ns = next_ns
+        if self._env.peek() < self._timer_ns:
+            self._timer_ns = next_ns = int(self._env.peek())
             self._after(next_ns - self._ahead_ns - self._now_ns(), lambda: self._ring(next_ns))
 
     def _ring(self, timer_ns: int) -> None:

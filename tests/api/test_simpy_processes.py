@@ -12,9 +12,11 @@ import pytest
 import simpy
 
 import sim
-from sim.engine.events.loop import Loop
+from sim.engine.events.compiled_loop import CompiledLoop
+from sim.engine.events.loop import SimPyLoop
 
 TINY = {"duration": "2 s", "validators": {"count": 4}}
+BOTH_LOOPS = pytest.mark.parametrize("loop", [SimPyLoop, CompiledLoop])
 
 
 def _trace(env: simpy.Environment, seed: int) -> list[object]:
@@ -38,13 +40,22 @@ def _trace(env: simpy.Environment, seed: int) -> list[object]:
     return seen
 
 
+@BOTH_LOOPS
 @pytest.mark.parametrize("seed", range(10))
-def test_the_loop_behaves_as_simpys_environment(seed: int) -> None:
-    assert _trace(Loop(), seed) == _trace(simpy.Environment(), seed)
+def test_the_loop_behaves_as_simpys_environment(seed: int, loop: Any) -> None:
+    assert _trace(loop(), seed) == _trace(simpy.Environment(), seed)
 
 
-def test_peek_and_step_include_the_engines_events() -> None:
-    env, seen = Loop(), []
+@BOTH_LOOPS
+def test_a_whole_delay_leaves_the_time_an_integer(loop: Any) -> None:
+    env = loop()
+    env.run(until=env.timeout(1e9))
+    assert repr(env.now) == "1000000000"
+
+
+@BOTH_LOOPS
+def test_peek_and_step_include_the_engines_events(loop: Any) -> None:
+    env, seen = loop(), []
     for when_ns in (3, 7):
         env.at(when_ns, lambda _: seen.append(env.now))
     env.timeout(3.5).callbacks.append(lambda _: seen.append(env.now))

@@ -942,9 +942,13 @@ class Transport:
             pile = node.pile
             if pile is None or pile.subject is not sent.subject or not pile.forms & sent.form:
                 pile = node.pile = pile_for(node.piles, sent, node.validator, node.life)
-            if pile is not None and pile.add(sent.sender, event.pair, done, queue.turns + 1):
-                queue.take_turn()
-                self._spare = event
+            if pile is not None:
+                turn = queue.take_turn()
+                if pile.add(sent.sender, event.pair, done, turn):
+                    self._spare = event
+                else:
+                    event.stage = VERIFIED
+                    queue.insert(done, turn, event)
                 return
         event.stage = VERIFIED
         queue.schedule(done, event)

@@ -64,12 +64,10 @@ class Volley(QueuedEvent):
 
     def add(self, to: int, arrives_ns: int) -> bool:
         """Take the copy for validator `to`, or return False if it must be scheduled by itself."""
-        queue = self.transport.queue
         flight_ns = arrives_ns - int(self._sent_ns)
-        turn = queue.turns + 1 - self._first_turn
+        turn = self.transport.queue.take_turn() - self._first_turn
         if flight_ns >= _VOLLEY_NS or (turn | to) > _ID_MASK:
             return False
-        queue.take_turn()
         self._keys = append(self._keys, (i64(flight_ns) << _ID_BITS | turn) << _ID_BITS | to)
         return True
 

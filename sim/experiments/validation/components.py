@@ -93,7 +93,7 @@ def _sent(arrivals: I64, size_bytes: int) -> I64:
 
     for arrival_ns in arrivals.tolist():
         env.at(arrival_ns, send)
-    env.queue.run_until_simpy_event()
+    env.run()
     return np.array(ends, np.int64)
 
 

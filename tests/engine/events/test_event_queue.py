@@ -8,19 +8,20 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sim.compiled.arrays import IS_PACKED
-from sim.engine.events.event_queue import CompiledHeap, EventHeap, QueuedCall
-from sim.engine.events.loop import Loop
+from sim.engine.events.compiled_loop import CompiledLoop
+from sim.engine.events.compiled_queue import NativeCall
+from sim.engine.events.loop import SimPyLoop
+from sim.engine.events.simpy_queue import EngineCall
 from sim.engine.transport import draws
 from sim.world.chance import MASK, Chance, as_word, mix, mix_word
 from sim.world.crypto.costs import known_costs
 from sim.world.network.tables import uniform_tables
 
 
-@pytest.mark.parametrize("heap", [EventHeap, CompiledHeap])
+@pytest.mark.parametrize("kind", [SimPyLoop, CompiledLoop])
 @pytest.mark.parametrize("step_ns", [1, 700, 100_000])
-def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns, heap):
-    loop, chance, planned, ran = Loop(), random.Random(step_ns), [], []
-    loop.queue._heap = heap()
+def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns, kind):
+    loop, chance, planned, ran = kind(), random.Random(step_ns), [], []
 
     def plan():
         event = loop.now + step_ns * chance.randint(1, 3000), chance.randint(0, 2), len(planned)
@@ -34,13 +35,15 @@ def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns, heap):
 
     for _ in range(5_000):
         plan()
-    assert step_ns == 1 or loop.queue._heap.size < 1_500
+    if kind is CompiledLoop:
+        assert step_ns == 1 or loop.queue._heap.size < 1_500
     loop.run_before(10**12)
     assert ran == sorted(planned)
 
 
-def test_an_event_keeps_its_place_outside_the_queue():
-    loop, ran = Loop(), []
+@pytest.mark.parametrize(("kind", "call"), [(SimPyLoop, EngineCall), (CompiledLoop, NativeCall)])
+def test_an_event_keeps_its_place_outside_the_queue(kind, call):
+    loop, ran = kind(), []
     queue = loop.queue
 
     def look(name):
@@ -49,7 +52,7 @@ def test_an_event_keeps_its_place_outside_the_queue():
     loop.at(5, look, "before")
     turn = queue.take_turn()
     loop.at(5, lambda _: loop.at(5, look, "urgent, but after", 0))
-    loop.at(3, lambda _: queue.insert(5, turn, QueuedCall(look, "itself")))
+    loop.at(3, lambda _: queue.insert(5, turn, call(look, "itself")))
     loop.at(1 << 70, look, "never")
     loop.run_before(10)
     assert ran == [("before", False), ("itself", True), ("urgent, but after", True)]

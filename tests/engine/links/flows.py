@@ -55,7 +55,7 @@ def received_ns(flows, rates, delay_ns=0, changes=()):
         env.at(flow.start_ns, send, place)
     for each in changes:
         env.at(each[0], change, each)
-    env.queue.run_until_simpy_event()
+    env.run()
     return ends
 
 

@@ -21,7 +21,8 @@ class Traffic:
 
     def __init__(self, seed):
         self.rng = random.Random(seed)
-        self.queue = Loop().queue
+        loop = Loop()
+        self.queue = loop.queue
         self.uplink = Lane(self.queue, RATE)
         self.uplink.flow_bits_per_s = self.rng.choice([RATE // 2, RATE // 3])
         self.downlink = Downlink(self.queue, RATE)
@@ -32,7 +33,7 @@ class Traffic:
             use = self.rng.choice(uses if number % 25 else [self.throttle, self.crash])
             self.queue.at(self.rng.randrange(0, 4_000, 4), use, number)
         self.queue.at(10**6, self.read, -1)
-        self.queue.run_until_simpy_event()
+        loop.run()
 
     def size(self):
         return self.rng.choice([0, 4, 8, 20, 60])

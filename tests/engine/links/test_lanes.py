@@ -26,7 +26,7 @@ def in_ms(times_ns):
     return [round(each / MS, 2) for each in times_ns]
 
 
-def sent_ns(lane, messages):
+def sent_ns(env, lane, messages):
     """Return when each message, given as (time, size, connection), has left a lane."""
     ends = [None] * len(messages)
 
@@ -38,7 +38,7 @@ def sent_ns(lane, messages):
 
     for place, message in enumerate(messages):
         lane.queue.at(message[0], send, place)
-    lane.queue.run_until_simpy_event()
+    env.run()
     return ends
 
 
@@ -154,23 +154,26 @@ def test_the_mean_time_is_that_of_processor_sharing_or_of_m_d_1(is_shared, expec
     rng = np.random.default_rng(3)
     starts = np.cumsum(rng.exponential(2 * MS, 20_000)).astype(int).tolist()
     messages = [(ns, 1_000, place * is_shared) for place, ns in enumerate(starts)]
-    lane = Lane(Loop().queue, RATE)
-    taken_ns = np.subtract(sent_ns(lane, messages), starts)
+    env = Loop()
+    lane = Lane(env.queue, RATE)
+    taken_ns = np.subtract(sent_ns(env, lane, messages), starts)
     assert taken_ns.mean() / MS == pytest.approx(expected, rel=0.05)
     assert lane.wait_ns == pytest.approx(taken_ns.sum() - len(starts) * MS, rel=1e-5)
     assert lane.busy_until(lane.queue.now_ns) == pytest.approx(len(starts) * MS, rel=1e-5)
 
 
 def test_a_sender_that_serves_its_peers_in_turn_sends_one_copy_at_a_time():
-    lane = Lane(Loop().queue, RATE)
+    env = Loop()
+    lane = Lane(env.queue, RATE)
     lane.is_in_turn = True
-    assert in_ms(sent_ns(lane, [(0, 10_000, to) for to in (5, 6, 7)])) == [10, 20, 30]
+    assert in_ms(sent_ns(env, lane, [(0, 10_000, to) for to in (5, 6, 7)])) == [10, 20, 30]
 
 
 def test_a_flow_limit_slows_its_connection_and_no_other():
-    lane = Lane(Loop().queue, RATE)
+    env = Loop()
+    lane = Lane(env.queue, RATE)
     lane.flow_limits = [RATE // 10, RATE]
-    assert in_ms(sent_ns(lane, [(0, 1_000, 0), (0, 1_000, 0), (0, 9_000, 1)])) == [10, 20, 10]
+    assert in_ms(sent_ns(env, lane, [(0, 1_000, 0), (0, 1_000, 0), (0, 9_000, 1)])) == [10, 20, 10]
 
 
 def test_several_connections_to_a_slow_peer_divide_its_bandwidth():
@@ -180,14 +183,15 @@ def test_several_connections_to_a_slow_peer_divide_its_bandwidth():
     slow = Lane(env.queue, RATE // 8)
     for connection in range(1, 9):
         lane.submit(Sending(MB, connection, (lane, slow), lambda *_: None), 0)
-    assert in_ms(sent_ns(lane, [(0, MB, 0)])) == [1_142.86]
+    assert in_ms(sent_ns(env, lane, [(0, MB, 0)])) == [1_142.86]
 
 
 def test_a_crash_abandons_what_has_not_left_and_keeps_the_bytes_that_have():
-    lane = Lane(Loop().queue, RATE)
+    env = Loop()
+    lane = Lane(env.queue, RATE)
     lane.queue.at(2_500_000, lane.clear, "sender_down")
     messages = [*[(0, 1_000, 0)] * 5, (3 * MS, 1_000, 0)]
-    assert sent_ns(lane, messages) == [MS, 2 * MS, None, None, None, 4 * MS]
+    assert sent_ns(env, lane, messages) == [MS, 2 * MS, None, None, None, 4 * MS]
     assert (lane.sent_bytes, lane.passed_bytes(4 * MS)) == (3_000, 3_500)
     assert lane.busy_until(4 * MS) == 3_500_000
 
@@ -195,12 +199,14 @@ def test_a_crash_abandons_what_has_not_left_and_keeps_the_bytes_that_have():
 def test_reading_a_lane_changes_no_end():
     rng = random.Random(4)
     messages = [(rng.randrange(99 * MS), rng.randrange(7_000), rng.randrange(7)) for _ in range(40)]
-    unread = Lane(Loop().queue, RATE + 1)
-    lane = Lane(Loop().queue, RATE + 1)
+    other = Loop()
+    unread = Lane(other.queue, RATE + 1)
+    env = Loop()
+    lane = Lane(env.queue, RATE + 1)
     passed = []
     for at_ns in range(0, 200 * MS, 777_777):
         lane.queue.at(at_ns, lambda ns: passed.append(lane.passed_bytes(ns)), at_ns)
-    assert sent_ns(lane, messages) == sent_ns(unread, messages)
+    assert sent_ns(env, lane, messages) == sent_ns(other, unread, messages)
     assert set(np.diff(passed)) <= set(range(780))
     assert passed[-1] == sum(message[1] for message in messages)
 

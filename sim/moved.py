@@ -31,6 +31,8 @@ MOVED = {
     "sim.engine.row_stream": "sim.engine.events.row_stream",
     "sim.engine.stopping": "sim.engine.lifecycle.stopping",
     "sim.engine.untested": "sim.engine.judging.untested",
+    "sim.engine.transport.passages": "sim.engine.transport.copies",
+    "sim.engine.transport.volleys": "sim.engine.transport.in_flight",
     "sim.engine.validators.ballots": "sim.engine.transport.ballots",
     "sim.engine.validators.chain_rows": "sim.engine.recording.chain_rows",
     "sim.engine.validators.client_batches": "sim.engine.clients.batches",

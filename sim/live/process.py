@@ -19,7 +19,7 @@ from typing import IO, Any
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.faults.resolve import fault_injections, link_rules
 from sim.engine.resolved import ResolvedScenario
-from sim.engine.transport.transport import repair_ns
+from sim.engine.transport.wire import repair_ns
 from sim.engine.validators.peer_limits import limits_of
 from sim.engine.validators.processes import CopyDraws
 from sim.live import line

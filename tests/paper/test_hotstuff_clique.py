@@ -27,7 +27,7 @@ def test_a_decision_takes_what_the_formula_says(
     n: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Any message costs the same, as in the paper: there a certificate is one signature.
-    monkeypatch.setattr("sim.engine.transport.transport.load_of", lambda *_: Load(1))
+    monkeypatch.setattr("sim.engine.transport.outbound.load_of", lambda *_: Load(1))
     f = (n - 1) // 3
     # Without the new-views and the three own votes, with the f votes before the last proposal.
     check(n, clique_units(n, f) - (n - f) - 3 + f, tmp_path)

@@ -105,7 +105,7 @@ class CarriedTraffic:
     def _relay(self, held: tuple[Node, int, Transmission, int]) -> None:
         node, life, sent, to = held
         if node.up and node.life == life:
-            self._transport.fan_out(node, sent, [to], self._queue.now_ns)
+            self._transport.outbound.fan_out(node, sent, [to], self._queue.now_ns)
 
     def follow_steps(self, plane: PlaneFaults) -> None:
         """Bring the agents' links up to date after each time step, as roles and phases change."""

@@ -295,7 +295,7 @@ class BatchCopies:
         copy.span_ns = left_ns - departure.started_ns
         delay_ns = self._delay_ns(route, copy.bits)
         if self._is_lossy:
-            delay_ns += transport.retransmission(here, there, size, delay_ns, copy.bits)
+            delay_ns += transport.wire.retransmission(here, there, size, delay_ns, copy.bits)
         if transport.cross_tunnel is not None:
             delay_ns += transport.cross_tunnel(here, there, size, left_ns)
         if left_ns + delay_ns > route.arrives_ns:

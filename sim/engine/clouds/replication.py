@@ -23,7 +23,7 @@ from simpy.events import URGENT
 
 from sim.engine.events.loop import LAST
 from sim.engine.links.downlinks import Downlink
-from sim.engine.links.transfers import Delivery, Errand
+from sim.engine.links.transfers import CallbackTransfer, Delivery
 from sim.engine.transport.node import Chained, Node
 from sim.engine.transport.transport import Transport
 from sim.protocol.chain import Chain
@@ -238,7 +238,7 @@ class Replication:
             return
         piece = _Piece(pair, sender, sender.life, size, bits, added_ns(verdict), now)
         connection = pair.host + len(self._nodes) * (1 + pair.number)
-        sender.uplink.submit(Errand(size, connection, self._sent, piece), now)
+        sender.uplink.submit(CallbackTransfer(size, connection, self._sent, piece), now)
 
     def _sent(self, piece: _Piece, has_left: bool) -> None:
         """Count a piece that has passed its uplink, and keep it to the rate of its stream."""
@@ -264,7 +264,7 @@ class Replication:
             source = piece.sender.region
             target = self._tables.index(pair.site)
             delay = self._tables.delay_ns(source, target, piece.bits)
-            delay += self._transport.retransmission(source, target, size, delay, piece.bits)
+            delay += self._transport.wire.retransmission(source, target, size, delay, piece.bits)
             pair.last_ns = arrives = max(now + delay + piece.extra_ns, pair.last_ns)
             due = (pair, size, pair.stream.left(size))
             self._env.at(arrives, self._came_in, (due, now - piece.begun_ns))

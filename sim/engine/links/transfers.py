@@ -79,7 +79,7 @@ class Transfer:
         """Act on the loss of a transfer that has not ended."""
 
 
-class Errand(Transfer):
+class CallbackTransfer(Transfer):
     """One copy, at whose end or loss `act(value, has_passed)` is called."""
 
     __slots__ = ("_act", "_value")

@@ -2,7 +2,7 @@
 
 When all validators vote to all, nearly every ballot changes nothing but a count. A validator's
 state machine (its core) says how much more weight it can count before it must act: its *room*.
-Ballots wait in a `Pile`, each with the time and turn at which its verification ends, and only the
+Ballots wait in a `BallotBuffer`, each with the time and turn at which its verification ends, and only the
 first one that exceeds the room is an event. Two rules make the result the same as that of one event
 per ballot:
 
@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from sim.compiled.arrays import append, i64, vec
 from sim.engine.events.event_queue import EventQueue
-from sim.engine.transport.transmission import Subject, Transmission
+from sim.engine.transport.transmission import BallotGroup, Transmission
 from sim.protocol.hosting.gate import is_plain
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.hosting.tallies import UNLIMITED
@@ -28,13 +28,13 @@ from sim.protocol.messages import TimeoutMessage, is_statement
 from sim.protocol.validator import Validator
 from sim.protocol.words import Ballot
 
-_SUBJECTS_KEPT: Final = 256
+_GROUPS_KEPT: Final = 256
 _FORMS: Final = 16
-"""The most forms of one subject. Ballots of further forms are events."""
-_PILES: Final = 8
-"""The most piles of one validator, since each of its events visits all of them."""
+"""The most forms of one group. Ballots of further forms are events."""
+_BUFFERS: Final = 8
+"""The most buffers of one validator, since each of its events visits all of them."""
 _MARKS: Final = 3
-"""The numbers that a pile keeps per ballot: when it is verified, its turn, and its origin."""
+"""The numbers that a buffer keeps per ballot: when it is verified, its turn, and its origin."""
 _SIGNER_BITS: Final = 24
 _SIGNER_MASK: Final = (1 << _SIGNER_BITS) - 1
 """The origin of a ballot is its signer in these bits, and its region pair above them."""
@@ -42,12 +42,12 @@ _EVENT: Final = -1
 """Replaces the origin of a ballot that is in the event queue."""
 
 
-class Subjects:
-    """The subjects of the latest ballots."""
+class BallotGroups:
+    """The groups of the latest ballots."""
 
     def __init__(self, validators: int) -> None:
         self._validators = validators
-        self._known: dict[object, Subject] = {}
+        self._known: dict[object, BallotGroup] = {}
 
     def enrol(self, sent: Transmission) -> None:
         """Group a broadcast vote or timeout with those of the same view, for counting in bulk."""
@@ -63,24 +63,24 @@ class Subjects:
             form = (timeout.high_qc_view, timeout.high_qc_block)
         else:
             return
-        subject = self._known.get(slot)
-        if subject is None or subject.ballots[sender] is not None:
-            if len(self._known) >= _SUBJECTS_KEPT:
+        group = self._known.get(slot)
+        if group is None or group.ballots[sender] is not None:
+            if len(self._known) >= _GROUPS_KEPT:
                 self._known.clear()
-            subject = Subject(slot, self._validators, sent.flow, sent.size_bytes)
-            self._known[slot] = subject
-        if form not in subject.forms:
-            if len(subject.forms) == _FORMS:
+            group = BallotGroup(slot, self._validators, sent.flow, sent.size_bytes)
+            self._known[slot] = group
+        if form not in group.forms:
+            if len(group.forms) == _FORMS:
                 return
-            subject.forms.append(form)
-            subject.examples.append(message)
-        subject.ballots[sender] = message
-        sent.subject = subject
-        sent.form = 1 << subject.forms.index(form)
+            group.forms.append(form)
+            group.examples.append(message)
+        group.ballots[sender] = message
+        sent.group = group
+        sent.form = 1 << group.forms.index(form)
 
 
-class Pile:
-    """The ballots on one subject that a validator has received in one `life` and not yet counted.
+class BallotBuffer:
+    """The ballots on one group that a validator has received in one `life` and not yet counted.
 
     They are in the order in which their verification ends. Those before the first event among them
     weigh less than the room.
@@ -95,12 +95,12 @@ class Pile:
         "_weight",
         "_weights",
         "forms",
+        "group",
         "life",
-        "subject",
     )
 
-    def __init__(self, subject: Subject, life: int) -> None:
-        self.subject = subject
+    def __init__(self, group: BallotGroup, life: int) -> None:
+        self.group = group
         self.forms = 0
         """A bit for each form of ballot that `_room` holds for."""
         self._room = self._weight = self._last_ns = 0
@@ -119,7 +119,7 @@ class Pile:
         """Return whether `core` has room for ballots of a form. Ask it only the first time."""
         if self.forms & form:
             return True
-        room, weights = _room(core, self.subject.examples[form.bit_length() - 1])
+        room, weights = _room(core, self.group.examples[form.bit_length() - 1])
         if room <= 0 or (self.forms and room < self._room):
             return False
         if not self.forms:
@@ -149,9 +149,9 @@ class Pile:
         """
         marks = self._marks
         at = self._first
-        subject = self.subject
-        flow = subject.flow
-        size_bytes = subject.size_bytes
+        group = self.group
+        flow = group.flow
+        size_bytes = group.size_bytes
         matter = self._room != UNLIMITED
         ballots: list[Any] = []
         while at < len(marks) and queue.has_passed(marks[at], marks[at + 1]):
@@ -160,7 +160,7 @@ class Pile:
             if origin != _EVENT:
                 flow.deliver(origin >> _SIGNER_BITS, size_bytes)
                 if matter:
-                    ballots.append(subject.ballots[int(origin & _SIGNER_MASK)])
+                    ballots.append(group.ballots[int(origin & _SIGNER_MASK)])
         self._first = at
         return ballots
 
@@ -171,7 +171,7 @@ class Pile:
         The signer is -1 if all ballots fit, up to the first one that is an event already.
         """
         self._room = UNLIMITED + 1
-        for index, example in enumerate(self.subject.examples):
+        for index, example in enumerate(self.group.examples):
             if self.forms >> index & 1:
                 room, weights = _room(core, example)
                 if room < self._room:
@@ -214,25 +214,27 @@ def _room(core: object, ballot: object) -> tuple[int, tuple[int, ...]]:
     return 0, ()
 
 
-def pile_for(piles: list[Pile], sent: Transmission, core: object, life: int) -> Pile | None:
-    """Return the pile among a validator's `piles` that accepts a ballot, or None.
+def buffer_for(
+    buffers: list[BallotBuffer], sent: Transmission, core: object, life: int
+) -> BallotBuffer | None:
+    """Return the buffer among a validator's `buffers` that accepts a ballot, or None.
 
-    A new pile is added to `piles`.
+    A new buffer is added to `buffers`.
     """
-    subject = sent.subject
-    if subject is None:
+    group = sent.group
+    if group is None:
         return None
-    for pile in piles:
-        if pile.subject is subject:
-            return pile if pile.accepts(sent.form, core) else None
-    if len(piles) == _PILES or (type(core) is not Replica and type(core) is not Validator):
+    for buffer in buffers:
+        if buffer.group is group:
+            return buffer if buffer.accepts(sent.form, core) else None
+    if len(buffers) == _BUFFERS or (type(core) is not Replica and type(core) is not Validator):
         return None
-    for pile in piles:
-        if pile.subject.slot == subject.slot:
-            # Two piles must not share one room.
+    for buffer in buffers:
+        if buffer.group.slot == group.slot:
+            # Two buffers must not share one room.
             return None
-    pile = Pile(subject, life)
-    if not pile.accepts(sent.form, core):
+    buffer = BallotBuffer(group, life)
+    if not buffer.accepts(sent.form, core):
         return None
-    piles.append(pile)
-    return pile
+    buffers.append(buffer)
+    return buffer

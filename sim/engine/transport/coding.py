@@ -148,7 +148,7 @@ class Coding:
 
         for relay, chunks in dealt.items():
             sent = self._message(leader.id, CodedPart(block, chunks, is_for_relay=True))
-            transport.fan_out(leader, sent, [relay], ready_ns)
+            transport.outbound.fan_out(leader, sent, [relay], ready_ns)
 
     def _roots(self, block: CodedBlock) -> int:
         """Return the number of roots that the leader signs for a block."""
@@ -164,7 +164,9 @@ class Coding:
                 block.plans |= plan_group(group, block.dealt, everybody)
         for chunks, relays, receivers in block.plans[node.id]:
             sent = self._message(leader.id, CodedPart(block, chunks), relays)
-            self._transport.forward(node, sent, node.relays_to(receivers, self._queue.now_ns))
+            self._transport.outbound.forward(
+                node, sent, node.relays_to(receivers, self._queue.now_ns)
+            )
 
     def _groups(self, leader: Node, relays: list[int], key: int) -> list[list[int]]:
         """Divide relays into groups whose members fare alike, and can stand in for one another.
@@ -208,7 +210,7 @@ class Coding:
             size_bytes = chunks * block.chunk_bytes + proofs * block.proof_bytes
             flow = self._chunks
         work_ns = transport.costs.hash_ns(size_bytes)
-        risk = transport.risk(size_bytes)
+        risk = transport.outbound.risk(size_bytes)
         message = block.whole.message
         sent = Transmission(sender, message, size_bytes, NO_LOAD, work_ns, flow, risk)
         sent.part = part
@@ -250,7 +252,7 @@ class Coding:
         found.due_ns = now + self._code.repair_after_ns
         if not found.is_complete and self._is_enough(block, found.held):
             found.is_complete = True
-            transport.admit(transport.rebuilt(node, block.whole, block.sent_ns))
+            transport.inbound.admit(transport.inbound.rebuilt(node, block.whole, block.sent_ns))
         elif not before:
             self._queue.at(found.due_ns, self._repair, (node, block, found))
 
@@ -276,12 +278,14 @@ class Coding:
             return
         if found.due_ns <= now:
             if found.repairs == self._code.repairs:
-                transport.lose(transport.rebuilt(node, block.whole, block.sent_ns), TOO_FEW_CHUNKS)
+                transport.lose(
+                    transport.inbound.rebuilt(node, block.whole, block.sent_ns), TOO_FEW_CHUNKS
+                )
                 return
             step = 1 + mix(block.key, node.id, found.repairs) % (len(self._nodes) - 1)
             peer = (node.id + step) % len(self._nodes) if found.repairs else block.whole.sender
             request = self._message(node.id, CodedPart(block, found.held, is_request=True))
-            transport.fan_out(node, request, [peer], now)
+            transport.outbound.fan_out(node, request, [peer], now)
             found.repairs += 1
             found.due_ns = now + self._code.repair_after_ns
         self._queue.at(found.due_ns, self._repair, waiting)
@@ -294,7 +298,7 @@ class Coding:
             return
         if block.whole.refusal is None and node.relays_to([peer], self._queue.now_ns):
             sent = self._message(node.id, CodedPart(block, self._lacking(block, request.chunks)))
-            self._transport.reply(node, peer, sent, self._queue.now_ns)
+            self._transport.outbound.reply(node, peer, sent, self._queue.now_ns)
 
     def _lacking(self, block: CodedBlock, chunks: int) -> int:
         """Return the first further chunks of each slice that complete it."""

@@ -11,15 +11,16 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import UNLIMITED, Transfer
+from sim.engine.transport.copies import Departure, Reception, Slice
 from sim.engine.transport.node import Node, core_of
-from sim.engine.transport.passages import Departure, Reception, Slice
 from sim.engine.transport.transmission import Transmission
 from sim.protocol.limits import OVER_SHARE, Limits
 from sim.protocol.peer_defences import SHUT_OUT, FairOrder, PeerRanks, ranks_of
 from sim.protocol.units import PPM, SECOND_NS
 
 if TYPE_CHECKING:
-    from sim.engine.transport.transport import QueuedCopy, Transport
+    from sim.engine.transport.copies import QueuedCopy
+    from sim.engine.transport.transport import Transport
 
 SLICE_NS: Final = 1_000_000
 WHOLE_SLICES: Final = 10
@@ -79,7 +80,7 @@ class FairQueue:
         """Return why a message that has waited is no longer served, or None."""
         if work.life != self.node.life or not self.node.up:
             return "receiver_down"
-        return SHUT_OUT if self.transport.is_shut_out(self.node, work.sent) else None
+        return SHUT_OUT if self.transport.inbound.is_shut_out(self.node, work.sent) else None
 
     def ranks(self) -> PeerRanks:
         """Return the standing of the peers in the validator's own epoch."""
@@ -185,7 +186,9 @@ class FairCpu(FairQueue):
     def serve(self, copy: Any, amount: int, is_last: bool) -> None:
         if is_last:
             event: QueuedCopy = copy
-            self.transport.check(event, amount - event.transmission.work_ns, amount > SLICE_NS)
+            self.transport.inbound.check(
+                event, amount - event.transmission.work_ns, amount > SLICE_NS
+            )
         else:
             self.node.cpu.serve_split(self.events.now_ns, amount)
 
@@ -212,7 +215,7 @@ class FairUplink(FairQueue):
     def take(self, peer: int, sent: Transmission, to: int, ready_ns: int) -> None:
         """Queue a copy for validator `to`, which counts towards the share of `peer`."""
         self.node.sequence += 1
-        departure = self.transport.departure(self.node, sent, to)
+        departure = self.transport.outbound.departure(self.node, sent, to)
         departure.ready_ns = ready_ns
         if to not in self.ranks().members_ppm:
             # Slow readers would otherwise gather on the lane, each with the share of a member.

@@ -10,7 +10,7 @@ from sim.protocol.messages import Message
 from sim.protocol.words import Again, Word
 
 if TYPE_CHECKING:
-    from sim.engine.transport.transport import QueuedCopy
+    from sim.engine.transport.copies import QueuedCopy
 
 NOWHERE = -1
 """Stands for the epoch or view of a message that has none."""

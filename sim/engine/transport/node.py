@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Protocol
 
 from sim.engine.links.access import AccessLink, downlink_of
-from sim.engine.transport.ballots import Pile
+from sim.engine.transport.ballots import BallotBuffer
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Effect, PersistentState
 from sim.protocol.events import Event
@@ -63,6 +63,8 @@ class Node:
 
     __slots__ = (
         "attacked",
+        "buffer",
+        "buffers",
         "copies",
         "cpu",
         "downlink",
@@ -71,8 +73,6 @@ class Node:
         "life",
         "links",
         "persisted",
-        "pile",
-        "piles",
         "region",
         "relayed",
         "sequence",
@@ -101,10 +101,10 @@ class Node:
         self.persisted: PersistentState | None = None
         self.timers: dict[str, ArmedTimer] = {}
         self.relayed = Recent(_RELAYED_KEPT)
-        self.piles: list[Pile] = []
+        self.buffers: list[BallotBuffer] = []
         """The ballots that it has received, and that its state machine has not seen yet."""
-        self.pile: Pile | None = None
-        """The one of `piles` that took the last ballot."""
+        self.buffer: BallotBuffer | None = None
+        """The one of `buffers` that took the last ballot."""
         self.attacked: CoreUnderAttack | None = None
         self.copies: list[Validator] = []
         """Further state machines with this identity, which an adversary runs."""

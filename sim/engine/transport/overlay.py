@@ -63,9 +63,9 @@ class Overlay:
         self._routes: dict[int, _Routes] = {}
         """The routes to each destination."""
         self._conditions: object = None
-        """The link rules in force and the validators' whereabouts when `_routes` were found."""
+        """The link rules in force and the snapshot of the validators when `_routes` were found."""
         self._doubtful: list[Node] = []
-        """The validators that were then down or attacked. A crash changes the whereabouts."""
+        """The validators that were then down or attacked. A crash changes the snapshot."""
 
     def limit_flows(self, default_bits_per_s: int) -> None:
         """Limit the connection between two peers to the bandwidth of their edge, if it has one."""
@@ -101,7 +101,7 @@ class Overlay:
     def flood(self, source: Node, sent: Transmission, ready_ns: int) -> None:
         """Send a new broadcast to the peers of its origin."""
         sent.way = Flooding(source.id, {source.id})
-        self._transport.fan_out(source, sent, self._shuffled(source, source.id), ready_ns)
+        self._transport.outbound.fan_out(source, sent, self._shuffled(source, source.id), ready_ns)
 
     def spread(self, node: Node, sent: Transmission) -> None:
         """Forward a new and intact message that has reached a validator, if it is a broadcast."""
@@ -111,7 +111,7 @@ class Overlay:
         onward = sent.copy()
         onward.way = Flooding(node.id, way.reached)
         peers = node.relays_to(self._shuffled(node, way.peer), self._transport.queue.now_ns)
-        self._transport.forward(node, onward, peers)
+        self._transport.outbound.forward(node, onward, peers)
 
     def _shuffled(self, node: Node, without: int) -> list[int]:
         order = star_order(self._peers[node.id], self._key, node.id << 32 | node.sequence)
@@ -158,7 +158,7 @@ class Overlay:
         """
         transport = self._transport
         now = transport.queue.now_ns
-        conditions = (transport.links.in_force(now), transport.whereabouts)
+        conditions = (transport.links.in_force(now), transport.snapshot)
         if conditions != self._conditions:
             self._conditions = conditions
             self._routes = {}

@@ -13,7 +13,7 @@ BAD_CODING: Final = "bad_coding"
 """The reason for refusing a block whose chunks are not the code of one message."""
 
 
-class Subject:
+class BallotGroup:
     """The ballots that validators have broadcast for one tally, which `slot` names.
 
     It has at most one of each validator. Ballots of one form differ only in their signer and in the
@@ -58,6 +58,7 @@ class Transmission:
         "event",
         "flow",
         "form",
+        "group",
         "message",
         "part",
         "proven",
@@ -66,7 +67,6 @@ class Transmission:
         "risk",
         "sender",
         "size_bytes",
-        "subject",
         "verified",
         "way",
         "work_ns",
@@ -104,10 +104,10 @@ class Transmission:
         self.risk = risk
         self.event: Any = None
         """The event for the receiving validators: the same for all, so it is made once."""
-        self.subject: Subject | None = None
+        self.group: BallotGroup | None = None
         """What the message votes on, if receivers may count it in bulk."""
         self.form = 0
-        """The bit of its form among those of its subject."""
+        """The bit of its form among those of its group."""
 
     def carries(self, message: Message) -> bool:
         """Return whether `message` holds the very same late votes or blocks."""

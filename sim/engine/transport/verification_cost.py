@@ -35,8 +35,8 @@ class Load(NamedTuple):
     certificates: tuple[tuple[bytes, int], ...] = ()
 
 
-_ONE = Load(1)
 NO_LOAD = Load(0)
+ONE_SIGNATURE = Load(1)
 _ONE_STATEMENT = (VoteMessage, OperationMessage, TimeoutMessage)
 _TCS: dict[int, tuple[TC, tuple[tuple[bytes, int], ...]]] = {}
 """A cache by object. Lagging validators all get the same TC, and its id hashes n timeouts."""
@@ -49,7 +49,7 @@ def load_of(message: Message, aggregated: bool = False) -> Load:
     If the scheme is `aggregated`, equal signed messages in one list count as a certificate.
     """
     if isinstance(message, _ONE_STATEMENT):
-        return _ONE
+        return ONE_SIGNATURE
     if isinstance(message, Proposal):
         return _of_proposal(message)
     if isinstance(message, TimeoutCertificateMessage):

@@ -151,16 +151,16 @@ class Driver(MessageReceiver):
         The branches let compiled code call known classes directly.
         """
         core = node.validator
-        if node.piles:
-            self.transport.count_ballots(node)
+        if node.buffers:
+            self.transport.bulk.count_ballots(node)
         if isinstance(core, Validator):  # noqa: SIM114
             effects = core.handle(event, now_ns)
         elif isinstance(core, Replica):
             effects = core.handle(event, now_ns)
         else:
             effects = core.handle(event, now_ns)
-        if node.piles:
-            self.transport.review_ballots(node)
+        if node.buffers:
+            self.transport.bulk.review_ballots(node)
         return effects
 
     def _event(self, node: Node, sent: Transmission) -> Event:
@@ -174,7 +174,7 @@ class Driver(MessageReceiver):
             if verified:
                 self._monitors.received(node.id, self.queue.now_ns, message)
             else:
-                self.transport.blame(node, sent)
+                self.transport.inbound.blame(node, sent)
         event: Event
         if type(message) is BlocksResponse:
             event = BlocksReceived(sender, message, verified)
@@ -269,11 +269,11 @@ class Driver(MessageReceiver):
 
     def _certified(self, node: Node, effect: Certified) -> None:
         # The collector of a certificate has already verified its signatures one by one.
-        self.transport.remember(node, ((effect.qc.id(), 0),))
+        self.transport.inbound.remember(node, ((effect.qc.id(), 0),))
         self._monitors.observe(node.id, self.queue.now_ns, effect)
 
     def _assembled(self, node: Node, certificate: Certificate) -> None:
-        self.transport.remember(node, ((certificate.signed_bytes(), 0),))
+        self.transport.inbound.remember(node, ((certificate.signed_bytes(), 0),))
         seen = self._chain_rows.first_certificate(node.id, self.queue.now_ns, certificate)
         if seen is not None:
             self._monitors.observe(node.id, self.queue.now_ns, seen)
@@ -292,15 +292,15 @@ class Driver(MessageReceiver):
             message, ready = self._signed(node, message)
         if to == node.id:
             self._built(message)
-            self.transport.loop_back(node, message, ready)
+            self.transport.outbound.loop_back(node, message, ready)
             return
         size = self._sizes.get(type(message))
         if size is None or not is_statement(message):
-            if self.transport.repeat(node, to, message):
+            if self.transport.outbound.repeat(node, to, message):
                 return
             size = self._size(message)
             self._proposed(node, message, size)
-        self.transport.send(node, to, message, size, ready)
+        self.transport.outbound.send(node, to, message, size, ready)
 
     def _broadcast(self, node: Node, effect: Broadcast) -> None:
         message = effect.message
@@ -310,7 +310,7 @@ class Driver(MessageReceiver):
             message, ready = self._signed(node, message)
         size = self._size(message)
         self._proposed(node, message, size)
-        self.transport.broadcast(node, message, size, ready)
+        self.transport.broadcasts.broadcast(node, message, size, ready)
         if not is_statement(message):
             self._pauses.waited(node.id, "uplink", node.uplink.backlog_ns(ready))
 
@@ -368,7 +368,7 @@ class Driver(MessageReceiver):
         if self._absent and node.id in self._absent:
             self._chain_rows.rejoins.signed(node.id, self.queue.now_ns, message)
         signed = self.signatures.sign(node.id, message)
-        ready = self.transport.sign(node)
+        ready = self.transport.outbound.sign(node)
         self._last_signed = (message, signed, ready)
         if ready - self.queue.now_ns > self._pauses.shortest_wait_ns:
             self._pauses.waited(node.id, "cpu", ready - self.queue.now_ns)
@@ -461,4 +461,4 @@ class Driver(MessageReceiver):
     def _request_blocks(self, node: Node, effect: RequestBlocks) -> None:
         request = BlocksRequest(effect.wanted, effect.above_height, effect.epoch)
         size = self._size(request)
-        self.transport.send(node, effect.peer, request, size, self.queue.now_ns)
+        self.transport.outbound.send(node, effect.peer, request, size, self.queue.now_ns)

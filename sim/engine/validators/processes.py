@@ -11,13 +11,19 @@ from collections import deque
 from typing import Any, Final
 from zlib import crc32
 
+from sim.engine.events.event_queue import EventQueue
+from sim.engine.transport.broadcasts import Broadcasts
+from sim.engine.transport.copies import VERIFIED, QueuedCopy
+from sim.engine.transport.inbound import Inbound
 from sim.engine.transport.message_trace import about
 from sim.engine.transport.node import Node
+from sim.engine.transport.outbound import Outbound
 from sim.engine.transport.transmission import Transmission
-from sim.engine.transport.transport import VERIFIED, QueuedCopy, Transport
+from sim.engine.transport.transport import Transport
 from sim.engine.transport.verification_cost import NO_LOAD
 from sim.monitor.base import remember
 from sim.protocol.messages import Message, proposed_block, signed_statements
+from sim.scenario.sections.dissemination import Dissemination
 from sim.scenario.sections.validators import ProcessCosts
 from sim.world.chance import Chance, mix
 
@@ -62,44 +68,71 @@ class _Thread:
         self.verified: dict[Any, None] = {}
 
 
+class _Processes:
+    """The process of each validator, and the costs of its steps."""
+
+    def __init__(self, costs: ProcessCosts, queue: EventQueue, size: int, chance: Chance) -> None:
+        self.costs = costs
+        self._queue = queue
+        cores = [_SharedCore() for _ in range(costs.cores or size)]
+        self.threads = [
+            _Thread(cores[me % len(cores)], CopyDraws(chance, me, size)) for me in range(size)
+        ]
+
+    def work(self, node: Node, work_ns: int) -> int:
+        """Queue `work_ns` of work on a validator's CPU core, and return when it ends."""
+        core = self.threads[node.id].core
+        core.free_ns = node.cpu.serve(max(self._queue.now_ns, core.free_ns), work_ns)
+        return core.free_ns
+
+
 class ProcessTransport(Transport):
     """The transport of a scenario with `validators.process`."""
 
     def __init__(self, process: ProcessCosts, **parts: Any) -> None:
         super().__init__(**parts)
-        self._process = process
-        size = len(self.nodes)
-        cores = [_SharedCore() for _ in range(process.cores or size)]
-        self._threads = [
-            _Thread(cores[me % len(cores)], CopyDraws(parts["chance"], me, size))
-            for me in range(size)
-        ]
+        chance = parts["chance"]
+        processes = _Processes(process, self.queue, len(self.nodes), chance)
+        self.broadcasts = _ProcessBroadcasts(self, parts["dissemination"], chance, processes)
+        self.outbound = _ProcessOutbound(self, processes)
+        self.inbound = _ProcessInbound(self, processes)
 
-    def _work(self, node: Node, work_ns: int) -> int:
-        """Queue `work_ns` of work on a validator's CPU core, and return the time at which it
-        ends."""
-        core = self._threads[node.id].core
-        core.free_ns = node.cpu.serve(max(self.queue.now_ns, core.free_ns), work_ns)
-        return core.free_ns
+
+class _ProcessBroadcasts(Broadcasts):
+    """A process works on a proposal before it sends it."""
+
+    def __init__(
+        self, transport: Transport, how: Dissemination, chance: Chance, processes: _Processes
+    ) -> None:
+        super().__init__(transport, how, chance)
+        self._processes = processes
+
+    def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
+        if proposed_block(message):
+            self._processes.work(source, self._processes.costs.propose_ns)
+            ready_ns += self._processes.costs.propose_ns
+        super().broadcast(source, message, size_bytes, ready_ns)
+
+
+class _ProcessOutbound(Outbound):
+    """A process signs, writes to its disk and sends each copy, one step after the other."""
+
+    def __init__(self, transport: Transport, processes: _Processes) -> None:
+        super().__init__(transport)
+        self._processes = processes
 
     def sign(self, node: Node) -> int:
         node.sequence += 1
-        thread = self._threads[node.id]
-        signing_ns = self._draws[node.id].signing_ns(node.sequence)
-        signed_ns = self._work(node, 0 if node.keys_elsewhere else signing_ns)
-        thread.stored_ns = max(thread.stored_ns, signed_ns) + self._process.storage_ns
+        thread = self._processes.threads[node.id]
+        signing_ns = self._transport.draws[node.id].signing_ns(node.sequence)
+        signed_ns = self._processes.work(node, 0 if node.keys_elsewhere else signing_ns)
+        thread.stored_ns = max(thread.stored_ns, signed_ns) + self._processes.costs.storage_ns
         return thread.stored_ns
 
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
         self._submit_copies(source, sent, [to], ready_ns)
 
-    def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
-        if proposed_block(message):
-            self._work(source, self._process.propose_ns)
-            ready_ns += self._process.propose_ns
-        super().broadcast(source, message, size_bytes, ready_ns)
-
-    def _submit_drawn(
+    def submit_drawn(
         self,
         source: Node,
         sent: Transmission,
@@ -113,23 +146,31 @@ class ProcessTransport(Transport):
     def _submit_copies(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
-        draws = self._threads[source.id].draws
-        send_ns = self._process.send_ns
+        draws = self._processes.threads[source.id].draws
+        send_ns = self._processes.costs.send_ns
         for to in targets:
-            ready_ns = max(ready_ns + send_ns, self._work(source, send_ns))
+            ready_ns = max(ready_ns + send_ns, self._processes.work(source, send_ns))
             drawn = draws.bits(to, sent.message)
-            delay_ns = self.tables.delay_ns(source.region, self.nodes[to].region, drawn)
+            delay_ns = self._transport.tables.delay_ns(source.region, self._nodes[to].region, drawn)
             departure = self.departure(source, sent, to)
             departure.bits = [drawn]
             departure.delays_ns = [delay_ns]
             source.uplink.submit(departure, ready_ns)
 
     def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
-        sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._own)
-        self.receive(QueuedCopy(self, node, 0, sent, VERIFIED))
+        sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._transport.own_flow)
+        self._transport.inbound.receive(QueuedCopy(self._transport, node, 0, sent, VERIFIED))
+
+
+class _ProcessInbound(Inbound):
+    """A message waits in the inbox of its process, which verifies it when it has the core."""
+
+    def __init__(self, transport: Transport, processes: _Processes) -> None:
+        super().__init__(transport)
+        self._processes = processes
 
     def receive(self, event: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
-        thread = self._threads[event.receiver.id]
+        thread = self._processes.threads[event.receiver.id]
         thread.inbox.append(event)
         if thread.asleep:
             self._wake(thread)
@@ -138,47 +179,51 @@ class ProcessTransport(Transport):
         thread.asleep = False
         thread.core.ready.append(thread)
         if len(thread.core.ready) == 1:
-            self.queue.at(self.queue.now_ns, self._run, thread.core)
+            self._queue.at(self._queue.now_ns, self._run, thread.core)
 
     def _run(self, core: _SharedCore) -> None:
         """Process the next waiting message on a CPU core, once that core is free."""
-        now_ns = self.queue.now_ns
+        now_ns = self._queue.now_ns
         if core.free_ns > now_ns:
-            self.queue.at(core.free_ns, self._run, core)
+            self._queue.at(core.free_ns, self._run, core)
             return
         while core.ready:
             thread = core.ready[0]
             if thread.stored_ns > now_ns:
-                self.queue.at(thread.stored_ns, self._wake, core.ready.popleft())
+                self._queue.at(thread.stored_ns, self._wake, core.ready.popleft())
             elif not thread.inbox:
                 core.ready.popleft().asleep = True
             elif (event := thread.inbox.popleft()).life != event.receiver.life:
-                self.lose(event, "receiver_down")
+                self._transport.lose(event, "receiver_down")
             else:
-                done_ns = self._work(event.receiver, self._cost_ns(thread, event.transmission))
-                self.queue.at(done_ns, self._done, event)
+                done_ns = self._processes.work(
+                    event.receiver, self._cost_ns(thread, event.transmission)
+                )
+                self._queue.at(done_ns, self._done, event)
                 return
 
     def _done(self, event: QueuedCopy) -> None:
         self.hand_over(event)
-        self._run(self._threads[event.receiver.id].core)
+        self._run(self._processes.threads[event.receiver.id].core)
 
     def _cost_ns(self, thread: _Thread, sent: Transmission) -> int:
-        process = self._process
-        costs = self.costs
+        process = self._processes.costs
+        costs = self._transport.costs
         known = thread.verified
         work_ns = process.receive_ns + (process.block_ns if proposed_block(sent.message) else 0)
-        if sent.flow is self._own:
+        if sent.flow is self._transport.own_flow:
             return work_ns
         checks: list[tuple[Any, int]]
-        if self._aggregate_ns is None:
+        if self._transport.aggregate_ns is None:
             work_ns += costs.decode_ns(sent.size_bytes)
             checks = [(each[:2], 0) for each in signed_statements(sent.message)]
         else:
             work_ns += sent.work_ns
-            checks = [(key, signers * self._aggregate_ns) for key, signers in sent.certificates]
+            checks = [
+                (key, signers * self._transport.aggregate_ns) for key, signers in sent.certificates
+            ]
         for key, more_ns in checks:
             if key not in known:
-                remember(known, key, None, KEPT_A_VALIDATOR * len(self.nodes))
+                remember(known, key, None, KEPT_A_VALIDATOR * len(self._nodes))
                 work_ns += costs.verify_ns + more_ns
         return work_ns

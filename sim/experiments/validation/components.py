@@ -21,7 +21,7 @@ from sim.analysis.stats.rare import exact_shortfall, quorum_shortfall
 from sim.analysis.stats.splitting import LateWeight, split
 from sim.engine.events.loop import Loop
 from sim.engine.links.lanes import Lane
-from sim.engine.links.transfers import Errand
+from sim.engine.links.transfers import CallbackTransfer
 from sim.experiments.validation.rows import Compared, frame
 from sim.protocol.fork_detector import BlockTree
 from sim.protocol.gate import VerifiedBlock, VerifiedQC, genesis
@@ -89,7 +89,7 @@ def _sent(arrivals: I64, size_bytes: int) -> I64:
         ends.append(env.now)
 
     def send(_: None) -> None:
-        lane.submit(Errand(size_bytes, 0, note_end, None), env.now)
+        lane.submit(CallbackTransfer(size_bytes, 0, note_end, None), env.now)
 
     for arrival_ns in arrivals.tolist():
         env.at(arrival_ns, send)

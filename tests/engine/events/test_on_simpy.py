@@ -23,8 +23,8 @@ MANY_VOTERS = {
     "duration": "250 ms",
     "protocol": {"kind": "pbft"},
     "validators": {"count": 26, "placement": [WEST, EAST]},
-
-
+    "consensus": {"epoch_blocks": None},
+    "quorum": None,
 }
 """Enough validators for broadcasts to travel together, and for votes to be counted in bulk."""
 

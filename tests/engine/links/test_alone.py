@@ -10,7 +10,7 @@ from sim.compiled.arrays import IS_PACKED
 from sim.engine.events.loop import Loop
 from sim.engine.links.downlinks import Downlink
 from sim.engine.links.lanes import Lane
-from sim.engine.links.transfers import Delivery, Errand, Transfer
+from sim.engine.links.transfers import CallbackTransfer, Delivery, Transfer
 
 RATE = 8 * 10**9
 """A byte takes a nanosecond, so that many events fall on the same instant."""
@@ -39,8 +39,8 @@ class Traffic:
         return self.rng.choice([0, 4, 8, 20, 60])
 
     def send(self, number):
-        errand = Errand(self.size(), self.rng.randrange(2), self.ended, number)
-        self.uplink.submit(errand, self.queue.now_ns + self.rng.choice([0, 0, 4, 8]))
+        transfer = CallbackTransfer(self.size(), self.rng.randrange(2), self.ended, number)
+        self.uplink.submit(transfer, self.queue.now_ns + self.rng.choice([0, 0, 4, 8]))
 
     def pad(self, _):
         self.uplink.submit(Transfer(self.size(), [self.rng.randrange(2)]), 0)

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from sim.engine.events.loop import Loop
 from sim.engine.links.access import links_of
 from sim.engine.links.lanes import Lane
-from sim.engine.links.transfers import Errand, Sending, Transfer
+from sim.engine.links.transfers import CallbackTransfer, Sending, Transfer
 from sim.scenario.sections.chain import NetworkSettings
 from tests.engine.links.flows import Flow, max_min_ns, received_ns
 
@@ -34,7 +34,7 @@ def sent_ns(env, lane, messages):
         ends[place] = lane.queue.now_ns if has_passed else None
 
     def send(place):
-        lane.submit(Errand(*messages[place][1:], note, place), 0)
+        lane.submit(CallbackTransfer(*messages[place][1:], note, place), 0)
 
     for place, message in enumerate(messages):
         lane.queue.at(message[0], send, place)

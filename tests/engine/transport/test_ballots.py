@@ -1,4 +1,4 @@
-"""Volleys and piles of ballots give the same tables as one event per message.
+"""Copies that travel together and buffered ballots give the same tables as one event per message.
 
 A run that traces single messages uses neither, so it is the reference. Its trace records nothing.
 """
@@ -88,26 +88,26 @@ CASES: dict[str, dict[str, Any]] = {
 
 
 def probed(folder: Path, sections: dict[str, Any], *, in_bulk: bool) -> tuple[Probe, int]:
-    """Run a case. Return the probe, and the most ballots that were seen waiting in piles."""
+    """Run a case. Return the probe, and the most ballots that were seen waiting in buffers."""
     probe = Probe(scenario(folder, duration="1200 ms", validators=FAR_APART, **sections))
-    world, piled = probe.world, [0]
+    world, buffered = probe.world, [0]
     if not in_bulk:
         world.transport.trace = MessageTrace(world.rows, 0, -1)
 
     def look(_: object) -> None:
-        piled.append(sum(pile.size() for node in world.nodes for pile in node.piles))
+        buffered.append(sum(buffer.size() for node in world.nodes for buffer in node.buffers))
 
     for when_ns in range(0, 1200 * MS, 10 * MS):
         world.env.at(when_ns, look)
-    return probe.run(every_ns=600 * MS), max(piled)
+    return probe.run(every_ns=600 * MS), max(buffered)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_counting_in_bulk_changes_no_table(case: str, tmp_path: Path) -> None:
-    bulk, piled = probed(tmp_path, CASES[case], in_bulk=True)
+    bulk, buffered = probed(tmp_path, CASES[case], in_bulk=True)
     single, none = probed(tmp_path, CASES[case], in_bulk=False)
-    assert piled > 2 * N
+    assert buffered > 2 * N
     assert none == 0
     assert bulk.table_digests == single.table_digests
     assert bulk.world.env.queue.turns == single.world.env.queue.turns
@@ -132,7 +132,7 @@ def test_a_checkpoint_holds_the_ballots_on_their_way(tmp_path: Path) -> None:
     asked = scenario(tmp_path, validators=FAR_APART, **rules("pbft"))
     world = build(asked, 0, sink := NullRecorder())
     world.start()
-    while not any(pile.size() for node in world.nodes for pile in node.piles):
+    while not any(buffer.size() for node in world.nodes for buffer in node.buffers):
         world.env.step()
     write_image(tmp_path / "image", world, sink)
     states = []

@@ -35,7 +35,7 @@ def test_replicates_try_different_orders_and_each_repeats(tmp_path):
     assert voters(3) == orders[3]
 
 
-def test_volleys_and_piles_draw_the_same_order_as_single_events(tmp_path):
+def test_messages_in_bulk_draw_the_same_order_as_single_events(tmp_path):
     asked = scenario(
         tmp_path,
         duration="200 ms",

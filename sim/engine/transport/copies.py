@@ -1,15 +1,19 @@
-"""A consensus message on its sender's uplink, and on its receiver's downlink."""
+"""A consensus message on its way: on the uplink, as an event of its own, and on the downlink."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+from sim.engine.events.event_queue import QueuedEvent
 from sim.engine.links.transfers import Incoming, Transfer
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
 
 if TYPE_CHECKING:
-    from sim.engine.transport.transport import QueuedCopy, Transport
+    from sim.engine.transport.transport import Transport
+
+ARRIVING: Final = 0
+VERIFIED: Final = 1
 
 
 class Departure(Transfer):
@@ -56,13 +60,13 @@ class Departure(Transfer):
 
     def begin(self) -> None:
         if self.far_lane is not None and self.reception is None:
-            self.transport.send_first_bit(self)
+            self.transport.wire.send_first_bit(self)
 
     def end(self) -> None:
-        self.transport.launch(self)
+        self.transport.wire.launch(self)
 
     def abandon(self, reason: str) -> None:
-        self.transport.strand(self, reason)
+        self.transport.wire.strand(self, reason)
 
 
 class Slice(Transfer):
@@ -93,8 +97,50 @@ class Reception(Incoming):
 
     def received(self) -> None:
         assert self.copy is not None
-        self._transport.admit(self.copy)
+        self._transport.inbound.admit(self.copy)
 
     def lost(self, reason: str) -> None:
         assert self.copy is not None
         self._transport.lose(self.copy, reason)
+
+
+class QueuedCopy(QueuedEvent):
+    """One copy of a message on its way to one receiver, between the regions of `pair`.
+
+    It is scheduled once per stage: `ARRIVING` when its last bit reaches the downlink, and
+    `VERIFIED` when the receiver's CPU is done.
+    """
+
+    __slots__ = (
+        "hop",
+        "life",
+        "pair",
+        "receiver",
+        "reception",
+        "span_ns",
+        "stage",
+        "transmission",
+        "transport",
+    )
+
+    def __init__(
+        self, transport: Transport, receiver: Node, pair: int, sent: Transmission, stage: int
+    ) -> None:
+        self.transport = transport
+        self.receiver = receiver
+        self.life = receiver.life
+        self.pair = pair
+        self.transmission = sent
+        self.stage = stage
+        self.hop = sent.sender
+        """The validator from which it comes, which may be a relay."""
+        self.span_ns = 0
+        """The time from its first bit to its last."""
+        self.reception: Reception | None = None
+        """Its part on the downlink, if it has been announced there."""
+
+    def run(self) -> None:
+        if self.stage == VERIFIED:
+            self.transport.inbound.hand_over(self)
+        else:
+            self.transport.inbound.arrive(self.transport.ties.first_of_ties(self))

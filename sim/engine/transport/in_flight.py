@@ -10,15 +10,16 @@ from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
 
 if TYPE_CHECKING:
-    from sim.engine.transport.transport import QueuedCopy, Transport
+    from sim.engine.transport.copies import QueuedCopy
+    from sim.engine.transport.transport import Transport
 
 _ID_BITS: Final = 14
 _ID_MASK: Final = (1 << _ID_BITS) - 1
-_VOLLEY_NS: Final = 1 << 62 - 2 * _ID_BITS
-"""A copy that takes longer than this (17 s) does not fit the key of a `Volley`."""
+_LONGEST_FLIGHT_NS: Final = 1 << 62 - 2 * _ID_BITS
+"""A copy that takes longer than this (17 s) does not fit the key of a `CopiesInFlight`."""
 
 
-class Whereabouts:
+class NodeSnapshot:
     """The region and life of every validator at one time. A change makes a new object."""
 
     __slots__ = ("lives", "regions")
@@ -28,10 +29,10 @@ class Whereabouts:
         self.lives = vec[i64]([node.life for node in nodes])
 
 
-class Volley(QueuedEvent):
+class CopiesInFlight(QueuedEvent):
     """The copies of one message that have not yet arrived. Their transmission took `span_ns`.
 
-    Each copy is one key, which holds its time in flight, its turn and its receiver. The volley is
+    Each copy is one key, which holds its time in flight, its turn and its receiver. The event is
     scheduled for the first of them, and creates each `QueuedCopy` when that arrives.
     """
 
@@ -55,7 +56,7 @@ class Volley(QueuedEvent):
         self.transmission = sent
         self._hop = source.id
         self._span_ns = span_ns
-        self._then = transport.whereabouts
+        self._then = transport.snapshot
         self._first_pair: i64 = source.region * transport.traffic.regions
         self._sent_ns: i64 = transport.queue.now_ns
         self._first_turn: i64 = transport.queue.turns
@@ -66,7 +67,7 @@ class Volley(QueuedEvent):
         """Take the copy for validator `to`, or return False if it must be scheduled by itself."""
         flight_ns = arrives_ns - int(self._sent_ns)
         turn = self.transport.queue.take_turn() - self._first_turn
-        if flight_ns >= _VOLLEY_NS or (turn | to) > _ID_MASK:
+        if flight_ns >= _LONGEST_FLIGHT_NS or (turn | to) > _ID_MASK:
             return False
         self._keys = append(self._keys, (i64(flight_ns) << _ID_BITS | turn) << _ID_BITS | to)
         return True
@@ -88,7 +89,7 @@ class Volley(QueuedEvent):
         self._next += 1
         if self._next < len(self._keys):
             self._schedule()
-        self.transport.arrive(self.transport.first_of_ties(self._copy(to)))
+        self.transport.inbound.arrive(self.transport.ties.first_of_ties(self._copy(to)))
 
     def take_due(self) -> list[QueuedCopy]:
         """Return the copies that arrive now, with their turns, and schedule the others again."""
@@ -107,7 +108,7 @@ class Volley(QueuedEvent):
 
     def _copy(self, to: i64) -> QueuedCopy:
         pair = self._first_pair + self._then.regions[to]
-        copy = self.transport.copy(to, self._then.lives[to], pair, self.transmission)
+        copy = self.transport.inbound.copy(to, self._then.lives[to], pair, self.transmission)
         copy.hop = self._hop
         copy.span_ns = self._span_ns
         return copy

@@ -1,0 +1,182 @@
+"""Choose the receivers and relays of a broadcast, as the scenario's dissemination says.
+
+`coding` takes over if blocks are cut into chunks, and `overlay` if there is a graph of peers.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import numpy as np
+
+from sim.compiled.arrays import IS_PACKED
+from sim.engine.links.transfers import CallbackTransfer
+from sim.engine.transport.ballots import BallotGroups
+from sim.engine.transport.copies import Departure
+from sim.engine.transport.draws import FEW
+from sim.engine.transport.node import Node
+from sim.engine.transport.transmission import BroadcastRelay, Transmission
+from sim.protocol.messages import (
+    Message,
+    Proposal,
+    TimeoutCertificateMessage,
+    is_statement,
+)
+from sim.protocol.words import BlockWord
+from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh, Star, Tree
+from sim.world.chance import Chance
+from sim.world.network.dissemination import gossip_peers, star_order, tree
+from sim.world.network.mesh import UNREACHED, PeerGraph
+from sim.world.network.stations import serialisation_ns
+
+if TYPE_CHECKING:
+    from sim.engine.transport.transport import Transport
+
+_SEQUENCE_MASK: Final = (1 << 32) - 1
+"""The bits of a broadcast's number that hold its sender's sequence number."""
+_MESH: Final = -3
+"""The connection on which a broadcast waits until it enters a mesh of peers."""
+_SPREAD = (Proposal, TimeoutCertificateMessage, BlockWord)
+"""The kinds that spread by tree, gossip or chunks. Small messages always go directly."""
+
+
+def _random_mesh(how: Dissemination, count: int, chance: Chance) -> PeerGraph | None:
+    if not isinstance(how, Mesh) or how.fanout is None:
+        return None
+    return PeerGraph(count, how.fanout, (how.poll_ns, how.flush_ns), chance.key("validators/mesh"))
+
+
+class Broadcasts:
+    """Sends a message to all other validators: directly, or by a tree, gossip or a mesh."""
+
+    def __init__(self, transport: Transport, dissemination: Dissemination, chance: Chance) -> None:
+        self._transport = transport
+        self._queue = transport.queue
+        self._nodes = transport.nodes
+        self._dissemination = dissemination
+        self._mesh = _random_mesh(dissemination, len(self._nodes), chance)
+        self._members = list(range(len(self._nodes)))
+        self._members_first = transport.limits.members_first
+        self._order_key = chance.key("validators/broadcast-order")
+        self._ballot_groups = BallotGroups(len(self._nodes))
+
+    def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
+        """Send to every other node, as the scenario's dissemination says."""
+        transport = self._transport
+        source.sequence += 1
+        number = source.id << 32 | source.sequence
+        how = self._dissemination
+        sent = transport.outbound.transmission_of(source.id, message, size_bytes)
+        if transport.coding is not None and isinstance(message, _SPREAD) and sent.refusal is None:
+            transport.coding.spread(source, sent, number, ready_ns)
+            return
+        if transport.overlay is not None:
+            transport.overlay.flood(source, sent, ready_ns)
+            return
+        if isinstance(how, (Star, Mesh, Coded)) or not isinstance(message, _SPREAD):
+            self._send_to_all(source, sent, number, ready_ns)
+            return
+        if isinstance(how, Tree):
+            children = tree(self._members, source.id, how.fanout, self._order_key, number)
+            sent.relay = BroadcastRelay(number, children, how.fanout)
+            targets = children[source.id]
+        else:
+            sent.relay = BroadcastRelay(number, None, how.fanout)
+            source.relayed.add(number)
+            targets = gossip_peers(self._members, source.id, how.fanout, self._order_key, number)
+        transport.outbound.fan_out(source, sent, targets, ready_ns)
+
+    def _send_to_all(self, source: Node, sent: Transmission, number: int, ready_ns: int) -> None:
+        """Send a copy to every other node without relays."""
+        transport = self._transport
+        many = len(self._members) > FEW
+        if many and transport.trace is None:
+            honest = source.attacked is None and sent.refusal is None
+            if honest and transport.receiver.is_trusted(source.id, sent.message):
+                self._ballot_groups.enrol(sent)
+        draws = transport.draws[source.id]
+        if self._mesh is not None:
+            flood = CallbackTransfer(0, _MESH, self._flood, (source, sent, number))
+            source.uplink.submit(flood, ready_ns)
+        elif self._members_first or transport.priorities is not None:
+            self._send_by_priority(source, sent, number, ready_ns)
+        elif many and IS_PACKED:
+            transport.outbound.fan_out(source, sent, draws.order(source.sequence), ready_ns)
+        elif many or is_statement(sent.message):
+            targets, bits, delays = draws.star(source.sequence)
+            source.sequence += 1
+            transport.outbound.submit_drawn(source, sent, targets, ready_ns, bits, delays)
+        else:
+            transport.outbound.fan_out(source, sent, self._others(source, number), ready_ns)
+
+    def _others(self, source: Node, number: int) -> list[int]:
+        """Return all other validators, in the random order of a broadcast."""
+        others = star_order(self._members, self._order_key, number)
+        others.remove(source.id)
+        return others
+
+    def _send_by_priority(
+        self, source: Node, sent: Transmission, number: int, ready_ns: int
+    ) -> None:
+        """Broadcast in the order of `priorities`, or to members before candidates."""
+        transport = self._transport
+        order = self._others(source, number)
+        if transport.priorities is not None:
+            order.sort(key=transport.priorities.__getitem__, reverse=True)
+        if not self._members_first:
+            transport.outbound.fan_out(source, sent, order, ready_ns)
+            return
+        uplink = transport.fair_queues[source.id].uplink
+        members, candidates = uplink.ranks().receivers(order)
+        transport.outbound.fan_out(source, sent, members, ready_ns)
+        for to in candidates:
+            uplink.take(to, sent, to, ready_ns)
+
+    def _flood(self, broadcast: tuple[Node, Transmission, int], has_left: bool) -> None:
+        """Broadcast over the peer graph: each validator gets the first copy that would reach it."""
+        transport = self._transport
+        (source, sent, number) = broadcast
+        mesh = self._mesh
+        if mesh is None or not has_left:
+            return
+        size = sent.size_bytes
+        limit = source.uplink.flow_bits_per_s
+        copy_ns = np.array([node.uplink.service_ns(size) for node in self._nodes], np.int64)
+        flow_ns = serialisation_ns(size, limit)
+        hops = mesh.hops_ns(transport.tables, transport.regions, number, copy_ns, flow_ns)
+        now = self._queue.now_ns
+        ruled = (
+            mesh.ruled_ns(transport.links, transport.regions, number, now)
+            if transport.has_rules
+            else None
+        )
+        if ruled is not None:
+            hops += ruled
+        relaying = [node.up and bool(node.relays_to([source.id], now)) for node in self._nodes]
+        relaying[source.id] = source.up
+        delays = mesh.arrivals_ns(source.id, hops, relaying)
+        departure = Departure(transport, source, sent, self._members)
+        departure.started_ns = now - mesh.sending_ns(source.id, copy_ns, flow_ns)
+        transport.wire.begin_flight(departure)
+        for to, delay in enumerate(delays):
+            if to != source.id and delay < UNREACHED:
+                transport.multiplied_bytes += size
+                bits = transport.draws[source.id].bits(to, number & _SEQUENCE_MASK)
+                transport.wire.launch_copy(departure, to, delay, bits, direct=False)
+            elif to != source.id and ruled is not None:
+                transport.multiplied_bytes += size
+                copy = transport.wire.new_copy(departure, sent, self._nodes[to])
+                sent.flow.offer(copy.pair, size)
+                transport.lose(copy, "link_rule")
+        transport.wire.end_flight()
+
+    def relay(self, node: Node, sent: Transmission, relay: BroadcastRelay) -> None:
+        """Forward a new broadcast along its tree or by gossip."""
+        node.relayed.add(relay.message)
+        if relay.children is not None:
+            targets = relay.children.get(node.id, [])
+        else:
+            targets = gossip_peers(
+                self._members, node.id, relay.fanout, self._order_key, relay.message
+            )
+        self._transport.outbound.forward(node, sent, node.relays_to(targets, self._queue.now_ns))

@@ -1,0 +1,232 @@
+"""The sending side of the transport: sign a message, and queue its copies on the uplink.
+
+Whatever a peer can cause a validator to send counts towards that peer's share of the uplink.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from sim.engine.links.transfers import BURST_BYTES, is_long
+from sim.engine.transport.copies import VERIFIED, Departure, QueuedCopy
+from sim.engine.transport.draws import LOSS_BITS
+from sim.engine.transport.node import Node
+from sim.engine.transport.overlay import NO_ROUTE, Overlay, is_under_way
+from sim.engine.transport.pacing import Pacing
+from sim.engine.transport.traffic import Flow
+from sim.engine.transport.transmission import Transmission
+from sim.engine.transport.verification_cost import NO_LOAD, ONE_SIGNATURE, load_of
+from sim.engine.transport.wire import packets_of
+from sim.protocol.limits import OVER_SHARE, TOO_LARGE
+from sim.protocol.messages import (
+    FRAME_BYTES,
+    Message,
+    is_statement,
+    wire_size_bytes,
+)
+from sim.protocol.packets import Packet
+from sim.protocol.words import Again
+from sim.world.network.stations import serialisation_ns
+
+if TYPE_CHECKING:
+    from sim.engine.transport.transport import Transport
+
+NO_HOP: Final = -1
+
+
+class Outbound:
+    """What all validators do to a message until it waits on their uplink."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._queue = transport.queue
+        self._nodes = transport.nodes
+        self._statements: dict[type, tuple[int, Flow, int]] = {}
+        """The cost, flow and loss threshold of each kind of message with one signature."""
+        self._latest: list[Transmission | None] = [None] * len(self._nodes)
+        self._worst_loss = int(transport.tables.loss_ppb.max())
+        uplinks = [1] * len(self._nodes)
+        self._replies = Pacing(self._queue, transport.limits, uplinks, self._resume_reply)
+
+    def sign(self, node: Node) -> int:
+        """Return when a signature that `node` starts now is done; at once with a key service."""
+        node.sequence = number = node.sequence + 1
+        if node.keys_elsewhere:
+            return self._queue.now_ns
+        return node.cpu.serve(self._queue.now_ns, self._transport.draws[node.id].signing_ns(number))
+
+    def transmission_of(self, sender: int, message: Message, size_bytes: int) -> Transmission:
+        """Return what all copies of a message share: its size, its costs and any refusal."""
+        transport = self._transport
+        fixed = self._statements.get(type(message))
+        if fixed is not None and is_statement(message):
+            return Transmission(
+                sender, message, size_bytes, ONE_SIGNATURE, fixed[0], fixed[1], fixed[2]
+            )
+        refusal = transport.limits.refusal(message, size_bytes)
+        if not is_statement(message):
+            transport.bounds.handles(sender, self._queue.now_ns, "sends", message, size_bytes)
+        if refusal == TOO_LARGE:
+            size_bytes = FRAME_BYTES
+        load = load_of(message, transport.aggregate_ns is not None) if refusal is None else NO_LOAD
+        costs = transport.costs
+        work = load.loose * costs.verify_ns + costs.decode_ns(size_bytes)
+        flow = transport.traffic.flow(message)
+        risk = self.risk(size_bytes)
+        if refusal is None and is_statement(message):
+            self._statements[type(message)] = (work, flow, risk)
+        sent = Transmission(sender, message, size_bytes, load, work, flow, risk)
+        sent.refusal = refusal
+        if isinstance(message, Packet):
+            sent.connection = message.value.connection * len(self._nodes)
+        return sent
+
+    def risk(self, size_bytes: int) -> int:
+        """Return the `Transmission.risk` of a message of this size."""
+        risk_ppb = self._worst_loss * packets_of(size_bytes)
+        return -(-(risk_ppb << LOSS_BITS) // 1_000_000_000)
+
+    def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
+        """Hand `node` its own message once it is signed: nothing is sent, nothing verified."""
+        sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._transport.own_flow)
+        self._queue.schedule(ready_ns, QueuedCopy(self._transport, node, 0, sent, VERIFIED))
+
+    def send(self, source: Node, to: int, message: Message, size_bytes: int, ready_ns: int) -> None:
+        """Send one copy to one node, leaving no earlier than `ready_ns`.
+
+        Peers can ask for anything larger than a vote, so that counts towards their share of the
+        uplink. An attacker does not limit itself while it attacks.
+        """
+        transport = self._transport
+        if is_statement(message):
+            self._send_copy(
+                source, to, self.transmission_of(source.id, message, size_bytes), ready_ns
+            )
+            return
+        may_shorten = not self._attacks(source)
+        if may_shorten and isinstance(message, Again) and size_bytes > transport.limits.of(Again):
+            message = transport.limits.shortened(message)
+            size_bytes = wire_size_bytes(message, transport.limits.sizes)
+        sent = self._latest[source.id] = self.transmission_of(source.id, message, size_bytes)
+        self.reply(source, to, sent, ready_ns)
+
+    def repeat(self, source: Node, to: int, message: Message) -> bool:
+        """Send a message like `send` if it repeats the sender's last one, or else return False.
+
+        A flood and the replies to it repeat themselves, and so are measured and verified once.
+        """
+        sent = self._latest[source.id]
+        if sent is None or not sent.carries(message):
+            return False
+        self.reply(source, to, sent, self._queue.now_ns)
+        return True
+
+    def _attacks(self, node: Node) -> bool:
+        return node.attacked is not None and node.attacked.is_attacking(self._queue.now_ns)
+
+    def reply(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
+        """Send one copy within the share of the uplink that its receiver may use."""
+        reply = (source, source.life, to, sent, ready_ns)
+        if self._attacks(source):
+            self._send_copy(source, to, sent, ready_ns)
+        elif self._replies.ready_ns(source.id, to) <= self._queue.now_ns:
+            self._resume_reply(reply)
+        elif not self._replies.hold(source.id, to, sent.size_bytes, reply):
+            self._transport.withhold(source, to, sent, OVER_SHARE)
+
+    def _resume_reply(self, reply: tuple[Node, int, int, Transmission, int]) -> None:
+        source, life, to, sent, ready_ns = reply
+        if life == source.life and source.up:
+            self._charge_uplink(source, to, sent.size_bytes)
+            if self._transport.fair_queues:
+                self._transport.fair_queues[source.id].uplink.take(to, sent, to, ready_ns)
+            else:
+                self._send_copy(source, to, sent, max(ready_ns, self._queue.now_ns))
+
+    def _charge_uplink(self, node: Node, peer: int, size_bytes: int) -> None:
+        now = self._queue.now_ns
+        work = serialisation_ns(size_bytes, node.uplink.bits_per_s)
+        self._replies.charge(node.id, peer, now, work)
+        if self._nodes[peer].attacked is not None:
+            self._transport.bounds.works(node.id, peer, now, "uplink", 1, work)
+
+    def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
+        if self._transport.overlay is not None:
+            hop = self.next_hop(self._transport.overlay, source, sent, to)
+            sent = sent.copy()  # Copies for other receivers take other ways.
+            sent.way = to
+            to = hop
+        if to != NO_HOP:
+            source.sequence += 1
+            source.uplink.submit(self.departure(source, sent, to), ready_ns)
+
+    def next_hop(self, overlay: Overlay, node: Node, sent: Transmission, to: int) -> int:
+        """Return the next validator on the way to `to`. If it is NO_HOP, the message is lost."""
+        hop = overlay.next_hop(node, to)
+        if hop is None:
+            self._transport.withhold(node, to, sent, NO_ROUTE)
+        return NO_HOP if hop is None else hop
+
+    def departure(self, source: Node, sent: Transmission, to: int) -> Departure:
+        """Return one copy for the uplink. A long one is no faster than its receiver's downlink."""
+        departure = Departure(self._transport, source, sent, [to])
+        if is_long(sent.size_bytes, source.uplink, self._nodes[to].downlink):
+            departure.far_lane = self._nodes[to].downlink
+        return departure
+
+    def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
+        """Send one copy to each of `targets`. A sender that serves them in turn takes this order.
+
+        In a graph of peers, they are the next hops of a message that is under way. The copies of
+        any other message, such as a chunk, are routed to them.
+        """
+        if self._transport.overlay is not None and not is_under_way(sent, source):
+            for to in targets:
+                self._send_copy(source, to, sent, ready_ns)
+            return
+        source.sequence += 1
+        self._submit_copies(source, sent, targets, ready_ns)
+
+    def _submit_copies(
+        self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
+    ) -> None:
+        if sent.size_bytes > BURST_BYTES and self._has_long_copy(source, sent, targets):
+            source.uplink.submit_all([self.departure(source, sent, to) for to in targets], ready_ns)
+        elif targets:
+            source.uplink.submit(Departure(self._transport, source, sent, targets), ready_ns)
+
+    def _has_long_copy(self, source: Node, sent: Transmission, targets: list[int]) -> bool:
+        size = sent.size_bytes
+        return any(is_long(size, source.uplink, self._nodes[to].downlink) for to in targets)
+
+    def submit_drawn(
+        self,
+        source: Node,
+        sent: Transmission,
+        targets: list[int],
+        ready_ns: int,
+        bits: list[int],
+        delays: list[int],
+    ) -> None:
+        """Do what `_submit_copies` does, with the draws that it would make."""
+        if sent.size_bytes > BURST_BYTES or not targets:
+            self._submit_copies(source, sent, targets, ready_ns)
+            return
+        departure = Departure(self._transport, source, sent, targets)
+        departure.bits = bits
+        departure.delays_ns = delays
+        source.uplink.submit(departure, ready_ns)
+
+    def forward(self, node: Node, sent: Transmission, targets: list[int]) -> None:
+        """Pass on another validator's message, within that origin's share of the uplink."""
+        transport = self._transport
+        now = self._queue.now_ns
+        if transport.tampering is not None:
+            targets = transport.tampering.relayed_now(node, sent, targets)
+        if targets and self._replies.ready_ns(node.id, sent.sender) <= now:
+            self._charge_uplink(node, sent.sender, len(targets) * sent.size_bytes)
+            if not transport.fair_queues:
+                self.fan_out(node, sent, targets, now)
+                return
+            for to in targets:
+                transport.fair_queues[node.id].uplink.take(sent.sender, sent, to, now)

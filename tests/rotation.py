@@ -25,16 +25,17 @@ ASSUMED_S = 200
 """The seconds of a test that has not been measured. Nine of ten measured tests take less."""
 MARGIN = 1.5
 """A test starts only if it would end by the limit at this multiple of its time."""
-IN_EVERY_RUN = (
+NEVER_DRAWN = (
     "tests/test_scenarios.py::test_the_main_job_is_met[million_agents_under_fire]",
     "tests/export/deploy/test_cluster.py::",
+    "tests/export/deploy/test_chart.py::",
     "tests/engine/programs/",
     "tests/compiled/test_compiled_core.py::test_digests_are_those",
     "tests/compiled/test_compiled_core.py::test_a_resumed_run",
     "tests/compiled/test_compiled_core.py::test_a_named_tuple",
     "tests/compiled/test_compiled_core.py::test_the_exhaustive_search",
 )
-"""How the ids of the slow tests begin that `.ci/run` and `.ci/python` run for every commit."""
+"""How the ids of the slow tests begin that `.ci/run` and its checks of portability name."""
 
 
 def read_list() -> dict[str, int]:
@@ -115,7 +116,7 @@ class Rotation:
         slow = {
             item.nodeid: item
             for item in items
-            if item.get_closest_marker("slow") and not item.nodeid.startswith(IN_EVERY_RUN)
+            if item.get_closest_marker("slow") and not item.nodeid.startswith(NEVER_DRAWN)
         }
         self._chosen = draw({test: self._seconds(test) for test in slow}, self._commit)
         config.hook.pytest_deselected(items=[i for i in items if i.nodeid not in self._chosen])

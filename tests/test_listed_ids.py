@@ -27,7 +27,7 @@ sys.exit(pytest.main(["--collect-only", "-qq", "-p", "no:cacheprovider"], [Write
 """
 BEGINNINGS = {
     "ALWAYS_QUICK": [tiers.ALWAYS_QUICK],
-    "IN_EVERY_RUN": rotation.IN_EVERY_RUN,
+    "NEVER_DRAWN": rotation.NEVER_DRAWN,
     "INTERPRETED_ONLY": INTERPRETED_ONLY,
     "NOT_ABOUT_THE_CORE": NOT_ABOUT_THE_CORE,
     "SUITES": [f"tests/{suite}/" for suite in SUITES],
@@ -60,7 +60,7 @@ def test_every_beginning_of_an_id_matches_a_test(is_slow, name):
 
 
 def test_the_slow_tests_that_are_never_drawn_are_those_that_the_scripts_run(is_slow):
-    run = (ROOT / ".ci/run").read_text("utf-8")
+    run = "".join((ROOT / ".ci" / name).read_text("utf-8") for name in ("run", "portability"))
     commands = re.findall(r"(?m)\.venv/bin/pytest .*", run.replace("\\\n", ""))
     named = tuple(re.findall(r'tests/[^\s"]+', "\n".join(commands)))
     python = (ROOT / ".ci/python").read_text("utf-8")
@@ -68,10 +68,12 @@ def test_the_slow_tests_that_are_never_drawn_are_those_that_the_scripts_run(is_s
     selected = re.compile(f"{file}::.*({words.replace(' or ', '|')})")
     slow = [test for test in is_slow if is_slow[test]]
     always = [test for test in slow if test.startswith(named) or selected.match(test)]
-    assert always == [test for test in slow if test.startswith(rotation.IN_EVERY_RUN)]
+    assert always == [test for test in slow if test.startswith(rotation.NEVER_DRAWN)]
 
 
-@pytest.mark.parametrize("file", [".ci/run", ".ci/python", ".ci/share", "tests/README.md"])
+@pytest.mark.parametrize(
+    "file", [".ci/run", ".ci/portability", ".ci/python", ".ci/share", "tests/README.md"]
+)
 def test_every_path_of_tests_in_a_file_exists(file):
     text = (ROOT / file).read_text("utf-8")
     patterns = re.findall(r"(?<![\w/])tests/(?:[\w/*.]|\{[\w/,]+\})*[\w/]", text)

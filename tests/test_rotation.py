@@ -83,6 +83,17 @@ def test_the_commit_alone_determines_the_share():
     assert draw(seconds, "a") == draw(dict(reversed(seconds.items())), "a") != draw(seconds, "b")
 
 
+@pytest.mark.skipif(not shutil.which("bash"), reason="needs bash")
+def test_commits_draw_every_check_of_portability():
+    def said(*words):
+        return subprocess.check_output([ROOT / ".ci/portability", *words], text=True).split()
+
+    drawn = Counter(name for commit in range(40) for name in said("--draw", f"{commit:012x}"))
+    assert drawn.total() == 40
+    assert sorted(drawn) == sorted(said("--list"))
+    assert said("--draw", "abc") == said("--draw", "abc")
+
+
 def test_every_measured_test_fits_between_the_deadline_and_the_limit():
     script = (ROOT / ".ci/run").read_text("utf-8")
     minute = dict(re.findall(r"(?m)^(deadline|limit)=.* \+ (\d+) \* 60", script))

@@ -1,6 +1,6 @@
 """The exported plans, judged by real programs: Helm, Kubernetes, pip, validators and Prometheus.
 
-`.ci/run` runs these tests, although they are marked `slow`. All servers listen on loopback only.
+`.ci/portability kubernetes` runs these tests. All servers listen on loopback only.
 """
 
 from __future__ import annotations

@@ -2,9 +2,9 @@
 
 When all validators vote to all, nearly every ballot changes nothing but a count. A validator's
 state machine (its core) says how much more weight it can count before it must act: its *room*.
-Ballots wait in a `BallotBuffer`, each with the time and turn at which its verification ends, and only the
-first one that exceeds the room is an event. Two rules make the result the same as that of one event
-per ballot:
+Ballots wait in a `BallotBuffer`, each with the time and turn at which its verification ends, and
+only the first one that exceeds the room is an event. Two rules make the result the same as that of
+one event per ballot:
 
 - Before the core handles any event, and before anything reads its state, it counts the ballots
   whose time and turn have passed.
@@ -80,7 +80,7 @@ class BallotGroups:
 
 
 class BallotBuffer:
-    """The ballots on one group that a validator has received in one `life` and not yet counted.
+    """The ballots of one group that a validator has received in one `life` and not yet counted.
 
     They are in the order in which their verification ends. Those before the first event among them
     weigh less than the room.

@@ -49,7 +49,10 @@ def pairs_of(scenario: Scenario, sites: Sequence[str], queue: EventQueue) -> lis
         for site in recovery.sites.values()
     }
     found = []
-    for number, (region, site) in enumerate(recovery.sites.items()):
+    # A pair's number seeds its draws, so it must not depend on the order of the keys in a file.
+    regions = [region for region in dict.fromkeys(sites) if region in recovery.sites]
+    for number, region in enumerate(regions):
+        site = recovery.sites[region]
         members = tuple(node for node, home in enumerate(sites) if home == region)
         first = ReplicatedRecord(0, 1, Marks(0, (None,) * len(members)))
         found.append(

@@ -11,8 +11,10 @@ import pytest
 
 from sim import load_scenario, open_run, run
 from sim.engine.build import Replicate, build
+from sim.engine.probe import Probe
 from sim.record.folder.runs import Run
 from sim.record.tables.recorder import NullRecorder
+from sim.scenario.loading.load import from_values
 from sim.settings.errors import ScenarioErrors
 from sim.world.cloud.replication import ReplicatedRecord, Stream
 from tests.engine.clouds.lost_regions import EAST, VIRGINIA, WEST, S, fixed, lost, sections
@@ -55,6 +57,16 @@ def test_a_stream_holds_what_has_not_arrived_and_says_how_old_the_copy_is() -> N
     assert stream.drain() == (300, 300)
     stream.steady = True
     assert stream.age_ns(8 * S) == S
+
+
+def test_the_order_of_the_sites_in_a_file_changes_no_table(tmp_path: Path) -> None:
+    sites = [(WEST, VIRGINIA), (EAST, WEST), (VIRGINIA, EAST)]
+    digests = []
+    for order in (sites, sites[::-1]):
+        asked = sections(sites=dict(order)) | {"duration": "11 s", "faults": [lost(at="1 s")]}
+        digests.append(Probe(from_values(asked)).run().table_digests)
+    assert "recovery" in digests[0]
+    assert digests[0] == digests[1]
 
 
 def test_a_lost_region_comes_up_at_its_site_after_the_stages(tmp_path: Path) -> None:

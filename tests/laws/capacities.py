@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from itertools import permutations
+from itertools import permutations, product
 from typing import NamedTuple
 
 import polars as pl
@@ -110,7 +110,8 @@ def no_batches_exceed_their_lane(case: Case, die: Die) -> Claims:
     for end, outcome in (("source_region", "offered"), ("destination_region", "delivered")):
         sums = rows.filter(outcome=outcome).group_by(end).agg(pl.col("bytes").sum())
         for region, moved in sums.iter_rows():
-            links = sum(capacity_of(case, node).bytes_per_s for node in case.nodes_in(region))
+            nodes = case.nodes_ever_in(region)
+            links = sum(capacity_of(case, node).bytes_per_s for node in nodes)
             most = int(links * share * seconds)
             yield moved <= most, f"{region} has {moved:,} bytes {outcome}, on lanes for {most:,}"
 
@@ -126,8 +127,9 @@ def no_edge_exceeds_its_bandwidth(case: Case, die: Die) -> Claims:
         return
     bytes_per_s = Counter[frozenset[str]]()
     for edge in edges:
-        ends = frozenset((case.regions[edge["source"]], case.regions[edge["target"]]))
-        bytes_per_s[ends] += BANDWIDTH.parse(edge["bandwidth"]) // 8
+        places = product(case.places_of(edge["source"]), case.places_of(edge["target"]))
+        for ends in set(map(frozenset, places)):
+            bytes_per_s[ends] += BANDWIDTH.parse(edge["bandwidth"]) // 8
     lanes = ("consensus",) if case.scenario.agents else ("consensus", "batches")
     # The copies that a link rule duplicates have not passed the sender's end of the edge.
     if any(rule.verdict == DUPLICATE for rule in case.probe.world.transport.links.rules):

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import itertools
+import math
 from collections import Counter
 from collections.abc import Mapping
 from functools import cached_property
 from pathlib import Path
+from typing import NamedTuple
 
 import polars as pl
 
@@ -18,6 +20,15 @@ from tests.laws.draft import Draft
 from tests.laws.generate import drafts
 
 _ATTEMPTS = 50
+
+
+class Stay(NamedTuple):
+    """A validator runs at a standby site from one time until another, which may be infinite."""
+
+    node: int
+    site: str
+    from_ns: int
+    until_ns: float
 
 
 class Case:
@@ -68,9 +79,31 @@ class Case:
             return [dict(rows.select("validator", "weight").iter_rows()) for rows in epochs]
         return [dict(enumerate(self.draft.stakes))]
 
+    @cached_property
+    def stays(self) -> list[Stay]:
+        """The times for which validators ran at a standby site."""
+        if not (sites := self.draft.get("clouds.recovery.sites")):
+            return []
+        steps = self.table("recovery")
+        stays = []
+        promotions = steps.filter(step="promoted").select("node", "region", "time_ns")
+        for node, region, from_ns in promotions.iter_rows():
+            returns = steps.filter(pl.col("time_ns") > from_ns, step="moved_back", node=node)
+            until_ns = min(returns["time_ns"], default=math.inf)
+            stays.append(Stay(node, sites[region], from_ns, until_ns))
+        return stays
+
+    def places_of(self, node: int) -> list[str]:
+        """Return the region of a validator, and the standby sites at which it ran."""
+        return [self.regions[node], *(stay.site for stay in self.stays if stay.node == node)]
+
     def nodes_in(self, *regions: str) -> list[int]:
-        """Return the validators of some regions."""
+        """Return the validators whose home is in some regions."""
         return [node for node, region in enumerate(self.regions) if region in regions]
+
+    def nodes_ever_in(self, region: str) -> list[int]:
+        """Return the validators of a region, and those that used it as their standby site."""
+        return [node for node in range(len(self.regions)) if region in self.places_of(node)]
 
     def table(self, name: str) -> pl.DataFrame:
         """Return a table of the run in memory, with its words as plain text."""

@@ -92,7 +92,7 @@ def a_harmless_decoy_is_never_named(case: Case, die: Die) -> Claims:
         ("faults", {"kind": "link_loss", "to": nodes, "probability": "1 ppb", "at": "0 s"}),
         ("faults", {"kind": "clock_skew", "nodes": nodes, "ahead": "10 us", "at": "0 s"}),
     ]
-    if not case.draft.get("adversaries"):
+    if case.draft.allows_attacks and not case.draft.get("adversaries"):
         decoys.append(("adversaries", {"kind": "lazy_vote", "nodes": nodes, "amount": "10 us"}))
         if "protocol" not in case.draft.settings:
             decoys.append(("adversaries", {"kind": "stake_grinding", "nodes": nodes, "tries": 2}))

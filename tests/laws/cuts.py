@@ -57,8 +57,8 @@ def no_bytes_cross_a_cut(case: Case, die: Die) -> Claims:
     if (reach := Reach(case)).is_whole:
         return
     for source, target in permutations(dict.fromkeys(case.regions), 2):
-        earliest = reach.earliest_ns(case.nodes_in(source), 0)
-        apart_ns = min(earliest[node] for node in case.nodes_in(target))
+        earliest = reach.earliest_ns(case.nodes_ever_in(source), 0)
+        apart_ns = min(earliest[node] for node in case.nodes_ever_in(target))
         if apart_ns > SECOND_NS:
             early = (pl.col("second") + 1) * SECOND_NS < apart_ns, pl.col("lane") != "agents"
             pair = {"source_region": source, "destination_region": target}

@@ -60,6 +60,11 @@ class Draft:
         listed = [row["stake"] for row in self.files.get("validators.csv", ())]
         return self.get("validators.stake.amounts", listed or [STAKE] * len(self.validators))
 
+    @property
+    def allows_attacks(self) -> bool:
+        """Whether an attack may be added. The simulator refuses any beside standby sites."""
+        return not self.get("clouds.recovery.sites")
+
     def having(self, **sections: Any) -> Draft:
         """Return this draft with some sections replaced."""
         return replace(self, settings=self.settings | sections)

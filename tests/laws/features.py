@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import sim.cli
-from sim.search.draws import Die, Settings, milliseconds
+from sim.search.draws import Die, Settings, milliseconds, time_text
 from sim.search.fuzz import generate as fuzz
 from sim.search.fuzz.options import add_published_rules
 from tests.laws.draft import RANGES, Draft
@@ -303,8 +303,7 @@ def _attack(die: Die, draft: Draft) -> None:
 @feature("newcomers", lambda draft: _attackers(draft, "identities"))
 def _newcomers(die: Die, draft: Draft) -> None:
     draft.settings.setdefault("adversaries", []).append(die.fill(RANGES["newcomers"]))
-    if "protocol" not in draft.settings:
-        _put(draft, "consensus.epoch_blocks", 8)  # They are members from the second epoch on.
+    _short_epochs(draft)  # They are members from the second epoch on.
 
 
 @feature("attack by agents", _lists("adversaries", *(e["kind"] for e in RANGES["agent_attacks"])))
@@ -312,6 +311,75 @@ def _agent_attack(die: Die, draft: Draft) -> None:
     _agents(die, draft)
     attack = die.fill(RANGES["agent_attacks"][:2])
     draft.settings.setdefault("adversaries", []).append(attack)
+
+
+# -- operating a network ------------------------------------------------------------------------
+
+
+def _short_epochs(draft: Draft) -> None:
+    """Let epochs end within the run, if the protocol has any."""
+    if "protocol" not in draft.settings:
+        _put(draft, "consensus.epoch_blocks", 8)
+
+
+@feature("standby sites", _at("clouds.recovery.sites"))
+def _standby_sites(die: Die, draft: Draft) -> None:
+    """Give each region a standby site in the next one, and lose a region for good or for a time."""
+    regions = draft.regions
+    recovery = die.fill(RANGES["recovery"])
+    recovery["sites"] = dict(zip(regions, [*regions[1:], regions[0]], strict=True))
+    if die.chance(50):
+        recovery["records"] = [die.fill(RANGES["records"])]
+    outage = {"kind": "region_outage", "regions": [regions[0]], "cut_off": False, "at": "400 ms"}
+    if die.chance(50):
+        outage["until"] = "2 s"
+        recovery["fail_back"] = die.fill(RANGES["fail_back"])
+    draft.settings["duration"] = "4 s"
+    draft.settings.setdefault("faults", []).append(outage)
+    _put(draft, "clouds.recovery", recovery)
+
+
+@feature("compliance", _at("compliance"))
+def _compliance(die: Die, draft: Draft) -> None:
+    """Add an audit log, personal data in every region, their users, and sometimes an insider."""
+    compliance = draft.settings["compliance"] = die.fill(RANGES["compliance"])
+    compliance["data"] |= {"purposes": ["billing"], "regions": list(draft.regions)}
+    compliance["people"] = [
+        {"name": "ada", "roles": ["operator"], "rate": "4 /s", "mistakes": "20 %"},
+        {"name": "dora", "roles": ["data_officer"]},
+        {"name": "uma", "roles": ["auditor"]},
+    ]
+    region = die.pick(draft.regions)
+    compliance["services"] = [
+        {"name": "bills", "purpose": "billing", "region": region, "rate": "20 /s"}
+    ]
+    if die.chance(30):
+        compliance["insiders"] = [die.fill(RANGES["insiders"])]
+    _short_epochs(draft)  # The head of the log is signed when an epoch starts.
+
+
+@feature("rollout", _lists("faults", "rollout"))
+def _rollout(die: Die, draft: Draft) -> None:
+    rollout = die.fill(RANGES["rollout"]) | {"nodes": {"ids": die.some(draft.validators, 2, 4)}}
+    if die.chance(40):
+        rollout |= die.fill(RANGES["bad_versions"])
+    draft.settings.setdefault("faults", []).append(rollout)
+
+
+@feature("stake operations", _at("operations"))
+def _stake_operations(die: Die, draft: Draft) -> None:
+    """Change some stakes, and sometimes register a candidate."""
+    operations = draft.settings["operations"] = [
+        die.fill(RANGES["operations"]) | {"validator": node, "at": time_text(die.time_ms(0, 800))}
+        for node in die.some(draft.validators, 1, 3)
+    ]
+    # A graph of peers and a file of validators were drawn without the candidate.
+    has_room = not (draft.get(f"{_HOW}.graph") or draft.get("validators.file"))
+    if has_room and die.chance(40):
+        _put(draft, "validators.candidates", {"placement": {die.pick(draft.regions): 1}})
+        joining = {"kind": "register", "validator": len(draft.validators), "amount": fuzz.STAKE}
+        operations.append(joining | {"at": "100 ms"})
+    _short_epochs(draft)
 
 
 # -- machines -----------------------------------------------------------------------------------

@@ -2,7 +2,7 @@
 
 Each part of a scenario has a die of its own, so a new feature changes only the scenarios that draw
 it. Faults and attacks need not end, and attackers may hold any stake: laws hold for every run.
-Free draws seldom bring two rare features together, so half of the scenarios aim at one pair each.
+Free draws seldom bring two rare features together, so about half of the scenarios aim at a pair.
 """
 
 from __future__ import annotations
@@ -21,12 +21,14 @@ CLOUD_REGIONS = ("aws:us-gov-west-1", "aws:us-gov-east-1", "az:usgovvirginia", "
 CITIES = {"lisbon": (38.72, -9.14), "oslo": (59.91, 10.75), "sofia": (42.70, 23.32)}
 SATURATED = "One resource is too small for the load"
 """The title of the scenarios that are saturated on purpose."""
-AIMED = range(1_000, 2_000)
-"""Of every 2,000 scenarios, these take the pairs of features in turn."""
+_PAIRS = features.pairs()
+AIMED = range(1_000, 1_000 + len(_PAIRS))
+"""These scenarios take the pairs of features in turn. Free draws follow again, and so on."""
+OPERATING = ("standby sites", "compliance", "rollout", "stake operations")
+"""The features of operating a network, which only the main protocol has."""
 _EXTRAS_PERCENT = (8, 8, 4, 4, 0, 0, 0)
 """For each attempt at a pair, the chance of each other feature."""
 _RARE = ("sending in turn", "sending by stake", "fair queueing", "newcomers")
-_PAIRS = features.pairs()
 _OF_DISKS = ("slow_disk", "failing_disk", "full_disk")
 
 
@@ -39,7 +41,7 @@ def drafts(seed: int, number: int) -> Iterator[Draft]:
     """Yield the attempts at a scenario. The scenario is the first one that is not refused."""
     names = {"name": f"laws_{seed}_{number}", "seed": number + 1}
     if (place := number % AIMED.stop) in AIMED:
-        pair = _PAIRS[(place - AIMED.start) % len(_PAIRS)]
+        pair = _PAIRS[place - AIMED.start]
         for attempt, percent in enumerate(_EXTRAS_PERCENT):
             die = die_of(seed, number, f"pair/{attempt}")
             yield with_features(die, [*pair, *_extras(die, pair, percent)]).having(**names)
@@ -288,6 +290,23 @@ def _batch_certificates(die: Die, draft: Draft) -> None:
         batches |= {"certificates": certificates, "acknowledged": False}
 
 
+def _operating(die: Die, draft: Draft) -> None:
+    """Draw standby sites, compliance, a rollout and stake operations, wherever they are allowed."""
+    if not _is_main(draft):
+        return
+    is_in_clouds = draft.regions[0] in CLOUD_REGIONS
+    can_move = is_in_clouds and not (draft.get("agents") or draft.get("adversaries"))
+    names = ["rollout"] if die.chance(12) else []
+    if can_move and die.chance(40):
+        names.append("standby sites")
+    elif die.chance(12):
+        names.append("compliance")
+    if die.chance(12):
+        names.append("stake operations")
+    for name in names:
+        features.FEATURES[name].add(die, draft)
+
+
 _PARTS = (
     _chain,
     _published_rules,
@@ -301,4 +320,5 @@ _PARTS = (
     _attacks,
     _rare_features,
     _batch_certificates,
+    _operating,
 )

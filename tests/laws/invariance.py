@@ -73,6 +73,8 @@ def an_attack_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
     Its validators do not count as honest, so figures such as the first honest commit may change.
     """
     draft = case.draft
+    if not draft.allows_attacks:
+        return
     if "agents" in draft.settings and die.chance(50):
         spam = {"kind": "agent_spam", "agents": {"random": 2}, "rate": "50 /s"}
         other = case.edited("idle_attack", _with_late(draft, "adversaries", spam))
@@ -122,5 +124,6 @@ def reordering_a_file_changes_nothing(case: Case, die: Die) -> Claims:
     }
     reordered = Draft(*_with_shuffled_keys([settings, files], die), case.draft.texts)
     other = case.edited("reordered", reordered)
-    yield from _same_tables(case, other, but=("faults",))
+    # These two tables state the position of each fault in the file.
+    yield from _same_tables(case, other, but=("faults", "rollouts"))
     yield from _same_metrics(case, other)

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from sim.scenario.loading.load import ScenarioErrors
 from tests.laws.case import Case, drawn_case
 from tests.laws.features import FEATURES, Pair, features_of, pairs
-from tests.laws.generate import die_of, with_features
+from tests.laws.generate import AIMED, die_of, with_features
 
 _TRIES = 3
 """A pair counts as refused only if this many different draws of it all are."""
@@ -55,7 +55,9 @@ def coverage(seed: int, numbers: Iterable[int], folder: Path) -> Coverage:
 def main(arguments: list[str]) -> int:
     """Print the pairs that are not drawn and the counts, and return 1 if any is not refused."""
     parser = argparse.ArgumentParser(prog="python -m tests.laws.pairs", description=__doc__)
-    parser.add_argument("--scenarios", type=int, default=2_000, help="how many scenarios to count")
+    parser.add_argument(
+        "--scenarios", type=int, default=AIMED.stop, help="how many scenarios to count"
+    )
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args(arguments)
     with tempfile.TemporaryDirectory() as folder:

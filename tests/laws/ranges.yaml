@@ -156,3 +156,37 @@ saturated:
     agents:
       transaction_batch: {age: 100 ms}
       workload: {transactions: {arrivals: {kind: poisson, rate: 5 /s}, size: 5 kB}}
+
+recovery:  # A lost region runs at its standby site about a second later.
+  standby: [warm, warm, backup]
+  state: 1 MB
+  checks_every: 1 s
+  checks_failed: 1
+  decision: {kind: fixed, value: 50 ms}
+  promotion: {kind: fixed, value: [50 ms, 200 ms]}
+  routing_ttl: [0 s, 100 ms]
+fail_back: {kind: fixed, value: [50 ms, 300 ms]}
+records: {at: 0 s, rate: [100 kbit/s, 5 Mbit/s]}
+
+rollout:
+  kind: rollout
+  at: 0 s to 500 ms
+  downtime: [100 ms, 300 ms]
+  strategy:
+    - {kind: rolling, wave: 1 to 2, pause: [0 s, 100 ms]}
+    - {kind: blue_green}
+    - {kind: canary, share: 25 %, bake: 300 ms, wave: 2}
+bad_versions:
+  - {bad_version: {factor: [2, 50]}}
+  - {bad_version: {noticed_after: 300 ms}}
+  - {bad_version: {}, abort_on: {no_commit_for: 1 s}}
+
+operations:
+  - {kind: top_up, amount: [100000, 3000000]}
+  - {kind: unbond, amount: [100000, 1000000]}
+  - {kind: unjail}
+
+compliance:
+  audit: {keeper: 0 to 3, witnesses: {random: 2}, gossip: maybe, inspect_every: 1 s}
+  data: {subjects: 20, requests: {access: 2 /s, erasure: [1 /s, 4 /s]}, retry: 100 ms}
+insiders: {kind: [edit, truncate, split_view], at: 1 s}

@@ -1,7 +1,8 @@
-"""Who can reach whom, and when, worked out from a scenario's settings alone.
+"""Who can reach whom, and when, worked out from a scenario's settings.
 
-Only what is certain counts: partitions, crashes, outages, incidents, and rules or faults that lose
-every message of a link. Validators without an edge in a graph of peers are cut apart for good.
+Only what is certain counts: partitions, crashes, outages, incidents, the start of a rollout, and
+rules or faults that lose every message of a link. Validators without an edge in a graph of peers
+are cut apart for good. The run itself only says when validators were at a standby site.
 Links have no delay here, so every time is a lower bound.
 """
 
@@ -16,7 +17,7 @@ from sim.scenario.geography import peers_of
 from sim.scenario.sybils import with_newcomers
 from sim.search.draws import Settings
 from sim.settings.quantities import DURATION
-from tests.laws.case import Case
+from tests.laws.case import Case, Stay
 
 Span = tuple[int, float]
 """A time from which something holds, and the time from which it does not."""
@@ -34,6 +35,15 @@ def _after(spans: list[Span], time_ns: float) -> float:
     return time_ns
 
 
+def _outside(spans: list[Span], gap: Span) -> Iterator[Span]:
+    """Yield the parts of some spans that lie before or after another one."""
+    for begin_ns, end_ns in spans:
+        if begin_ns < gap[0]:
+            yield begin_ns, min(end_ns, gap[0])
+        if end_ns > gap[1]:
+            yield int(max(begin_ns, gap[1])), end_ns
+
+
 class Reach:
     """The times at which each link is `cut`, and at which each validator is `down`."""
 
@@ -47,6 +57,8 @@ class Reach:
         for rule in case.draft.get("network.rules", ())[:1]:
             if rule["kind"] == "drop" and rule["probability"] == "100 %":
                 self._cut_links(rule, _span(rule, "start", "end"))
+        for stay in case.stays:
+            self._move(stay)
         validators = with_newcomers(case.scenario.validators, case.scenario.adversaries)
         newcomers = len(self.nodes) - len(case.draft.validators)
         peers = peers_of(case.scenario.consensus.dissemination, validators, newcomers)
@@ -62,6 +74,10 @@ class Reach:
                 self._lose(nodes["ids"], _span(fault), cut_off=False)
             case {"kind": "region_outage", "cut_off": cut_off}:
                 self._lose(self._members(fault), _span(fault), cut_off=cut_off)
+            case {"kind": "rollout", "nodes": nodes, "at": at, "downtime": downtime}:
+                # Every strategy begins with the lowest id. Later waves may be called off.
+                at_ns = DURATION.parse(at)
+                self.down[min(nodes["ids"])].append((at_ns, at_ns + DURATION.parse(downtime)))
             case {"kind": "link_loss", "probability": "100 %"}:
                 self._cut_links(fault, _span(fault))
             case {"kind": "partition", "groups": groups}:
@@ -71,6 +87,14 @@ class Reach:
                 for row in self._case.draft.files[file]:
                     first, last = (int(row[key][-2:]) * 10**9 for key in ("from", "until"))
                     self._lose([row["validator"]], (first, last), row["effect"] == "cut_off")
+
+    def _move(self, stay: Stay) -> None:
+        """Lift the faults of a validator's own machine and links while it runs elsewhere."""
+        away = (stay.from_ns, stay.until_ns)
+        self.down[stay.node] = list(_outside(self.down[stay.node], away))
+        for link, spans in self.cut.items():
+            if stay.node in link:
+                self.cut[link] = list(_outside(spans, away))
 
     def _members(self, end: Settings | None) -> list[int]:
         if end is None:

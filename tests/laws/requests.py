@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from itertools import product
 
 import polars as pl
 
@@ -88,7 +89,8 @@ def nothing_is_faster_than_the_network(case: Case, die: Die) -> Claims:
     took = (pl.col("ended_ns") - pl.col("departed_ns")).min()
     is_mesh = case.records_whole_paths
     for source, target, took_ns in rows.group_by("source", "destination").agg(took).iter_rows():
-        least_ns = least_delay_ns(case, regions[source], regions[target])
+        places = product(case.places_of(source), case.places_of(target))
+        least_ns = min(least_delay_ns(case, *ends) for ends in places)
         if not (is_mesh and "latencies.csv" in case.draft.files):  # A detour may be faster.
             yield took_ns >= least_ns, f"a message from {source} to {target} took {took_ns:,} ns"
     hop_ns = min(least_delay_ns(case, a, b) for a in regions for b in regions if a != b)
@@ -106,7 +108,8 @@ def nothing_is_faster_than_the_network(case: Case, die: Die) -> Claims:
 def _needs_two_regions(case: Case) -> bool:
     """Return whether no region ever holds more than 60 % of the weight."""
     return all(
-        sum(weight[node] for node in case.nodes_in(region)) <= 0.6 * sum(weight.values())
+        sum(weight.get(node, 0) for node in case.nodes_ever_in(region))
+        <= 0.6 * sum(weight.values())
         for weight in case.weights
         for region in case.regions
     )

@@ -10,16 +10,24 @@ from sim.engine.probe import Probe
 from sim.scenario.loading.load import load_scenario
 from tests.laws import pairs, planted_causes
 from tests.laws.__main__ import campaign
-from tests.laws.case import drawn_case
+from tests.laws.case import Case, drawn_case
 from tests.laws.features import FEATURES, features_of
-from tests.laws.generate import AIMED, die_of, with_features
+from tests.laws.generate import AIMED, OPERATING, die_of, drafts, with_features
 from tests.laws.lawbook import RUNS, examine, laws
 from tests.laws.pairs import coverage, refusal_of
 from tests.laws.plants import PLANTS
+from tests.laws.reach import Reach
 
 SEED = 1
 QUICK = (1, 12, 29)
 SAMPLE, AT_ONCE = range(400, 460), 10
+EFFECTS = {
+    "standby sites": ("recovery", {"step": "promoted"}),
+    "compliance": ("requests", {"kind": "erasure"}),
+    "rollout": ("rollouts", {"outcome": "complete"}),
+    "stake operations": ("operations", {"event": "applied"}),
+}
+"""For each feature of operation, a table and the values of a row that shows it at work."""
 
 
 @pytest.mark.parametrize("number", QUICK)
@@ -46,11 +54,33 @@ def test_every_feature_alone_is_valid_and_recognised(tmp_path: Path) -> None:
         assert name in features_of(with_features(die_of(SEED, 0, "alone"), [name]))
 
 
+@pytest.mark.parametrize("name", OPERATING)
+def test_a_feature_of_operation_is_drawn_freely_and_takes_effect(name: str, tmp_path: Path) -> None:
+    table, row = EFFECTS[name]
+    numbers = [k for k in range(300) if name in features_of(next(drafts(SEED, k)))]
+    assert len(numbers) >= 5
+    # Other faults may halt the chain first, so not every scenario shows the effect.
+    cases = (drawn_case(SEED, number, tmp_path / str(number)) for number in numbers[:5])
+    assert any(len(case.table(table).filter(**row)) for case in cases)
+
+
+def test_a_validator_is_not_down_while_it_runs_at_its_standby_site(tmp_path: Path) -> None:
+    case = Case(with_features(die_of(SEED, 0, "alone"), ["standby sites"]), tmp_path)
+    stay = case.stays[0]
+    reach = Reach(case)
+    assert reach.is_down(stay.node, stay.from_ns - 1)
+    assert not reach.is_down(stay.node, stay.from_ns + 1)
+    assert stay.node in case.nodes_ever_in(stay.site)
+    assert stay.node not in case.nodes_in(stay.site)
+
+
 @pytest.mark.slow
 def test_every_pair_of_features_is_drawn_or_refused(tmp_path: Path) -> None:
     found = coverage(SEED, AIMED, tmp_path)
     assert not found.missing
     assert ("graph", "newcomers") in found.drawn
+    assert ("graph", "standby sites") in found.drawn
+    assert "not moved to a recovery site" in found.refused["agents", "standby sites"]
     assert "not modelled for a `graph`" in found.refused["graph", "fair queueing"]
 
 

@@ -143,7 +143,7 @@ __all__ = [
     "worst",
     "worst_slowdowns",
 ]
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 _install_compiled()
 _install_moved()

@@ -35,7 +35,7 @@ def files_of(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Path]:
     return unpack
 
 
-@pytest.fixture(params=["2e66ae2", "38c7d23", "4149a9c1", "fcdf6e9e"])
+@pytest.fixture(params=["2e66ae2", "38c7d23", "4149a9c1", "fcdf6e9e", "96e2b87a"])
 def release(
     request: pytest.FixtureRequest, files_of: Callable[[str], Path], monkeypatch: pytest.MonkeyPatch
 ) -> Path:

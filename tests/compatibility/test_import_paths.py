@@ -29,9 +29,11 @@ def test_no_old_import_path_hides_a_module():
     assert [f for f in files if f.with_suffix(".py").exists() or (f / "__init__.py").exists()] == []
 
 
-@pytest.mark.parametrize("release", ["fcdf6e9e"], indirect=True)
-def test_every_module_of_the_release_can_be_imported(release):
-    command = ["git", "ls-tree", "-r", "--name-only", "fcdf6e9e", "sim"]
+@pytest.mark.parametrize(
+    ("release", "commit"), [(name, name) for name in ("fcdf6e9e", "96e2b87a")], indirect=["release"]
+)
+def test_every_module_of_the_release_can_be_imported(release, commit):
+    command = ["git", "ls-tree", "-r", "--name-only", commit, "sim"]
     files = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
     modules = [
         file.removesuffix(".py").removesuffix("/__init__").replace("/", ".")

@@ -38,7 +38,7 @@ def assert_files_are_read(run: Run) -> None:
 
 @pytest.mark.parametrize(
     ("release", "count"),
-    [("2e66ae2", 12), ("38c7d23", 12), ("4149a9c1", 3), ("fcdf6e9e", 3)],
+    [("2e66ae2", 12), ("38c7d23", 12), ("4149a9c1", 3), ("fcdf6e9e", 3), ("96e2b87a", 4)],
     indirect=["release"],
 )
 def test_the_runs_beside_the_notebooks_open(release, count):
@@ -57,7 +57,15 @@ def printed(*words: object) -> str:
 
 
 @pytest.mark.parametrize(
-    "name", ["smoke_2e66ae2", "smoke", "stall_4149a9c1", "flood_4149a9c1", "smoke_fcdf6e9e"]
+    "name",
+    [
+        "smoke_2e66ae2",
+        "smoke",
+        "stall_4149a9c1",
+        "flood_4149a9c1",
+        "smoke_fcdf6e9e",
+        "smoke_96e2b87a",
+    ],
 )
 def test_a_complete_run_opens_whole(name, tmp_path):
     """The run `smoke` is that of 38c7d23."""
@@ -87,11 +95,12 @@ def test_a_run_without_the_later_tables_is_viewed_billed_and_compared(name, tmp_
     assert old.frame(metrics=["served_in_time"])["served_in_time_percent"].to_list() == [None]
 
 
-def test_a_run_of_the_last_release_is_compared_with_a_new_one(tmp_path):
-    old = sim.open_run(STORED / "smoke_fcdf6e9e")
+@pytest.mark.parametrize(("commit", "version"), [("fcdf6e9e", "0.1.0"), ("96e2b87a", "0.5.0")])
+def test_a_run_of_the_last_release_is_compared_with_a_new_one(commit, version, tmp_path):
+    old = sim.open_run(STORED / f"smoke_{commit}")
     new = sim.run(old.scenario, tmp_path)
     warned = printed("compare", old.path, new.path)
-    assert "different versions of creto-sim (0.1.0, source" in warned
+    assert f"different versions of creto-sim ({version}, source" in warned
     assert f"; {sim.__version__}, source" in warned
     assert "blocks_committed" in sim.compare(old, new).frame()["metric"]
 
@@ -104,6 +113,9 @@ def test_a_run_of_the_last_release_is_compared_with_a_new_one(tmp_path):
         ("fcdf6e9e", "capacity", "3.82x"),
         ("fcdf6e9e", "plan", "$357,000"),
         ("fcdf6e9e", "daily_plan", "$12,300,000"),
+        ("96e2b87a", "capacity", "3.82x"),
+        ("96e2b87a", "plan", "$357,000"),
+        ("96e2b87a", "daily_plan", "$12,400,000"),
     ],
     indirect=["release"],
 )
@@ -124,7 +136,7 @@ def test_the_schema_states_the_defaults_of_its_version():
 
 @pytest.mark.parametrize(
     ("release", "name"),
-    [(name, name) for name in ("38c7d23", "4149a9c1", "fcdf6e9e")],
+    [(name, name) for name in ("38c7d23", "4149a9c1", "fcdf6e9e", "96e2b87a")],
     indirect=["release"],
 )
 def test_a_released_file_resolves_to_the_same_scenario(release, name):

@@ -19,7 +19,7 @@ from tests.release.commands import commands
 NOTEBOOKS = [
     *(
         (release, name)
-        for release in ("2e66ae2", "38c7d23", "4149a9c1", "fcdf6e9e")
+        for release in ("2e66ae2", "38c7d23", "4149a9c1", "fcdf6e9e", "96e2b87a")
         for name in (
             *("01_first_run", "02_quorum", "03_forks", "04_weights", "05_attacks"),
             *("06_capacity", "07_routing", "08_sensitivity", "09_protocols"),
@@ -30,11 +30,16 @@ NOTEBOOKS = [
     ("4149a9c1", "12_findings"),
     ("fcdf6e9e", "11_healing"),
     ("fcdf6e9e", "12_findings"),
+    *(
+        ("96e2b87a", name)
+        for name in ("11_healing", "12_findings", "13_retry_storm", "14_slowdowns")
+    ),
     # These simulate for half a minute each.
     pytest.param("2e66ae2", "10_validation", marks=pytest.mark.slow),
     pytest.param("38c7d23", "10_validation", marks=pytest.mark.slow),
     pytest.param("4149a9c1", "10_validation", marks=pytest.mark.slow),
     pytest.param("fcdf6e9e", "10_validation", marks=pytest.mark.slow),
+    pytest.param("96e2b87a", "10_validation", marks=pytest.mark.slow),
 ]
 PAGES = [
     *("how-to/use-the-python-api", "how-to/read-results", "how-to/build-scenarios-in-python"),
@@ -57,6 +62,23 @@ LATER_PAGES = [
     pytest.param("how-to/use-a-graph", marks=pytest.mark.slow),
 ]
 """Further such pages of the manual of fcdf6e9e."""
+GUIDES = [
+    *("guide/python", "guide/write-an-attack", "model/network"),
+    *(
+        pytest.param(page, marks=pytest.mark.slow)
+        for page in (
+            *(
+                "first-study",
+                "contributing/add-an-attack",
+                "model/machines",
+                "guide/cheapest-attack",
+            ),
+            *("guide/cost", "guide/curves", "guide/experiments", "guide/faults", "guide/long-runs"),
+            *("guide/searches", "guide/slowdowns", "guide/studies", "guide/write-a-protocol"),
+        )
+    ),
+]
+"""Such pages of the manual of 96e2b87a, which is arranged differently."""
 SAMPLE = (
     "seven_nodes",
     "smoke",
@@ -132,16 +154,25 @@ def test_the_examples_of_a_later_page_run(release, page, tmp_path):
     assert done.returncode == 0, done.stdout
 
 
+@pytest.mark.parametrize("release", ["96e2b87a"], indirect=True)
+@pytest.mark.parametrize("page", GUIDES)
+def test_the_examples_of_a_guide_run(release, page, tmp_path):
+    done = run_examples(release / "sim" / "docs" / f"{page}.md", tmp_path, RUN_ONLY)
+    assert done.returncode == 0, done.stdout
+
+
 def test_the_documented_commands_and_options_exist(release):
     known = commands()
-    shown = re.findall(r"(?m)(?:^|`)(creto-sim [a-z]+)([^`#\n]*)", "\n".join(pages(release)))
+    # A command inside `$(...)` has options of its own.
+    text = "\n".join(pages(release)).replace("$(", "`")
+    shown = re.findall(r"(?m)(?:^|`)(creto-sim [a-z]+)([^`#\n]*)", text)
     used = {
         f"{command} {option}".strip()
         for command, rest in shown
         for option in ["", *re.findall(r"--[a-z-]+", rest)]
     }
     assert len(used) > 20
-    sentences = {"creto-sim is", "creto-sim reads", "creto-sim simulates"}
+    sentences = {f"creto-sim {verb}" for verb in ("is", "keeps", "reads", "simulates", "was")}
     assert used - sentences <= known.keys()
 
 
@@ -152,7 +183,7 @@ def test_the_documented_modules_and_names_exist(release):
         pkgutil.resolve_name(name)
 
 
-@pytest.mark.parametrize("release", ["4149a9c1", "fcdf6e9e"], indirect=True)
+@pytest.mark.parametrize("release", ["4149a9c1", "fcdf6e9e", "96e2b87a"], indirect=True)
 def test_the_imports_of_all_examples_work(release):
     """This also covers the pages, and the blocks, that are not run."""
     files = [file.read_text("utf-8") for file in release.glob("scenarios/**/*.py")]
@@ -179,7 +210,7 @@ def test_a_scenario_runs(release, name, tmp_path):
     assert run.summary["replicates"][0]["metrics"]["blocks_committed"] > 0
 
 
-@pytest.mark.parametrize("release", ["38c7d23", "4149a9c1", "fcdf6e9e"], indirect=True)
+@pytest.mark.parametrize("release", ["38c7d23", "4149a9c1", "fcdf6e9e", "96e2b87a"], indirect=True)
 @pytest.mark.parametrize("name", ["disorder", "minimmit", "waves"])
 def test_a_user_defined_class_runs(release, name, tmp_path):
     scenario = sim.load_scenario(f"scenarios/own/{name}.yaml", ["duration=2s"])

@@ -1,6 +1,6 @@
-"""The folders of searches and experiments that `fcdf6e9e` stored open whole.
+"""The folders of searches and experiments that the releases stored open whole.
 
-`searches_fcdf6e9e.tar.xz` holds the folder `results` of that release after one small command of
+`searches_COMMIT.tar.xz` holds the folder `results` of that release after one small command of
 each kind, whose request is in its `search.json`. All pictures but one are left out to save space.
 `answers.json` in the archive holds what those commands printed for `--json`, except for the cards.
 `small_quorum.py` is the protocol that `explore` searched.
@@ -17,15 +17,22 @@ import pytest
 import sim
 from tests.compatibility.test_released_data import assert_files_are_read, printed
 
-ARCHIVE = Path(__file__).with_name("searches_fcdf6e9e.tar.xz")
+RUNS_INSIDE = {"fcdf6e9e": 15, "96e2b87a": 13}
+"""The number of runs in the archive of each release."""
 SEARCHES = ("capacity", "curve", "explore", "fit", "fuzz", "plan", "worst", "unfinished")
 EXPERIMENTS = ("baselines", "dht", "phase", "published", "recovery", "resilience")
 
 
+@pytest.fixture(params=RUNS_INSIDE)
+def commit(request):
+    """Return the commit of each release that has an archive."""
+    return request.param
+
+
 @pytest.fixture
-def answers(tmp_path, monkeypatch):
-    """Unpack the archive, change into its folder, and return what the release printed."""
-    with tarfile.open(ARCHIVE) as archive:
+def answers(commit, tmp_path, monkeypatch):
+    """Unpack an archive, change into its folder, and return what the release printed."""
+    with tarfile.open(Path(__file__).with_name(f"searches_{commit}.tar.xz")) as archive:
         # The first versions of Python 3.11 have no filters, and later ones warn without one.
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(tmp_path)
@@ -49,9 +56,9 @@ def test_a_folder_opens_with_the_values_and_frames_that_were_printed(answers, na
     assert "</html>" in found.report("report.html").read_text("utf-8")
 
 
-def test_the_runs_inside_the_searches_open(answers):
+def test_the_runs_inside_the_searches_open(answers, commit):
     manifests = sorted(Path("results").glob("**/2*/manifest.json"))
-    assert len(manifests) == 15
+    assert len(manifests) == RUNS_INSIDE[commit]
     for manifest in manifests:
         assert_files_are_read(sim.open_run(manifest.parent))
 

@@ -20,6 +20,7 @@ MOVED = {
     "sim.engine.event_queue": "sim.engine.events.event_queue",
     "sim.engine.agents.lending": "sim.engine.machines.lending",
     "sim.engine.explanation": "sim.engine.judging.explanation",
+    "sim.engine.faults.on_plane": "sim.engine.faults.on_agents",
     "sim.engine.garbage": "sim.engine.lifecycle.garbage",
     "sim.engine.halts": "sim.engine.judging.halts",
     "sim.engine.image": "sim.engine.lifecycle.pickling",
@@ -28,6 +29,7 @@ MOVED = {
     "sim.engine.own_code": "sim.engine.lifecycle.own_code",
     "sim.engine.phases": "sim.engine.lifecycle.phases",
     "sim.engine.recorded_bytes": "sim.engine.recording.recorded_bytes",
+    "sim.engine.reference.plane": "sim.engine.reference.model",
     "sim.engine.row_stream": "sim.engine.events.row_stream",
     "sim.engine.stopping": "sim.engine.lifecycle.stopping",
     "sim.engine.untested": "sim.engine.judging.untested",
@@ -181,6 +183,7 @@ MOVED = {
     "sim.study.validation.published_quirks": "sim.experiments.published_quirks",
     "sim.study.validation.rows": "sim.experiments.validation.rows",
     "sim.study.validation.worlds": "sim.experiments.validation.systems",
+    "sim.world.agents.plane": "sim.world.agents.model",
     "sim.world.cloud.deployer": "sim.export.deploy.render",
     "sim.world.cloud.inspection": "sim.export.deploy.checks",
     "sim.world.network.graph_files": "sim.readers.graph.files",
@@ -203,6 +206,7 @@ RENAMED = {
     "sim.study.healing": {"draw": "plot_healing", "waits": "measure_healing"},
     "sim.study.sweep": {"Workers": "WorkerPool"},
     "sim.study.validation.worlds": {"twins": "compare_with_reference"},
+    "sim.world.agents.plane": {"AgentPlane": "AgentModel"},
 }
 """For each old path, the released names that have changed, and today's name of each."""
 

@@ -30,7 +30,7 @@ from sim.world.agents.kinds import KINDS, REASONS, STATION_CLASSES
 from sim.world.recent import Recent
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 _P50_PPM = 500_000
 _P99_PPM = 990_000
@@ -163,7 +163,7 @@ class AlertFeed:
         nodes: Sequence[Node],
         chains: Sequence[Chain],
         monitors: Monitors,
-        plane: AgentPlane | None,
+        agent_model: AgentModel | None,
     ) -> None:
         """Evaluate the rules on the second that ends now, if it is a whole second.
 
@@ -185,8 +185,8 @@ class AlertFeed:
             broken = monitor.violation
             if broken is not None:
                 self._sums.setdefault("violations", {})[monitor.name] = broken.count
-        if plane is not None:
-            down = sum(not nodes[gateway].up for gateway in plane.parameters.gateways)
+        if agent_model is not None:
+            down = sum(not nodes[gateway].up for gateway in agent_model.parameters.gateways)
             self.gauge("gateways_down", down)
             self.gauge("unaccounted_messages", abs(monitors.messages.lost or 0))
         sample = {**self._sums, **self._gauges}

@@ -1,7 +1,6 @@
 """Make the parts of a replicate from a resolved scenario, one function for each part.
 
-`Replicate` calls these functions in order and connects what they return. The plane is the agent
-model.
+`Replicate` calls these functions in order and connects what they return.
 """
 
 from __future__ import annotations
@@ -14,25 +13,25 @@ from typing import TYPE_CHECKING, TypeAlias, cast
 from simpy.events import URGENT
 
 from sim.engine.agents.over_graph import GatewayPaths
-from sim.engine.agents.parameters import plane_parameters
+from sim.engine.agents.parameters import agent_parameters
 from sim.engine.agents.resending import schedule_resending
 from sim.engine.agents.steps import schedule_steps
 from sim.engine.alert_feed import AlertFeed
 from sim.engine.attacks import carried
 from sim.engine.attacks.on_agents import turning_points
 from sim.engine.attacks.twins_cut import waiting_twins
-from sim.engine.availability.of_agents import CertifiedPlanePayload
+from sim.engine.availability.of_agents import CertifiedAgentPayload
 from sim.engine.availability.of_clients import CertifiedClientPayload
 from sim.engine.availability.stated import certificate_costs, certificates_of
 from sim.engine.clients.batches import client_payload
 from sim.engine.clients.clients import ClientPayload
-from sim.engine.clients.payload import PlanePayload
+from sim.engine.clients.payload import AgentPayload
 from sim.engine.clouds.services import CloudServices
 from sim.engine.clouds.standby import Standby
 from sim.engine.clouds.tunnels import TunnelTraffic
 from sim.engine.events.row_stream import RowStream
 from sim.engine.faults.injector import FaultInjector, change_times, fault_rows
-from sim.engine.faults.on_plane import PlaneFaults
+from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.faults.rollouts import turning_points as rollout_points
 from sim.engine.machines.lending import Lending
 from sim.engine.programs.clients import ProgramClients
@@ -82,7 +81,7 @@ from sim.world.payload import Payload
 
 if TYPE_CHECKING:
     from sim.engine.compliance.runtime import ComplianceRuntime
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 Store: TypeAlias = RocksStore | None
 """Where stakes, reputations and the audit log are kept; None in memory."""
@@ -101,16 +100,16 @@ def build_payload(
     resolved: ResolvedScenario,
     rows: RowStream,
     chain_rows: ChainRows,
-    plane: AgentPlane | None,
+    agent_model: AgentModel | None,
     untouched: Callable[[int], int],
 ) -> Payload:
     """Return the source of the transactions: the agents, or else the clients."""
     scenario = resolved.scenario
     is_certified = certificates_of(scenario) is not None
-    if plane is not None and is_certified:
-        return CertifiedPlanePayload(plane, untouched, resolved, chain_rows.epoch_of)
-    if plane is not None and scenario.agents is not None:
-        return PlanePayload(plane, untouched, scenario.agents.pull_after_ns)
+    if agent_model is not None and is_certified:
+        return CertifiedAgentPayload(agent_model, untouched, resolved, chain_rows.epoch_of)
+    if agent_model is not None and scenario.agents is not None:
+        return AgentPayload(agent_model, untouched, scenario.agents.pull_after_ns)
     if is_certified and scenario.clients is not None:
         return CertifiedClientPayload(scenario.clients, resolved, rows, chain_rows.epoch_of)
     if (batches := _scripted_batches(scenario)) is not None:
@@ -141,14 +140,14 @@ def _top_shares_ppm(scenario: Scenario) -> tuple[int, int]:
 
 
 def build_tunnels(
-    resolved: ResolvedScenario, plane: AgentPlane | None, driver: Driver, rows: RowStream
+    resolved: ResolvedScenario, agent_model: AgentModel | None, driver: Driver, rows: RowStream
 ) -> TunnelTraffic | None:
     """Route the traffic between providers through the scenario's tunnels, if it has any."""
     clouds = resolved.scenario.clouds
     if clouds is None or clouds.tunnels is None:
         return None
     # The rows bypass the stream's listeners, which expect only the stations of validators.
-    tunnels = TunnelTraffic(clouds.tunnels, resolved, plane, rows.recorder)
+    tunnels = TunnelTraffic(clouds.tunnels, resolved, agent_model, rows.recorder)
     driver.transport.cross_tunnel = tunnels.cross
     return tunnels
 
@@ -161,30 +160,33 @@ def build_chain_rows(resolved: ResolvedScenario, rows: RowStream) -> ChainRows:
 
 
 def schedule_agents(
-    resolved: ResolvedScenario, plane: AgentPlane, faults: PlaneFaults, transport: Transport
+    resolved: ResolvedScenario,
+    agent_model: AgentModel,
+    faults: AgentModelFaults,
+    transport: Transport,
 ) -> None:
     """Schedule the agents' time steps, changes to their links, and the resending of batches."""
-    schedule_steps(resolved.env, plane)
-    schedule_resending(resolved.env, plane)
+    schedule_steps(resolved.env, agent_model)
+    schedule_resending(resolved.env, agent_model)
     if transport.overlay is not None:
-        paths = GatewayPaths(transport, plane, resolved.regions)
+        paths = GatewayPaths(transport, agent_model, resolved.regions)
         faults.follow(paths, resolved.env, is_attacked=bool(resolved.validator_attacks))
     for when_ns in faults.changes(resolved.scenario.duration_ns):
         resolved.env.at(when_ns, faults.rules_changed, when_ns, URGENT)
 
 
 def schedule_lending(
-    resolved: ResolvedScenario, plane: AgentPlane | None, faults: PlaneFaults | None
+    resolved: ResolvedScenario, agent_model: AgentModel | None, faults: AgentModelFaults | None
 ) -> None:
     """Let the lanes of each link borrow from one another, if the scenario shares them."""
     if resolved.scenario.network.lanes == "shared":
-        lending = Lending(resolved.env, plane, resolved.nodes)
+        lending = Lending(resolved.env, agent_model, resolved.nodes)
         if faults is not None:
             faults.lending = lending
 
 
 def agent_change_times(
-    resolved: ResolvedScenario, entries: list[Injection], faults: PlaneFaults | None
+    resolved: ResolvedScenario, entries: list[Injection], faults: AgentModelFaults | None
 ) -> list[int]:
     """Return every time at which something outside the agent model may change it."""
     if faults is None:
@@ -316,7 +318,7 @@ def build_driver(
         host.decided = lambda block: chain_rows.decided(block, resolved.env.now)
     if isinstance(payload, ClientPayload):
         payload.connect(driver.transport, resolved.chance.key("clients/batches"))
-    elif isinstance(payload, CertifiedPlanePayload):
+    elif isinstance(payload, CertifiedAgentPayload):
         payload.connect(driver.transport)
     return driver
 
@@ -389,18 +391,18 @@ def build_horizon(touched: list[int]) -> Callable[[int], int]:
     return horizon
 
 
-def build_plane(resolved: ResolvedScenario) -> AgentPlane | None:
+def build_agent_model(resolved: ResolvedScenario) -> AgentModel | None:
     assaults = tuple(attack.assault for attack in resolved.agent_attacks)
     strangers = strangers_of(resolved)
-    parameters = plane_parameters(
+    parameters = agent_parameters(
         resolved.scenario, resolved.tables, resolved.census, resolved.costs, assaults, strangers
     )
     if parameters is None:
         return None
     # A scenario without agents need not wait for this import.
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
-    return AgentPlane(parameters, resolved.tables, resolved.chance)
+    return AgentModel(parameters, resolved.tables, resolved.chance)
 
 
 def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
@@ -417,14 +419,14 @@ def build_injector(
     rows: RowStream,
     driver: Driver,
     monitors: Monitors,
-    plane_faults: PlaneFaults | None,
+    agent_faults: AgentModelFaults | None,
     clouds: CloudServices,
 ) -> FaultInjector:
     """Return the part that begins and ends faults. None is scheduled yet."""
     return FaultInjector(
         driver=driver,
         chance=resolved.chance,
-        plane=plane_faults,
+        agent_faults=agent_faults,
         revive=_reviver(driver, monitors),
         record=fault_rows(rows, resolved.env),
         healed=monitors.healed,

@@ -10,7 +10,7 @@ from collections import Counter
 
 import numpy as np
 
-from sim.engine.agents.parameters import plane_of
+from sim.engine.agents.parameters import agent_model_inputs
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.scenario.model import Scenario
@@ -31,28 +31,28 @@ class AgentExposure:
 
     def __init__(self, scenario: Scenario) -> None:
         self._chance = Chance(scenario.seed, 0)
-        self._plane, network = plane_of(scenario, self._chance)
-        self._neighbours = Neighbours(self._plane, network.median_ns.tolist())
+        self._model, network = agent_model_inputs(scenario, self._chance)
+        self._neighbours = Neighbours(self._model, network.median_ns.tolist())
 
     def cut_off(self, lost: frozenset[int]) -> Counter[int]:
         """Return for each region how many agents have both gateways among the validators `lost`."""
         found: Counter[int] = Counter()
-        for region, agents in enumerate(self._plane.placement):
+        for region, agents in enumerate(self._model.placement):
             order = self._neighbours.order[region]
             own = self._neighbours.own[region]
             if own > 1:
                 pairs = list(zip(order[:own], self._neighbours.secondaries(region), strict=True))
                 sizes = np.diff(-(-np.arange(own + 1) * agents // own)).tolist()
             else:
-                site = self._plane.node_region[order[min(1, len(order) - 1)]]
-                pairs = [(order[0], g) for g in order if self._plane.node_region[g] == site]
+                site = self._model.node_region[order[min(1, len(order) - 1)]]
+                pairs = [(order[0], g) for g in order if self._model.node_region[g] == site]
                 sizes = [len(range(i, agents, len(pairs))) for i in range(len(pairs))]
             found[region] = sum(n for n, p in zip(sizes, pairs, strict=True) if lost >= set(p))
         return +found
 
     def failover_ns(self, lost: frozenset[int]) -> int | None:
         """Return when 99 % of the agents that `lost` cuts off have moved; None if they never do."""
-        rules = self._plane.failover
+        rules = self._model.failover
         cut_off = self.cut_off(lost)
         if rules is None or not cut_off:
             return None
@@ -68,7 +68,7 @@ class AgentExposure:
 
     def _admitted_ns(self, agents: int) -> int:
         """Return the time in which the limit on all registrations admits 99 % of some agents."""
-        limits = self._plane.directory.registration_limits
+        limits = self._model.directory.registration_limits
         if limits is None or limits.rate_nhz is None:
             return 0
         beyond_burst = agents * (1 - LEFT_BEHIND) - (limits.burst or REGISTRY_BURST)

@@ -22,9 +22,9 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from sim.attacks.leading import DelayProposals
-from sim.engine.agents.parameters import plane_of
+from sim.engine.agents.parameters import agent_model_inputs
 from sim.engine.probe import Probe
-from sim.engine.reference.plane import Reference
+from sim.engine.reference.model import Reference
 from sim.engine.run import Progress, rare_collections, run
 from sim.protocol.units import SECOND_NS
 from sim.record.machine import peak_memory_bytes
@@ -37,7 +37,7 @@ from sim.settings.selection import Random
 from sim.world.chance import Chance
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -95,7 +95,7 @@ class ConsensusSpeed(Speed):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PlaneSpeed(Speed):
+class AgentModelSpeed(Speed):
     """The speed of the agent model through all its stages, for messages of all kinds."""
 
     agents: int
@@ -120,7 +120,7 @@ def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFig
     name = f"SimPy reference, {reference.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", reference.messages_per_cpu_s, "messages/CPU-s")
     for count in agents:
-        yield from _plane_figures(isolated(measure_plane, count, seconds), reference)
+        yield from _agent_model_figures(isolated(measure_agent_model, count, seconds), reference)
         if count == MAIN_AGENTS:
             yield from _bare_figures(*isolated(measure_beside_bare_loop, 4 * seconds))
     count = min(max(agents), MAIN_AGENTS)
@@ -133,22 +133,24 @@ def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigur
     yield BenchFigure(f"{name}: peak memory", speed.peak_memory_bytes >> 20, "MiB")
 
 
-def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed) -> Iterator[BenchFigure]:
-    name = f"agent plane, {plane.agents:,} agents"
-    yield BenchFigure(f"{name}: delivered", plane.messages_per_cpu_s, "messages/CPU-s")
+def _agent_model_figures(
+    model: AgentModelSpeed, reference: AgentModelSpeed
+) -> Iterator[BenchFigure]:
+    name = f"agent plane, {model.agents:,} agents"
+    yield BenchFigure(f"{name}: delivered", model.messages_per_cpu_s, "messages/CPU-s")
     # Copying batches among the gateways costs about the same for any population. Spread over more
     # messages, it would flatter a larger one.
-    if plane.agents == reference.agents:
-        times = plane.messages_per_cpu_s // max(1, reference.messages_per_cpu_s)
+    if model.agents == reference.agents:
+        times = model.messages_per_cpu_s // max(1, reference.messages_per_cpu_s)
         yield BenchFigure(f"{name}: against the reference", times, "times")
-    yield BenchFigure(f"{name}: peak memory", plane.peak_memory_bytes >> 20, "MiB")
+    yield BenchFigure(f"{name}: peak memory", model.peak_memory_bytes >> 20, "MiB")
 
 
-def _bare_figures(plane: Speed, bare: Speed) -> Iterator[BenchFigure]:
+def _bare_figures(model: Speed, bare: Speed) -> Iterator[BenchFigure]:
     name = f"a message, {MAIN_AGENTS:,} agents"
-    yield BenchFigure(f"{name}: in the agent model", plane.message_ns, "CPU-ns")
+    yield BenchFigure(f"{name}: in the agent model", model.message_ns, "CPU-ns")
     yield BenchFigure(f"{name}: in the bare loop", bare.message_ns, "CPU-ns")
-    share = 100 * bare.messages_per_cpu_s // max(1, plane.messages_per_cpu_s)
+    share = 100 * bare.messages_per_cpu_s // max(1, model.messages_per_cpu_s)
     yield BenchFigure(f"{name}: the agent model costs", share, "% of the loop")
 
 
@@ -236,16 +238,18 @@ def measure_validators(asked: Scenario, seconds: int, warm_up_s: int) -> Consens
 # -- agents -------------------------------------------------------------------------------------
 
 
-def measure_plane(agents: int, seconds: int = 10, *, warm_up_s: int = WARM_UP_S) -> PlaneSpeed:
+def measure_agent_model(
+    agents: int, seconds: int = 10, *, warm_up_s: int = WARM_UP_S
+) -> AgentModelSpeed:
     """Measure the agent model with sessions, lookups and transactions, at 150 gateways."""
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
-    return _agents(AgentPlane, agents, seconds, warm_up_s)
+    return _agents(AgentModel, agents, seconds, warm_up_s)
 
 
 def measure_reference(
     seconds: int = 3, *, agents: int = REFERENCE_AGENTS, warm_up_s: int = 1
-) -> PlaneSpeed:
+) -> AgentModelSpeed:
     """Measure the reference model, which has one SimPy process per message."""
     return _agents(Reference, agents, seconds, warm_up_s)
 
@@ -257,30 +261,30 @@ def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
     from moment to moment. The loop runs twice, the first time to refill the CPU caches.
     """
     from sim.world.agents.kernels.bare_loop import bare_cell, bare_state
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
     chance = Chance(1, 0)
     state = bare_state()
     cells = itertools.count()
-    plane = AgentPlane(*plane_of(_with_agents(MAIN_AGENTS), chance), chance)
-    _drive(plane, 0, WARM_UP_S)
+    model = AgentModel(*agent_model_inputs(_with_agents(MAIN_AGENTS), chance), chance)
+    _drive(model, 0, WARM_UP_S)
 
     def bare_second() -> None:
         for cell in itertools.islice(cells, SECOND_NS // GRID_NS):
             bare_cell(state, cell)
 
-    before = sum(plane.counters().delivered)
-    plane_ns = 0
+    before = sum(model.counters().delivered)
+    model_ns = 0
     bare_ns = 0
     with rare_collections():
         for second in range(WARM_UP_S, WARM_UP_S + seconds):
-            plane_ns += _cpu_ns(_drive, plane, second, second + 1)
+            model_ns += _cpu_ns(_drive, model, second, second + 1)
             bare_second()
             bare_ns += _cpu_ns(bare_second)
     speed = partial(Speed, simulated_ns=seconds * SECOND_NS, peak_memory_bytes=peak_memory_bytes())
-    delivered = sum(plane.counters().delivered) - before
+    delivered = sum(model.counters().delivered) - before
     looped = int(state.latencies.sum()) // 2
-    return speed(messages=delivered, cpu_ns=plane_ns), speed(messages=looped, cpu_ns=bare_ns)
+    return speed(messages=delivered, cpu_ns=model_ns), speed(messages=looped, cpu_ns=bare_ns)
 
 
 def _cpu_ns(work: Callable[..., None], *arguments: Any) -> int:
@@ -315,17 +319,17 @@ def _with_agents(count: int) -> Scenario:
 
 
 def _agents(
-    make: type[AgentPlane | Reference], agents: int, seconds: int, warm_up_s: int
-) -> PlaneSpeed:
+    make: type[AgentModel | Reference], agents: int, seconds: int, warm_up_s: int
+) -> AgentModelSpeed:
     """Measure an agent model alone. Pending transactions are committed twice per second."""
     chance = Chance(1, 0)
-    plane = make(*plane_of(_with_agents(agents), chance), chance)
-    _drive(plane, 0, warm_up_s)
-    before = plane.counters()
+    model = make(*agent_model_inputs(_with_agents(agents), chance), chance)
+    _drive(model, 0, warm_up_s)
+    before = model.counters()
     with rare_collections():
-        cpu_ns = _cpu_ns(_drive, plane, warm_up_s, warm_up_s + seconds)
-    after = plane.counters()
-    return PlaneSpeed(
+        cpu_ns = _cpu_ns(_drive, model, warm_up_s, warm_up_s + seconds)
+    after = model.counters()
+    return AgentModelSpeed(
         agents=agents,
         simulated_ns=seconds * SECOND_NS,
         offered=sum(after.offered) - sum(before.offered),
@@ -336,13 +340,13 @@ def _agents(
     )
 
 
-def _drive(plane: AgentPlane | Reference, from_s: int, to_s: int) -> None:
+def _drive(model: AgentModel | Reference, from_s: int, to_s: int) -> None:
     for now_ns in range(from_s * SECOND_NS + GRID_NS, to_s * SECOND_NS + 1, GRID_NS):
-        plane.advance(now_ns)
+        model.advance(now_ns)
         if now_ns % COMMIT_NS == 0:
-            plane.commit(plane.new_refs(0, now_ns), now_ns)
+            model.commit(model.new_refs(0, now_ns), now_ns)
         if now_ns % SECOND_NS == 0:
-            plane.drain()
+            model.drain()
 
 
 # -- the measured scenario----------------------------------------------------------------------

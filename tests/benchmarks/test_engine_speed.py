@@ -5,15 +5,15 @@ from __future__ import annotations
 import pytest
 
 from sim.experiments.bench import (
+    AgentModelSpeed,
     BenchFigure,
     ConsensusSpeed,
-    PlaneSpeed,
     bench,
     isolated,
+    measure_agent_model,
     measure_beside_bare_loop,
     measure_consensus,
     measure_pbft,
-    measure_plane,
     measure_reference,
     measure_storm,
 )
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.benchmark
 N = 150
 
 
-def tell(what: str, speed: ConsensusSpeed | PlaneSpeed) -> None:
+def tell(what: str, speed: ConsensusSpeed | AgentModelSpeed) -> None:
     print(
         f"\n{what}: {speed.messages:,} messages in {speed.cpu_ns / 1e9:.2f} CPU-s, "
         f"{speed.messages_per_cpu_s:,} a CPU-second, peak {speed.peak_memory_bytes >> 20:,} MiB"
@@ -60,15 +60,15 @@ def test_pbft() -> None:
     assert speed.by_kind["commit"] >= N * (N - 1) * (speed.blocks - 2)
 
 
-def test_plane_against_its_reference() -> None:
+def test_agent_model_against_its_reference() -> None:
     """Target: 3 million messages a CPU-second at 1M agents, 100 times the reference."""
     reference = isolated(measure_reference, 2)
     tell(f"SimPy reference, {reference.agents:,} agents", reference)
-    planes = [isolated(measure_plane, agents, 5) for agents in (reference.agents, 1_000_000)]
-    for plane in planes:
-        tell(f"agent plane, {plane.agents:,} agents", plane)
-    print(f"{planes[0].messages_per_cpu_s / reference.messages_per_cpu_s:,.0f} times the reference")
-    for speed in (reference, *planes):
+    speeds = [isolated(measure_agent_model, agents, 5) for agents in (reference.agents, 1_000_000)]
+    for fast in speeds:
+        tell(f"agent model, {fast.agents:,} agents", fast)
+    print(f"{speeds[0].messages_per_cpu_s / reference.messages_per_cpu_s:,.0f} times the reference")
+    for speed in (reference, *speeds):
         a_second = speed.messages / (speed.simulated_ns / 1e9) / speed.agents
         # 0.2355 messages an agent and second, nine agents in ten online.
         assert a_second == pytest.approx(0.2, rel=0.1)
@@ -76,12 +76,12 @@ def test_plane_against_its_reference() -> None:
         assert speed.messages <= speed.offered * 1.1
 
 
-def test_plane_beside_the_bare_loop() -> None:
+def test_agent_model_beside_the_bare_loop() -> None:
     """Target: at most 4 times."""
-    plane, bare = isolated(measure_beside_bare_loop, 20)
-    print(f"\na message: {plane.message_ns} ns on the plane, {bare.message_ns} in the bare loop")
+    fast, bare = isolated(measure_beside_bare_loop, 20)
+    print(f"\na message: {fast.message_ns} ns in the model, {bare.message_ns} in the bare loop")
     assert bare.messages == 20 * 201_000
-    assert plane.messages == pytest.approx(bare.messages, rel=0.1)
+    assert fast.messages == pytest.approx(bare.messages, rel=0.1)
 
 
 def test_all_figures_of_the_command() -> None:

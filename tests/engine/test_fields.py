@@ -26,7 +26,7 @@ from sim.protocol.reputation_tracker import ReputationParameters
 from sim.protocol.stake_manager import StakeParameters
 from sim.protocol.weighted_voting import WeightParameters
 from sim.scenario.model import Scenario
-from sim.world.agents import parameters as plane_parameters
+from sim.world.agents import parameters as agent_parameters
 from tests.attacks import agent_effects
 from tests.attacks.effects import CASES, HOTSTUFF, one_of_each, one_of_the_others
 from tests.engine.clouds.lost_regions import every_setting, fixed, lost, sections
@@ -560,8 +560,8 @@ def test_every_parameter_of_the_protocol_is_read(tmp_path: Path) -> None:
     assert names(unread_fields(tmp_path, kinds, read_elsewhere, worlds)) == ""
 
 
-def test_every_parameter_of_the_plane_is_read(tmp_path: Path) -> None:
-    kinds = reachable(plane_parameters.PlaneParameters)
+def test_every_parameter_of_the_agent_model_is_read(tmp_path: Path) -> None:
+    kinds = reachable(agent_parameters.AgentParameters)
     assert len(kinds) > 10
     unread = unread_fields(tmp_path, kinds, read_elsewhere, with_agents())
     assert names(field for field in unread if not excused(*field)) == ""

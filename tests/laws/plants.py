@@ -22,7 +22,7 @@ from sim.engine.attacks.attach import TimedAttack
 from sim.engine.clients import batches
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.faults import resolve
-from sim.engine.faults.on_plane import PlaneFaults
+from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.links import access
 from sim.engine.links.lanes import Lane
@@ -82,7 +82,7 @@ def crashed_validators_keep_running(patch: Patch) -> None:
 @caught_by("no_bytes_cross_a_cut", 643)
 @caught_by("no_request_of_an_agent_crosses_a_cut", 18)
 def agents_ignore_link_rules(patch: Patch) -> None:
-    patch.setattr(PlaneFaults, "rules_changed", lambda self, now_ns: None)
+    patch.setattr(AgentModelFaults, "rules_changed", lambda self, now_ns: None)
 
 
 @caught_by("no_station_works_longer_than_the_run", 61)
@@ -90,7 +90,7 @@ def gateways_get_four_times_the_servers(patch: Patch) -> None:
     def larger(made: Any, *args: Any) -> Any:
         return dataclasses.replace(made, ingress=dataclasses.replace(made.ingress, servers=8))
 
-    _then(patch, assembly, "plane_parameters", larger)
+    _then(patch, assembly, "agent_parameters", larger)
 
 
 @caught_by("no_message_is_faster_than_its_lane", 26)
@@ -289,5 +289,5 @@ def a_running_gateway_counts_as_service(patch: Patch) -> None:
 @caught_by("adding_a_gateway_strands_no_more_agents", 4)
 def the_secondary_ignores_zones(patch: Patch) -> None:
     _then(
-        patch, assembly, "plane_parameters", lambda p, *args: dataclasses.replace(p, node_zone=())
+        patch, assembly, "agent_parameters", lambda p, *args: dataclasses.replace(p, node_zone=())
     )

@@ -23,7 +23,7 @@ from sim.world.agents.tables import Drained
 from sim.world.network.links import PPB, LinkRule
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 _UNCHANGED = LinkEffect(blocked=False, extra_delay_ns=0, extra_loss_ppb=0)
 _BLOCKED = LinkEffect(blocked=True, extra_delay_ns=0, extra_loss_ppb=0)
@@ -32,11 +32,11 @@ _BLOCKED = LinkEffect(blocked=True, extra_delay_ns=0, extra_loss_ppb=0)
 class GatewayPaths:
     """The open paths between all gateways, as the agent model has last been told of them."""
 
-    def __init__(self, transport: Transport, plane: AgentPlane, sites: Sequence[str]) -> None:
+    def __init__(self, transport: Transport, agent_model: AgentModel, sites: Sequence[str]) -> None:
         assert transport.overlay is not None, "only a graph of peers has paths"
         self._transport = transport
         self._overlay = transport.overlay
-        self._plane = plane
+        self._agent_model = agent_model
         self._sites = sites
         self._nodes = range(len(sites))
         self._regions = [node.region for node in transport.nodes]
@@ -116,7 +116,7 @@ class GatewayPaths:
         A gateway divides what it sends among the regions as its whole region does. Within a region,
         the gateways get parts in proportion to all that they receive.
         """
-        directory = self._plane.parameters.directory
+        directory = self._agent_model.parameters.directory
         small = rows.records
         sizes = (
             (rows.batches, rows.batches["bytes"]),
@@ -155,7 +155,7 @@ class GatewayPaths:
 
         by_edge = Counter[Edge]()
         before = self._sealed_bytes
-        self._sealed_bytes = self._plane.sealed_bytes()
+        self._sealed_bytes = self._agent_model.sealed_bytes()
         for gateway in self._nodes:
             if size_bytes := self._sealed_bytes[gateway] - before[gateway]:
                 paths = nx.single_source_dijkstra_path(

@@ -19,7 +19,7 @@ from sim.scenario.rules.agents import DEFAULT_ALPHA
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.recording import Record
 from sim.world.agents import kinds
-from sim.world.agents import parameters as plane
+from sim.world.agents import parameters as model
 from sim.world.agents.directory_settings import (
     RECORD_BYTES,
     AgentNodes,
@@ -57,14 +57,14 @@ def network_tables(scenario: Scenario) -> NetworkTables:
     return geography.network_tables(scenario.network, region_names(scenario))
 
 
-def plane_parameters(
+def agent_parameters(
     scenario: Scenario,
     tables: NetworkTables,
     census: Census,
     costs: CostModel,
-    assaults: tuple[plane.Assault, ...] = (),
+    assaults: tuple[model.Assault, ...] = (),
     strangers: tuple[int, ...] = (),
-) -> plane.PlaneParameters | None:
+) -> model.AgentParameters | None:
     """Return the agent model's parameters, or None for a scenario without agents.
 
     `strangers` are the nodes that get no batches, unless they are gateways.
@@ -79,7 +79,7 @@ def plane_parameters(
     shards = _shards(agents.directory.shards, gateways, census)
     allowed = None if agents.failover is None else agents.failover.regions
     certificates = certificate_costs(scenario, costs)
-    return plane.PlaneParameters(
+    return model.AgentParameters(
         placement=_agents_by_region(agents, tables),
         node_region=tuple(tables.index(region) for region in census.regions),
         node_zone=_node_zones(census),
@@ -89,14 +89,14 @@ def plane_parameters(
         access=agents.access,
         ingress=agents.ingress,
         egress=agents.egress,
-        uplink=plane.Link(bits_per_s=straight),
-        downlink=plane.Link(bits_per_s=straight),
+        uplink=model.Link(bits_per_s=straight),
+        downlink=model.Link(bits_per_s=straight),
         relay=relay,
         directory=agents.directory,
         shards=shards,
         dht=_dht(agents.directory, gateways, census),
         batch=agents.batch,
-        dissemination=plane.Dissemination(
+        dissemination=model.Dissemination(
             batch=agents.transaction_batch,
             uplink_bps=spread,
             downlink_bps=spread,
@@ -169,7 +169,7 @@ def _sample_ppm(record: Record) -> int:
 
 def _lanes(
     network: NetworkSettings, agents: Agents, hardware: tuple[Hardware, ...]
-) -> tuple[plane.PerNode, plane.PerNode, plane.RelayParameters | None]:
+) -> tuple[model.PerNode, model.PerNode, model.RelayParameters | None]:
     """Divide the agents' share of each link between messages, transaction batches and relays."""
     hop = agents.next_hop
     rates = [lane_bits_per_s(network, agents, each.bandwidth_bits_per_s) for each in hardware]
@@ -177,8 +177,8 @@ def _lanes(
     straight, spread, onward = map(_shared, lanes)
     if isinstance(hop, Direct):
         return straight, spread, None
-    link = plane.Link(bits_per_s=onward)
-    return straight, spread, plane.RelayParameters(station=hop, uplink=link, downlink=link)
+    link = model.Link(bits_per_s=onward)
+    return straight, spread, model.RelayParameters(station=hop, uplink=link, downlink=link)
 
 
 def _most_bits_per_s(network: NetworkSettings, hardware: tuple[Hardware, ...]) -> int:
@@ -187,23 +187,23 @@ def _most_bits_per_s(network: NetworkSettings, hardware: tuple[Hardware, ...]) -
     return max(each.bandwidth_bits_per_s for each in hardware) * share_ppm // PPM
 
 
-def _shared(values: tuple[int, ...]) -> plane.PerNode:
+def _shared(values: tuple[int, ...]) -> model.PerNode:
     """Return the value that all nodes share or, if they differ, the value of each."""
     return values[0] if len(set(values)) == 1 else values
 
 
-def _dht(directory: Directory, gateways: tuple[int, ...], census: Census) -> plane.Dht | None:
+def _dht(directory: Directory, gateways: tuple[int, ...], census: Census) -> model.Dht | None:
     asked = directory.routing
     if isinstance(asked, OneHop):
         return None
     kind = HIERARCHICAL if isinstance(asked, Hierarchical) else KADEMLIA
-    nodes = plane.DHT_GATEWAYS
+    nodes = model.DHT_GATEWAYS
     per_region = 0
     if isinstance(asked.nodes, RouterNodes):
-        nodes = plane.DHT_ROUTERS
+        nodes = model.DHT_ROUTERS
         per_region = asked.nodes.per_region
     elif isinstance(asked.nodes, AgentNodes):
-        nodes = plane.DHT_AGENTS
+        nodes = model.DHT_AGENTS
     routing = RoutingParameters(
         kind=kind,
         style=ITERATIVE if asked.style == "iterative" else RECURSIVE,
@@ -220,7 +220,7 @@ def _dht(directory: Directory, gateways: tuple[int, ...], census: Census) -> pla
         deadline_ns=directory.timeout_ns,
     )
     zones = _zones(gateways, census) if kind == HIERARCHICAL else ()
-    return plane.Dht(routing=routing, nodes=nodes, per_region=per_region, zones=zones)
+    return model.Dht(routing=routing, nodes=nodes, per_region=per_region, zones=zones)
 
 
 def _zones(gateways: tuple[int, ...], census: Census) -> tuple[int, ...]:
@@ -257,7 +257,7 @@ def _shards(wanted: int | None, gateways: tuple[int, ...], census: Census) -> tu
     return tuple(sorted(chosen))
 
 
-def _traffic(agents: Agents) -> tuple[plane.Traffic, ...]:
+def _traffic(agents: Agents) -> tuple[model.Traffic, ...]:
     """Return the kinds of the workload in the order in which their arrivals are drawn."""
     load = agents.workload
     compression = agents.compression
@@ -272,7 +272,7 @@ def _traffic(agents: Agents) -> tuple[plane.Traffic, ...]:
     ratios = {MESSAGE: compression.messages_ppm, kinds.TRANSACTION: compression.transactions_ppm}
     signatures = {kinds.TRANSACTION: SIGNATURE_BYTES}
     return tuple(
-        plane.Traffic(
+        model.Traffic(
             kind=kind,
             arrivals=flow.arrivals,
             size_bytes=flow.size_bytes,
@@ -286,11 +286,13 @@ def _traffic(agents: Agents) -> tuple[plane.Traffic, ...]:
     )
 
 
-def plane_of(scenario: Scenario, chance: Chance) -> tuple[plane.PlaneParameters, NetworkTables]:
+def agent_model_inputs(
+    scenario: Scenario, chance: Chance
+) -> tuple[model.AgentParameters, NetworkTables]:
     """Return the agent model's parameters and link delays, for use without a complete run."""
     tables = network_tables(scenario)
     census = census_of(scenario, chance)
     costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
-    parameters = plane_parameters(scenario, tables, census, costs)
+    parameters = agent_parameters(scenario, tables, census, costs)
     assert parameters is not None
     return parameters, tables

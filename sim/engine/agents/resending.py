@@ -12,19 +12,19 @@ from sim.engine.events.loop import Loop
 from sim.world.agents.kinds import GRID_NS
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 _INTERVAL_NS = 5 * GRID_NS
 """The time between two rounds, and the least age of a batch that is resent. It is an assumption."""
 
 
-def schedule_resending(env: Loop, plane: AgentPlane) -> None:
+def schedule_resending(env: Loop, agent_model: AgentModel) -> None:
     """Schedule the next round, which schedules the one after it."""
-    env.at(env.now + _INTERVAL_NS, _resend, (env, plane))
+    env.at(env.now + _INTERVAL_NS, _resend, (env, agent_model))
 
 
-def _resend(run: tuple[Loop, AgentPlane]) -> None:
-    env, plane = run
-    plane.advance(env.now)
-    plane.resend(env.now - _INTERVAL_NS)
-    schedule_resending(env, plane)
+def _resend(run: tuple[Loop, AgentModel]) -> None:
+    env, agent_model = run
+    agent_model.advance(env.now)
+    agent_model.resend(env.now - _INTERVAL_NS)
+    schedule_resending(env, agent_model)

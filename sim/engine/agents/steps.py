@@ -12,15 +12,15 @@ from sim.engine.events.loop import LAST, Loop
 from sim.world.agents.kinds import GRID_NS
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 
-def schedule_steps(env: Loop, agents: AgentPlane) -> None:
+def schedule_steps(env: Loop, agents: AgentModel) -> None:
     """Schedule the end of the next time step, which schedules the one after it."""
     env.at(env.now + GRID_NS, _complete_step, (env, agents), LAST)
 
 
-def _complete_step(run: tuple[Loop, AgentPlane]) -> None:
+def _complete_step(run: tuple[Loop, AgentModel]) -> None:
     env, agents = run
     agents.advance(env.now)
     schedule_steps(env, agents)

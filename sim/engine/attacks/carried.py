@@ -13,7 +13,7 @@ from sim.attacks.message_kinds import BATCH, RELAYED
 from sim.attacks.message_rules import MessageRules
 from sim.attacks.rule_settings import MessageRule
 from sim.engine.attacks.attach import AttackedCore
-from sim.engine.faults.on_plane import PlaneFaults
+from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.transport import Transport
@@ -44,15 +44,15 @@ def turning_points(scenario: Scenario) -> list[int]:
     return [at for each in attacks for at in (each.start_ns, each.end_ns) if at is not None]
 
 
-def tamper(scenario: Scenario, driver: Driver, plane: PlaneFaults | None) -> None:
+def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | None) -> None:
     """Subject the carried traffic of attackers to their rules, if any attack has rules."""
     if not any(isinstance(each, MessageRules) for each in scenario.adversaries):
         return
     traffic = driver.transport.tampering = CarriedTraffic(driver.transport)
-    if plane is not None and attacks_on_batches(scenario):
+    if agent_model is not None and attacks_on_batches(scenario):
         for at_ns in turning_points(scenario):
-            driver.env.at(at_ns, traffic.change_links, plane)
-        driver.env.at(GRID_NS, traffic.follow_steps, plane)
+            driver.env.at(at_ns, traffic.change_links, agent_model)
+        driver.env.at(GRID_NS, traffic.follow_steps, agent_model)
 
 
 class CarriedTraffic:
@@ -107,17 +107,17 @@ class CarriedTraffic:
         if node.up and node.life == life:
             self._transport.outbound.fan_out(node, sent, [to], self._queue.now_ns)
 
-    def follow_steps(self, plane: PlaneFaults) -> None:
+    def follow_steps(self, agent_model: AgentModelFaults) -> None:
         """Bring the agents' links up to date after each time step, as roles and phases change."""
-        self.change_links(plane)
-        self._queue.at(self._queue.now_ns + GRID_NS, self.follow_steps, plane)
+        self.change_links(agent_model)
+        self._queue.at(self._queue.now_ns + GRID_NS, self.follow_steps, agent_model)
 
-    def change_links(self, plane: PlaneFaults) -> None:
+    def change_links(self, agent_model: AgentModelFaults) -> None:
         """Give the attackers' links in the agent model the effect of their rules for batches."""
         rules = self.link_rules(BATCH)
-        if rules != plane.attackers_rules:
-            plane.attackers_rules = rules
-            plane.rules_changed(self._queue.now_ns)
+        if rules != agent_model.attackers_rules:
+            agent_model.attackers_rules = rules
+            agent_model.rules_changed(self._queue.now_ns)
 
     def link_rules(self, kind: str) -> list[LinkRule]:
         """Return what attackers do to one kind of traffic now, as rules for their links."""

@@ -11,7 +11,7 @@ from sim.attacks.on_agents import AgentAttack, AgentContext
 from sim.attacks.triggers import Trigger, trigger_of
 from sim.engine.agents.parameters import registration_bytes
 from sim.engine.faults.injector import attack_row
-from sim.engine.faults.on_plane import PlaneFaults
+from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.faults.resolve import attack_key
 from sim.engine.genesis import Census
 from sim.engine.validators.driver import Driver
@@ -76,14 +76,14 @@ class AgentAttackSchedule:
     def __init__(
         self,
         attacks: tuple[TimedAgentAttack, ...],
-        plane: PlaneFaults,
+        agent_model: AgentModelFaults,
         driver: Driver,
         recorder: Sink,
         monitors: Monitors,
     ) -> None:
         self._env = driver.env
         self._attacks = attacks
-        self._plane = plane
+        self._agent_model = agent_model
         self._nodes = driver.nodes
         self._cores = [node.validator for node in driver.nodes]
         """The original cores. Faults and attacks later replace them in the nodes with wrappers."""
@@ -130,7 +130,7 @@ class AgentAttackSchedule:
     def _turn(self, rank: int, on: bool) -> None:
         if self._on[rank] != on:
             self._on[rank] = on
-            self._plane.attack(rank, on, self._env.now)
+            self._agent_model.attack(rank, on, self._env.now)
             timed = self._attacks[rank]
             event = "begin" if on else "end"
             attack_row(self._recorder, timed, event, self._env.now, target=timed.attack.strikes)

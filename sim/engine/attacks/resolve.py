@@ -26,7 +26,7 @@ from sim.world.chance import Chance
 from sim.world.network.links import FOREVER_NS
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 
 def validator_attacks(
@@ -63,7 +63,7 @@ def attach(
     recorder: Sink,
     monitors: Monitors,
     census: Census,
-    plane: AgentPlane | None = None,
+    agent_model: AgentModel | None = None,
 ) -> None:
     """Wrap Byzantine validators in their attacks, and schedule the attacks' starts and ends."""
     cores = {node: driver.nodes[node].validator for node in attacks}
@@ -76,7 +76,7 @@ def attach(
             if timed.place not in joined:
                 joined[timed.place] = None
                 members = {member: cores[member] for member in cores if timed in attacks[member]}
-                timed.attack.join(_coalition(scenario, timed, members, driver, census, plane))
+                timed.attack.join(_coalition(scenario, timed, members, driver, census, agent_model))
                 timed.strikes.listeners.append(partial(_record, scenario, recorder, timed))
             driver.env.at(timed.start_ns, _begin, (driver, node))
             if timed.end_ns <= scenario.duration_ns:
@@ -111,7 +111,7 @@ def _coalition(
     cores: dict[int, Any],
     driver: Driver,
     census: Census,
-    plane: AgentPlane | None,
+    agent_model: AgentModel | None,
 ) -> Coalition:
     """Return the coalition of an attack, with the attackers' state machines and signing keys."""
 
@@ -132,7 +132,7 @@ def _coalition(
         sign=driver.signatures.sign,
         sign_operation=driver.signatures.sign_operation,
         running=None if timed.version is None else timed.version.running,
-        transactions=None if plane is None else plane.transactions,
+        transactions=None if agent_model is None else agent_model.transactions,
         weights=census.weights,
         timer_ns=scenario.consensus.timer_base_ns,
     )

@@ -9,7 +9,7 @@ from simpy.events import URGENT
 from sim.attacks.twins import Twins
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.events.loop import Loop
-from sim.engine.faults.on_plane import PlaneFaults
+from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.faults.resolve import attack_key
 from sim.world.agents.kinds import GRID_NS
 from sim.world.network.links import LinkRules
@@ -36,12 +36,12 @@ class TwinsCut:
     """
 
     def __init__(
-        self, timed: TimedAttack, links: LinkRules, plane: PlaneFaults | None, env: Loop
+        self, timed: TimedAttack, links: LinkRules, agent_model: AgentModelFaults | None, env: Loop
     ) -> None:
         self._cause = attack_key(timed.place)
         self._strikes = timed.strikes
         self._links = links
-        self._plane = plane
+        self._agent_model = agent_model
         self._env = env
         self._is_cut = False
 
@@ -55,6 +55,6 @@ class TwinsCut:
             return
         self._is_cut = not self._is_cut
         self._links.suspend(self._cause, on=not self._is_cut)
-        if self._plane is not None:
+        if self._agent_model is not None:
             boundary_ns = (self._env.now // GRID_NS + 1) * GRID_NS
-            self._env.at(boundary_ns, self._plane.rules_changed, boundary_ns, URGENT)
+            self._env.at(boundary_ns, self._agent_model.rules_changed, boundary_ns, URGENT)

@@ -26,7 +26,7 @@ from sim.settings.selection import AnyEnd
 from sim.world.payload import Payload
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 
 def weight_ppm(epoch: EpochParameters, validators: Iterable[int]) -> int:
@@ -63,12 +63,12 @@ class Victims:
         self,
         resolved: ResolvedScenario,
         chain: ChainRows,
-        plane: AgentPlane | None,
+        agent_model: AgentModel | None,
         payload: Payload,
     ) -> None:
         self._resolved = resolved
         self._chain = chain
-        self._plane = plane
+        self._agent_model = agent_model
         self._validators = _named_victims(resolved)
         censors = [each for each in resolved.scenario.adversaries if isinstance(each, Censor)]
         self._agents = {who for each in censors if each.agents for who in each.agents.ids}
@@ -78,7 +78,7 @@ class Victims:
         if any(isinstance(each, MessageRules) for each in resolved.scenario.adversaries):
             attackers = resolved.validator_attacks
             self.waits = HonestWaits(
-                attackers, chain, payload, plane, resolved.scenario.deadline_ns
+                attackers, chain, payload, agent_model, resolved.scenario.deadline_ns
             )
         if self._agents:
             # The agent model forgets who sent a transaction as soon as it learns of the commit.
@@ -86,8 +86,8 @@ class Victims:
 
     def _sent_ns(self, refs: Iterable[PayloadRef]) -> list[int]:
         """Return when the victims sent their transactions in these uncommitted batches."""
-        assert self._plane is not None
-        found = (each for ref in refs for each in self._plane.transactions(ref))
+        assert self._agent_model is not None
+        found = (each for ref in refs for each in self._agent_model.transactions(ref))
         return [sent_ns for agent, sent_ns in found if agent in self._agents]
 
     def _count(self, block: Block, now_ns: int) -> None:
@@ -119,8 +119,10 @@ class Victims:
             found["victim_operation_wait_ns"] = self._operation_wait_ns(now_ns, operations)
         if self.waits is not None:
             found["mean_honest_wait_ns"] = self.waits.mean_ns(now_ns)
-        if self._agents and self._plane is not None:
-            waits_ns = [now_ns - sent_ns for sent_ns in self._sent_ns(self._plane.uncommitted())]
+        if self._agents and self._agent_model is not None:
+            waits_ns = [
+                now_ns - sent_ns for sent_ns in self._sent_ns(self._agent_model.uncommitted())
+            ]
             found["victim_transactions_committed"] = self._committed
             ended_ns = [self._longest_ns] if self._committed else []
             found["victim_transaction_wait_ns"] = _longest(ended_ns, waits_ns)

@@ -15,7 +15,7 @@ from sim.protocol.types import Block, PayloadRef
 from sim.world.payload import Payload
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 
 class HonestWaits:
@@ -26,12 +26,12 @@ class HonestWaits:
         attackers: Container[int],
         chain: ChainRows,
         payload: Payload,
-        plane: AgentPlane | None,
+        agent_model: AgentModel | None,
         deadline_ns: int,
     ) -> None:
         self._attackers = attackers
         self._payload = payload
-        self._plane = plane
+        self._agent_model = agent_model
         self._deadline_ns = deadline_ns
         self._ended: dict[int, int] = {}
         """By gateway, the end of the transactions that are counted. A DAG may repeat a batch."""
@@ -47,8 +47,8 @@ class HonestWaits:
 
     def _submissions(self, ref: PayloadRef) -> Iterator[tuple[int, int]]:
         """Yield when the transactions of an uncommitted batch were submitted, and how many."""
-        if self._plane is not None:
-            yield from ((sent_ns, 1) for _, sent_ns in self._plane.transactions(ref))
+        if self._agent_model is not None:
+            yield from ((sent_ns, 1) for _, sent_ns in self._agent_model.transactions(ref))
         elif isinstance(self._payload, ClientPayload):
             yield self._payload.submitted_ns(ref), ref.tx_count
 
@@ -67,8 +67,8 @@ class HonestWaits:
 
     def _open(self) -> Iterator[tuple[int, int]]:
         """Yield when the transactions that still wait were submitted, and how many."""
-        if self._plane is not None:
-            for ref in self._plane.uncommitted():
+        if self._agent_model is not None:
+            for ref in self._agent_model.uncommitted():
                 if ref.gateway not in self._attackers:
                     yield from self._submissions(ref)
         elif isinstance(self._payload, ClientPayload):

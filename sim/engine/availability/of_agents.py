@@ -6,34 +6,34 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from sim.engine.availability.quorum_store import QuorumStore
-from sim.engine.clients.payload import PlanePayload
+from sim.engine.clients.payload import AgentPayload
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
 from sim.world.chance import I64
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 
-class CertifiedPlanePayload:
+class CertifiedAgentPayload:
     """A `Payload` for the validators, and the `BatchStore` of its own certificates.
 
-    `horizon` is that of `PlanePayload`.
+    `horizon` is that of `AgentPayload`.
     """
 
     def __init__(
         self,
-        plane: AgentPlane,
+        agent_model: AgentModel,
         horizon: Callable[[int], int],
         resolved: ResolvedScenario,
         epoch_of: Callable[[int], EpochParameters | None],
     ) -> None:
-        self._plane = plane
+        self._agent_model = agent_model
         self._horizon = horizon
         self._resolved = resolved
         self._epoch_of = epoch_of
-        self._commits = PlanePayload(plane, horizon, None)
+        self._commits = AgentPayload(agent_model, horizon, None)
         self._taken = [0] * len(resolved.nodes)
         """By gateway: `take_closed` has returned the transactions below this number."""
         self._certified: QuorumStore
@@ -59,18 +59,18 @@ class CertifiedPlanePayload:
         self._commits.commit(block, now_ns)
 
     def take_closed(self, now_ns: int) -> list[PayloadRef]:
-        self._plane.advance(now_ns, self._horizon(now_ns))
+        self._agent_model.advance(now_ns, self._horizon(now_ns))
         taken = self._taken
-        refs = [ref for ref in self._plane.uncommitted() if ref.first >= taken[ref.gateway]]
+        refs = [ref for ref in self._agent_model.uncommitted() if ref.first >= taken[ref.gateway]]
         for ref in refs:
             taken[ref.gateway] = ref.last + 1
         return refs
 
     def held_ns(self, refs: Sequence[PayloadRef]) -> I64:
-        return self._plane.held_ns(refs)
+        return self._agent_model.held_ns(refs)
 
     def fetch(self, refs: Sequence[PayloadRef], validators: I64, signers: I64) -> None:
-        self._plane.fetch(refs, validators, signers)
+        self._agent_model.fetch(refs, validators, signers)
 
     def batch_backlog_ns(self, validator: int) -> int:
-        return self._plane.batch_backlog_ns(validator)
+        return self._agent_model.batch_backlog_ns(validator)

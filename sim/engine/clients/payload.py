@@ -13,14 +13,14 @@ from sim.protocol.types import Block, PayloadRef
 from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 _EVEN_TIMEOUTS = 10
 """A voter pulls overdue batches so many times at even intervals, and then whenever its wait has
 doubled."""
 
 
-class PlanePayload:
+class AgentPayload:
     """Supplies validators with references to the agents' transaction batches.
 
     `horizon(now_ns)` returns the time before which no fault affects the agent model, so that the
@@ -29,9 +29,9 @@ class PlanePayload:
     """
 
     def __init__(
-        self, plane: AgentPlane, horizon: Callable[[int], int], pull_after_ns: int | None
+        self, agent_model: AgentModel, horizon: Callable[[int], int], pull_after_ns: int | None
     ) -> None:
-        self._plane = plane
+        self._agent_model = agent_model
         self._horizon = horizon
         self._pull_after_ns = pull_after_ns
         self._waits: dict[tuple[int, tuple[PayloadRef, ...]], tuple[int, int]] = {}
@@ -45,12 +45,12 @@ class PlanePayload:
         """By gateway: the transactions below this number are committed."""
 
     def _advance(self, now_ns: int) -> None:
-        if self._plane.now_ns < now_ns:
-            self._plane.advance(now_ns, self._horizon(now_ns))
+        if self._agent_model.now_ns < now_ns:
+            self._agent_model.advance(now_ns, self._horizon(now_ns))
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         self._advance(now_ns)
-        fresh = self._plane.new_refs(validator, now_ns)
+        fresh = self._agent_model.new_refs(validator, now_ns)
         again = self._returned.pop(validator, None)
         return fresh if again is None else (*again, *fresh)
 
@@ -66,9 +66,9 @@ class PlanePayload:
             return held
         overdue = self._timed_out(validator, refs, now_ns)
         if overdue or held == NEVER:
-            self._plane.pull(validator, refs, overdue)
+            self._agent_model.pull(validator, refs, overdue)
         # The rest arrives after the time up to which the agent model has run.
-        return self._plane.now_ns + 1
+        return self._agent_model.now_ns + 1
 
     def _timed_out(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         """Return the number of the timeout of a voter's wait that is due, or 0 if none is."""
@@ -77,9 +77,9 @@ class PlanePayload:
         since_ns, timeouts = self._waits.setdefault((validator, refs), (now_ns, 0))
         # A pull leaves no earlier than the time up to which the agent model has run.
         intervals = min(timeouts + 1, _EVEN_TIMEOUTS) << max(0, timeouts + 1 - _EVEN_TIMEOUTS)
-        if self._plane.now_ns - since_ns < self._pull_after_ns * intervals:
+        if self._agent_model.now_ns - since_ns < self._pull_after_ns * intervals:
             return 0
-        if self._plane.batch_backlog_ns(validator) >= GRID_NS:
+        if self._agent_model.batch_backlog_ns(validator) >= GRID_NS:
             # Its own queues are the cause, and further copies would keep them full for ever.
             return 0
         self._waits[validator, refs] = (since_ns, timeouts + 1)
@@ -90,13 +90,13 @@ class PlanePayload:
 
         Returns None if an attacker forged some of them, since no validator will ever hold those.
         """
-        if self._plane.now_ns != self._solved_ns:
-            self._solved_ns = self._plane.now_ns
+        if self._agent_model.now_ns != self._solved_ns:
+            self._solved_ns = self._agent_model.now_ns
             self._held.clear()
         found = self._held.get(id(refs))
         if found is None or found[0] is not refs:
-            made = len(self._plane.made(refs)) == len(refs)
-            found = (refs, self._plane.held_by_all(refs).tolist() if made else None)
+            made = len(self._agent_model.made(refs)) == len(refs)
+            found = (refs, self._agent_model.held_by_all(refs).tolist() if made else None)
             self._held[id(refs)] = found
         return found[1]
 
@@ -105,7 +105,7 @@ class PlanePayload:
         return now_ns
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        self._returned.setdefault(validator, []).extend(self._plane.made(refs))
+        self._returned.setdefault(validator, []).extend(self._agent_model.made(refs))
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Mark a block's transactions as committed, except those that a rival block committed.
@@ -115,8 +115,8 @@ class PlanePayload:
         """
         ended = self._ended
         new = [ref for ref in block.payload if ref.first >= ended.get(ref.gateway, 0)]
-        refs = self._plane.made(tuple(new))
+        refs = self._agent_model.made(tuple(new))
         if refs:
             ended.update((ref.gateway, ref.last + 1) for ref in refs)
             self._advance(now_ns)
-            self._plane.commit(refs, now_ns)
+            self._agent_model.commit(refs, now_ns)

@@ -23,17 +23,21 @@ from sim.world.cloud.settings import Tunnels
 from sim.world.cloud.tunnels import LANE, STATION_PREFIX, end_of, tunnels_between
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 
 class TunnelTraffic:
-    """The tunnels of one replicate. `plane` is its agent model, or None if it has no agents."""
+    """The tunnels of one replicate. `agent_model` is None if it has no agents."""
 
     def __init__(
-        self, tunnels: Tunnels, resolved: ResolvedScenario, plane: AgentPlane | None, rows: Sink
+        self,
+        tunnels: Tunnels,
+        resolved: ResolvedScenario,
+        agent_model: AgentModel | None,
+        rows: Sink,
     ) -> None:
         self._env = resolved.env
-        self._plane = plane
+        self._agent_model = agent_model
         self._rows = rows
         regions = resolved.tables.regions
         self._tunnels = tunnels_between(tunnels, regions)
@@ -63,17 +67,17 @@ class TunnelTraffic:
         for tunnel in self._tunnels:
             for source, target in tunnel.pairs:
                 waits_ns[source][target] = tunnel.backlog_ns
-        if self._plane is not None and waits_ns != self._waits_ns:
-            self._plane.apply(TunnelWaits(tuple(map(tuple, waits_ns))))
+        if self._agent_model is not None and waits_ns != self._waits_ns:
+            self._agent_model.apply(TunnelWaits(tuple(map(tuple, waits_ns))))
         self._waits_ns = waits_ns
         self._env.at(now_ns + GRID_NS, self._boundary, now_ns + GRID_NS, URGENT)
 
     def _carry(self, now_ns: int) -> None:
         """Pass the bytes of the time step that ends now through the tunnels."""
         entered = np.zeros_like(self._agents_bytes)
-        if self._plane is not None:
-            self._plane.advance(now_ns)
-            sent = self._plane.bytes_between_regions()
+        if self._agent_model is not None:
+            self._agent_model.advance(now_ns)
+            sent = self._agent_model.bytes_between_regions()
             entered = sent - self._agents_bytes
             self._agents_bytes = sent
         for pair, size_bytes in self._entering.pop(self._carried_ns // GRID_NS, Counter()).items():

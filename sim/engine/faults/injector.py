@@ -16,7 +16,7 @@ from simpy.events import URGENT
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.clouds.services import CloudServices
 from sim.engine.events.loop import Loop
-from sim.engine.faults.on_plane import PlaneFaults
+from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.transport.node import Node
 from sim.engine.validators.driver import Driver
 from sim.engine.validators.impairment import ImpairedValidator
@@ -83,7 +83,7 @@ class FaultInjector:
         *,
         driver: Driver,
         chance: Chance,
-        plane: PlaneFaults | None,
+        agent_faults: AgentModelFaults | None,
         revive: Callable[[Node, bool], None],
         record: Callable[[Injection, str], None],
         healed: Callable[[int], None],
@@ -93,7 +93,7 @@ class FaultInjector:
         self.nodes = driver.nodes
         self._driver = driver
         self._chance = chance
-        self._plane = plane
+        self._agent_faults = agent_faults
         self._revive = revive
         self._record = record
         self._healed = healed
@@ -156,8 +156,8 @@ class FaultInjector:
         self.clouds.struck(injection, self.env.now, begins=begins)
         injection.fault.switch(self, injection, on=begins)
         change = injection.changes[0 if begins else 1]
-        if change is not None and self._plane is not None:
-            self._plane.apply(change, self.env.now)
+        if change is not None and self._agent_faults is not None:
+            self._agent_faults.apply(change, self.env.now)
         if not begins:
             self._healed(self.env.now)
         if self.told is not None:
@@ -203,15 +203,15 @@ class FaultInjector:
         victim.downlink.clear("receiver_down")
         if isinstance(self._driver.payload, ClientPayload):
             self._driver.payload.crashed(victim)
-        if self._plane is not None:
-            self._plane.apply(NodeDown(node), now)
+        if self._agent_faults is not None:
+            self._agent_faults.apply(NodeDown(node), now)
 
     def start(self, node: int, *, amnesia: bool) -> None:
         """Start a validator. With `amnesia` it has lost its state, and may contradict itself."""
         victim = self.nodes[node]
         victim.up = True
-        if self._plane is not None:
-            self._plane.apply(NodeUp(node), self.env.now)
+        if self._agent_faults is not None:
+            self._agent_faults.apply(NodeUp(node), self.env.now)
         self._revive(victim, amnesia)
 
     def replace(self, node: int, core: Validator) -> None:
@@ -243,16 +243,16 @@ class FaultInjector:
                 link.review_limits()
 
     def _slow_gateway(self, node: int) -> None:
-        if self._plane is None:
+        if self._agent_faults is None:
             return
         change = ServiceRate(
             node=node,
             service_ppm=max(self._slow[node], default=PPM),
             links_ppm=PPM * PPM // min(self._throttled[node], default=PPM),
         )
-        self._plane.apply(change, self.env.now)
-        if self._plane.lending is not None:
-            self._plane.lending.renew()
+        self._agent_faults.apply(change, self.env.now)
+        if self._agent_faults.lending is not None:
+            self._agent_faults.lending.renew()
 
     def skew(self, node: int, step_ns: int, rate_ppm: int, *, on: bool) -> None:
         now = self.env.now

@@ -20,17 +20,17 @@ from sim.world.agents.changes import LinkRates
 from sim.world.agents.kinds import GRID_NS
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 _STEPS_PER_S = SECOND_NS // GRID_NS
 
 
 class Lending:
-    """Sets the rates of all lanes. `plane` is the agent model, which simulates its own lanes."""
+    """Sets the rates of all lanes. The agent model simulates its own lanes."""
 
-    def __init__(self, env: Loop, plane: AgentPlane | None, nodes: list[Node]) -> None:
+    def __init__(self, env: Loop, agent_model: AgentModel | None, nodes: list[Node]) -> None:
         self._env = env
-        self._plane = plane
+        self._agent_model = agent_model
         self._links = [[node.links[way] for node in nodes] for way in range(2)]
         self._reserved = [[link.agents.bits_per_s for link in way] for way in self._links]
         """The rates with which the agent model was built."""
@@ -39,9 +39,9 @@ class Lending:
 
     def _boundary(self, now_ns: int) -> None:
         agents_bits = [[0] * len(way) for way in self._links]
-        if self._plane is not None:
-            self._plane.advance(now_ns)
-            agents_bits = self._plane.take_use().tolist()
+        if self._agent_model is not None:
+            self._agent_model.advance(now_ns)
+            agents_bits = self._agent_model.take_use().tolist()
         for way, links in enumerate(self._links):
             for node, link in enumerate(links):
                 before = self._passed_bytes[way][node]
@@ -55,7 +55,7 @@ class Lending:
 
     def renew(self) -> None:
         """Give the agent model, which must be at the present time, its rates."""
-        if self._plane is None:
+        if self._agent_model is None:
             return
         up, down = (
             tuple(
@@ -65,4 +65,4 @@ class Lending:
             )
             for links, own in zip(self._links, self._reserved, strict=True)
         )
-        self._plane.apply(LinkRates(uplink_ppm=up, downlink_ppm=down))
+        self._agent_model.apply(LinkRates(uplink_ppm=up, downlink_ppm=down))

@@ -25,7 +25,7 @@ from sim.world.chance import I64
 from sim.world.payload import Payload
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 _SMALL_SHARE = 0.1
 """Clients that never take this share of a link are not followed step by step."""
@@ -34,21 +34,21 @@ _SMALL_SHARE = 0.1
 class AgentUsers:
     """The agents' traffic with their gateways, and the gateways' servers."""
 
-    def __init__(self, plane: AgentPlane, nodes: list[Node], workers: list[int]) -> None:
-        self._plane = plane
+    def __init__(self, agent_model: AgentModel, nodes: list[Node], workers: list[int]) -> None:
+        self._agent_model = agent_model
         self._nodes = nodes
         self._workers = np.array(workers, np.int64)
         self._between = np.zeros((CORES, len(nodes)), np.int64)
         self._spread = Spread()
 
     def take_step(self, now_ns: int) -> tuple[I64, bool]:
-        self._plane.advance(now_ns)
-        step = self._plane.take_gateway_work()
+        self._agent_model.advance(now_ns)
+        step = self._agent_model.take_gateway_work()
         self._between += step.between
         return step.own, step.is_large
 
     def take_reserved(self, span_ns: int, is_up: Sequence[bool]) -> I64:
-        totals = self._plane.copy_work()
+        totals = self._agent_model.copy_work()
         totals[:CORES] += self._between
         most = np.array([*(self._lane_bytes(way, span_ns) for way in range(CORES))])
         return self._spread.take(totals, np.vstack((most, self._workers * span_ns)), is_up)
@@ -61,10 +61,10 @@ class AgentUsers:
         return lane_bytes([link.agents for link in links], span_ns)
 
     def backlog(self, now_ns: int) -> tuple[I64, I64]:
-        return self._plane.held_work()
+        return self._agent_model.held_work()
 
     def release(self, behind: I64, capacity: I64, now_ns: int) -> None:
-        self._plane.apply(MachineBacklogs(behind=behind.tolist(), capacity=capacity.tolist()))
+        self._agent_model.apply(MachineBacklogs(behind=behind.tolist(), capacity=capacity.tolist()))
 
 
 class ClientUsers:
@@ -106,7 +106,7 @@ class ClientUsers:
 
 
 def build_machine_queues(
-    resolved: ResolvedScenario, plane: AgentPlane | None, payload: Payload, rows: RowStream
+    resolved: ResolvedScenario, agent_model: AgentModel | None, payload: Payload, rows: RowStream
 ) -> MachineQueues | None:
     """Return the queues of the machines, or None if the users cannot fill any part of one."""
     scenario = resolved.scenario
@@ -118,9 +118,9 @@ def build_machine_queues(
             cores[node] = 0  # Ingress and egress run elsewhere, so nothing waits for its cores.
     meter = ValidatorMeter(nodes, cores)
     users: Users
-    if plane is not None:
-        plane.meter_gateways(meter.step_capacity())
-        users = AgentUsers(plane, nodes, [own.agent_workers for own in hardware])
+    if agent_model is not None:
+        agent_model.meter_gateways(meter.step_capacity())
+        users = AgentUsers(agent_model, nodes, [own.agent_workers for own in hardware])
     elif isinstance(payload, ClientPayload) and _may_wait(scenario, nodes, any(cores)):
         users = ClientUsers(payload, len(nodes))
     else:

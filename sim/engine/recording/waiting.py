@@ -19,7 +19,7 @@ from sim.world.chance import I64
 from sim.world.payload import Payload
 
 if TYPE_CHECKING:
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 _ORIGINS = ("workload", "attack")
 
@@ -34,9 +34,9 @@ def record_waiting_clients(
         _write(rows, np.array(found), np.array([count for *_, count in parts]), names)
 
 
-def record_waiting_agents(rows: RowStream, plane: AgentPlane, regions: Sequence[str]) -> None:
+def record_waiting_agents(rows: RowStream, agent_model: AgentModel, regions: Sequence[str]) -> None:
     """Write the agents' waiting requests. `regions` are the names of the network's regions."""
-    found = plane.waiting()
+    found = agent_model.waiting()
     _write(rows, found, np.ones(len(found), np.int64), regions)
 
 

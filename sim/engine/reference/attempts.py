@@ -18,7 +18,7 @@ from sim.world.agents.tables import RETRIED
 from sim.world.chance import mix
 
 if TYPE_CHECKING:
-    from sim.engine.reference.plane import Reference
+    from sim.engine.reference.model import Reference
 
 Steps = Generator[simpy.Event, Any, None]
 
@@ -26,10 +26,10 @@ Steps = Generator[simpy.Event, Any, None]
 class AttemptsReference:
     """Runs each attempt as a process, and decides which further attempts are made."""
 
-    def __init__(self, plane: Reference) -> None:
-        self.plane = plane
-        self.env = plane.env
-        self.rules = plane.p.retries
+    def __init__(self, model: Reference) -> None:
+        self.model = model
+        self.env = model.env
+        self.rules = model.p.retries
         self.under_way: dict[Message, None] = {}
         """The attempts that have been sent and have not ended."""
         self.lost: list[tuple[Message, int]] = []
@@ -39,7 +39,7 @@ class AttemptsReference:
 
     def begin(self, m: Message) -> None:
         """Count a new request, and send its first attempt."""
-        self.plane.ledgers.offer(m, self.env.now)
+        self.model.ledgers.offer(m, self.env.now)
         if self.rules.budget is not None:
             self.earned_ppm[m.source] += self.rules.budget.ratio_ppm
         self.env.process(self.run(m))
@@ -47,10 +47,10 @@ class AttemptsReference:
     def run(self, m: Message) -> Steps:
         """Send an attempt, and follow it to its end."""
         m.sent_ns = self.env.now
-        m.lease_ns = int(self.plane.people.lease_until_ns[m.source])
+        m.lease_ns = int(self.model.people.lease_until_ns[m.source])
         self.under_way[m] = None
         try:
-            yield from self.plane.attempt(m)
+            yield from self.model.attempt(m)
         except Lost as loss:
             self._lose(m, loss.reason)
         del self.under_way[m]
@@ -61,7 +61,7 @@ class AttemptsReference:
         if request.attempts == 0 and request.is_open:
             assert request.first is not None
             dropped = replace(request.first, attempt=request.latest)
-            self.plane.finish(dropped, kinds.WITHDRAWN if dropped.refuge >= 0 else request.reason)
+            self.model.finish(dropped, kinds.WITHDRAWN if dropped.refuge >= 0 else request.reason)
 
     # -- losses -------------------------------------------------------------------------------
 
@@ -98,12 +98,12 @@ class AttemptsReference:
             else:
                 is_awaited = self._awaits_answer(m)
             if is_awaited and self._pay(m):
-                self.plane.ledgers.note("resubmitted" if m.is_acknowledged else "overlapped")
+                self.model.ledgers.note("resubmitted" if m.is_acknowledged else "overlapped")
                 if m.is_acknowledged:
                     request.answered_ns = kinds.NEVER
                 self._retry(m, kinds.TIMED_OUT, due_ns + GRID_NS)
         if self.rules.deadline_propagation:
-            for station in (*self.plane.stations.ingress, *self.plane.stations.egress):
+            for station in (*self.model.stations.ingress, *self.model.stations.egress):
                 station.drop_abandoned()
 
     def _unanswered(self, boundary_ns: int) -> list[tuple[int, Message]]:
@@ -119,7 +119,7 @@ class AttemptsReference:
     def _uncommitted(self, boundary_ns: int) -> list[tuple[int, Message]]:
         """Return the transactions whose commits became overdue in the last step, with the times."""
         expired = []
-        for batch in self.plane.payload.batches:
+        for batch in self.model.payload.batches:
             due_ns = batch.closed_ns + (self.rules.commit_timeout_ns or kinds.NEVER)
             if batch.committed_ns == kinds.NEVER and boundary_ns - GRID_NS < due_ns <= boundary_ns:
                 expired += [(due_ns, m) for m, _ in batch.members]
@@ -131,7 +131,7 @@ class AttemptsReference:
         wait_ns = rules.timeout_ns
         for _ in range(m.attempt):
             wait_ns = min(wait_ns * rules.backoff_micro // PPM, rules.max_ns)
-        bits = mix(self.plane.keys["retry"], m.ident, m.attempt)
+        bits = mix(self.model.keys["retry"], m.ident, m.attempt)
         jitter_ns = bits % rules.jitter_ns if rules.jitter_ns else 0
         return m.sent_ns + min(wait_ns, rules.max_ns) + jitter_ns
 
@@ -151,14 +151,14 @@ class AttemptsReference:
         if self.rules.budget is None:
             return True
         if self.spent_ppm[m.source] + PPM > self.rules.budget.burst * PPM:
-            self.plane.ledgers.note("over_budget")
+            self.model.ledgers.note("over_budget")
             return False
         self.spent_ppm[m.source] += PPM
         return True
 
     def _retry(self, m: Message, reason: int, due_ns: int) -> None:
         request = m.request
-        self.plane.ledgers.count(m, self.env.now, RETRIED, reason)
+        self.model.ledgers.count(m, self.env.now, RETRIED, reason)
         request.latest += 1
         request.attempts += 1
         retry = replace(
@@ -169,9 +169,9 @@ class AttemptsReference:
     def _later(self, m: Message, due_ns: int) -> Steps:
         yield self.env.timeout(due_ns - self.env.now)
         if self._is_answered(m.request):
-            self.plane.ledgers.note("retry_cancelled")
+            self.model.ledgers.note("retry_cancelled")
             self._lose(m, kinds.TIMED_OUT)
-        elif self.plane.online(m.source):
+        elif self.model.online(m.source):
             yield from self.run(m)
         else:
             self._lose(m, kinds.SENDER_OFFLINE)

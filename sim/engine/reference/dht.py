@@ -18,7 +18,7 @@ from sim.world.routing.parameters import FOUND, ITERATIVE, OUTCOMES
 from sim.world.routing.paths import Lookup, Paths
 
 if TYPE_CHECKING:
-    from sim.engine.reference.plane import Reference
+    from sim.engine.reference.model import Reference
 
 Steps = Generator[simpy.Event, Any, None]
 
@@ -26,16 +26,16 @@ Steps = Generator[simpy.Event, Any, None]
 class DhtReference:
     """The nodes of the DHT, and the lookups among them."""
 
-    def __init__(self, plane: Reference) -> None:
-        self.plane = plane
-        self.p = plane.p
-        self.env = plane.env
-        dht = plane.p.dht
+    def __init__(self, model: Reference) -> None:
+        self.model = model
+        self.p = model.p
+        self.env = model.env
+        dht = model.p.dht
         assert dht is not None
         self.iterative = dht.routing.style == ITERATIVE
         self.request_bytes = dht.routing.rpc_bytes
         self.gateways_route = dht.nodes == DHT_GATEWAYS
-        self.nodes = DhtNodes(plane.p, plane.network, plane.people, plane.keys, plane.chance)
+        self.nodes = DhtNodes(model.p, model.network, model.people, model.keys, model.chance)
         self.paths = Paths(self.nodes.bundle)
 
     def attack(self, on: Collection[int]) -> None:
@@ -45,43 +45,43 @@ class DhtReference:
 
     def find(self, query: Query, gateway: int) -> Steps:
         """Look up the host for a query, and carry the query there."""
-        plane = self.plane
+        model = self.model
         region = self.p.node_region
         found = self._look_up(query, gateway)
         host = found.host if found.outcome == FOUND else -1
         pair = (region[gateway], region[host if host >= 0 else gateway])
         counts = (found.depth, found.rounds, found.rpcs, found.messages, found.bytes)
         sums = (*counts, found.crossings, found.timeouts)
-        plane.ledgers.lookup(query, self.env.now, found.outcome, pair, sums)
-        plane.ledgers.note(f"dht_{OUTCOMES[found.outcome]}")
-        plane.ledgers.note("dht_far" if found.depth > 1 else "dht_near")
+        model.ledgers.lookup(query, self.env.now, found.outcome, pair, sums)
+        model.ledgers.note(f"dht_{OUTCOMES[found.outcome]}")
+        model.ledgers.note("dht_far" if found.depth > 1 else "dht_near")
         if self.gateways_route:
             self._count_on_links(query, found, gateway, host)
         if host < 0:
-            plane.ledgers.note("dht_failed")
+            model.ledgers.note("dht_failed")
             yield self.env.timeout(found.delay_ns)
             raise Lost(kinds.LOOKUP_FAILED)
         query.host = host
         takes_ns = found.delay_ns
         if host != gateway:
             place = (query.ident, query.attempt)
-            bits = mix(plane.keys["query_loss"], *place)
-            reason = plane.links.verdict(gateway, host, bits)
+            bits = mix(model.keys["query_loss"], *place)
+            reason = model.links.verdict(gateway, host, bits)
             if reason is not None:
                 raise Lost(reason)
             if self.iterative and query.kind in WRITING:
-                bits = mix(plane.keys["query_delay"], *place)
-                takes_ns = found.back_ns + plane.links.delay_ns(gateway, host, bits)
+                bits = mix(model.keys["query_delay"], *place)
+                takes_ns = found.back_ns + model.links.delay_ns(gateway, host, bits)
         yield self.env.timeout(takes_ns)
 
     def _count_on_links(self, query: Query, found: Lookup, gateway: int, host: int) -> None:
         """Count a lookup's bytes on the links. One drawn gateway stands for all on its way."""
         bundle = self.nodes.bundle
-        member = mix(self.plane.keys["query_loss"], query.ident, query.attempt) % len(
+        member = mix(self.model.keys["query_loss"], query.ident, query.attempt) % len(
             bundle.node_of
         )
         other = int(bundle.node["host"][bundle.node_of[member]])
-        if self.plane.down[other]:
+        if self.model.down[other]:
             other = gateway
         asked = min(found.bytes, self.request_bytes * (found.rpcs if self.iterative else 1))
         rest = found.bytes - asked
@@ -91,8 +91,8 @@ class DhtReference:
             hops = [(gateway, other if host < 0 else host, asked), (other, other, rest)]
         for sender, receiver, size in hops:
             if size:
-                self.plane.ledgers.machine(self.env.now, sender, SENT_BYTES, size)
-                self.plane.ledgers.machine(self.env.now, receiver, RECEIVED_BYTES, size)
+                self.model.ledgers.machine(self.env.now, sender, SENT_BYTES, size)
+                self.model.ledgers.machine(self.env.now, receiver, RECEIVED_BYTES, size)
 
     def _look_up(self, query: Query, gateway: int) -> Lookup:
         nodes = self.nodes
@@ -106,7 +106,7 @@ class DhtReference:
             home = -1
         else:
             key = paths.agent_key(query.key)
-            home = int(nodes.askers.home_region[int(self.plane.people.region[query.key])])
+            home = int(nodes.askers.home_region[int(self.model.people.region[query.key])])
         return paths.route(source, key, home, now, query.ident, query.attempt)
 
     def look(self, boundary_ns: int) -> None:
@@ -115,12 +115,12 @@ class DhtReference:
         nodes = self.nodes
         for member, node in enumerate(nodes.bundle.node_of.tolist()):
             if nodes.agents:
-                up = self.plane.online(member)
+                up = self.model.online(member)
             else:
-                up = not self.plane.down[int(rows["host"][node])]
+                up = not self.model.down[int(rows["host"][node])]
             if bool(rows["up"][node]) != up:
                 rows["before_ns"][node] = rows["since_ns"][node]
                 rows["since_ns"][node] = boundary_ns
                 rows["up"][node] = up
                 nodes.bundle.constants["changed"] = 1
-                self.plane.ledgers.note("dht_came" if up else "dht_went")
+                self.model.ledgers.note("dht_came" if up else "dht_went")

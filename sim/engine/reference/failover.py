@@ -17,7 +17,7 @@ from sim.world.agents.settings import Failover
 from sim.world.chance import mix
 
 if TYPE_CHECKING:
-    from sim.engine.reference.plane import Reference
+    from sim.engine.reference.model import Reference
 
 
 @dataclass(slots=True)
@@ -47,11 +47,11 @@ class Failures(NamedTuple):
 class FailoverReference:
     """Counts the agents whom their gateways fail at each step boundary, and runs their searches."""
 
-    def __init__(self, plane: Reference) -> None:
-        self.plane = plane
-        self.p = plane.p
-        self.people = plane.people
-        self.neighbours = plane.registry.neighbours
+    def __init__(self, model: Reference) -> None:
+        self.model = model
+        self.p = model.p
+        self.people = model.people
+        self.neighbours = model.registry.neighbours
         self.searches: dict[int, GatewaySearch] = {}
         self.counts: dict[str, list[tuple[int, int, int]]] = {}
         """For each table, the (region, online, failed) of the last time step."""
@@ -83,45 +83,45 @@ class FailoverReference:
     def watch_commits(self, boundary_ns: int) -> None:
         """Note how long each gateway's oldest batch has waited for its commit."""
         self.commit_waits_ns = [0 for _ in self.nodes]
-        for batch in reversed(self.plane.payload.batches):
+        for batch in reversed(self.model.payload.batches):
             if batch.committed_ns == kinds.NEVER:
                 self.commit_waits_ns[batch.gateway] = boundary_ns - batch.closed_ns
 
     def _is_isolated(self, node: int) -> bool:
         """Return whether a node can exchange messages with no more than half of the weight."""
-        passes = self.plane.links.passes
+        passes = self.model.links.passes
         peers = [n for n in self.nodes if n == node or (passes(node, n) and passes(n, node))]
         return 2 * sum(self.p.weights[peer] for peer in peers) <= sum(self.p.weights)
 
     def _longest_wait_ns(self, node: int) -> int:
-        stations = self.plane.stations
+        stations = self.model.stations
         jobs = (*stations.ingress[node].waiting, *stations.egress[node].waiting)
         since_ns = [job.arrived_ns for job in jobs]
         for gate in range(kinds.GATES):
-            since_ns += [each.since_ns for each in self.plane.gates.waiting.get((gate, node), ())]
-        return self.plane.env.now - min(since_ns, default=self.plane.env.now)
+            since_ns += [each.since_ns for each in self.model.gates.waiting.get((gate, node), ())]
+        return self.model.env.now - min(since_ns, default=self.model.env.now)
 
     def _judge(self, patience_ns: int, commit_ns: int, *, minds_lies: bool) -> Failures:
         """Return the gateways that do not answer within `patience_ns`, and the useless ones."""
         slow = {node for node in self.nodes if self._longest_wait_ns(node) > patience_ns}
         stalled = {node for node in self.nodes if self.commit_waits_ns[node] >= commit_ns}
-        lying = {node for node in self.nodes if minds_lies and self.plane.registry.lies[node]}
+        lying = {node for node in self.nodes if minds_lies and self.model.registry.lies[node]}
         unreachable = self._unreachable()
         for cause, nodes in (("slow", slow), ("stalled", stalled), ("lying", lying)):
             if nodes:
-                self.plane.ledgers.note(f"{cause}_gateway")
+                self.model.ledgers.note(f"{cause}_gateway")
         falls_back = self.p.retries.limit > 0
         return Failures(
             unreachable.silent | slow, unreachable.useless | stalled | lying, falls_back
         )
 
     def _unreachable(self) -> Failures:
-        down = {node for node in self.nodes if self.plane.down[node]}
+        down = {node for node in self.nodes if self.model.down[node]}
         return Failures(down, set(filter(self._is_isolated, self.nodes)), falls_back=True)
 
     def _is_failed(self, agent: int, failures: Failures) -> bool:
         """Return whether an agent is online, and the gateway that it relies on fails it."""
-        return self._would_be_failed(agent, failures) and self.plane.online(agent)
+        return self._would_be_failed(agent, failures) and self.model.online(agent)
 
     def _would_be_failed(self, agent: int, failures: Failures) -> bool:
         gateway = int(self.people.home[agent])
@@ -132,8 +132,8 @@ class FailoverReference:
     def count(self, boundary_ns: int) -> None:
         """Judge the gateways and count the agents for the step that ends now, before any moves."""
         retries = self.p.retries
-        ledgers = self.plane.ledgers
-        liars = sum(map(bool, self.plane.registry.lies))
+        ledgers = self.model.ledgers
+        liars = sum(map(bool, self.model.registry.lies))
         is_outvoted = self.p.directory.reads == "quorum" and 2 * liars < len(self.p.gateways)
         deadline_ns = max(self.p.deadline_ns, GRID_NS)
         too_late = self._judge(deadline_ns, deadline_ns, minds_lies=not is_outvoted)
@@ -154,7 +154,7 @@ class FailoverReference:
             agents = range(first, first + size)
             first = first + size
             if size:
-                online = sum(map(self.plane.online, agents))
+                online = sum(map(self.model.online, agents))
                 counts.append((region, online, sum(self._is_failed(a, failures) for a in agents)))
         if counts != before and any(failed for *_, failed in (*before, *counts)):
             return [(boundary_ns - GRID_NS, *row) for row in counts]
@@ -185,27 +185,27 @@ class FailoverReference:
     def move(self, agent: int, gateway: int) -> None:
         """Make the gateway at which an agent has registered its home, unless that fails it too."""
         people = self.people
-        now_ns = self.plane.env.now
+        now_ns = self.model.env.now
         if self.failed_ns[gateway] == now_ns:
-            self.plane.ledgers.note("move_declined")
+            self.model.ledgers.note("move_declined")
             return
         first_home, first_secondary = self.first_gateways[agent]
         if self.p.failback_ns and gateway == first_home:
             people.secondary[agent] = first_secondary
-            self.plane.ledgers.registry(now_ns, gateway, tables.FAILED_BACK)
+            self.model.ledgers.registry(now_ns, gateway, tables.FAILED_BACK)
         else:
             region = self.p.node_region[gateway]
             left = int(people.home[agent])
-            known_down = self.plane.registry.known_down
+            known_down = self.model.registry.known_down
             people.secondary[agent] = self.neighbours.after(region, gateway, left, known_down)
-            self.plane.ledgers.registry(now_ns, gateway, tables.FAILED_OVER)
+            self.model.ledgers.registry(now_ns, gateway, tables.FAILED_OVER)
         people.home[agent] = gateway
 
     def _wants_back(self, agent: int) -> bool:
         """Return whether an online agent's first home has worked long enough for it to return."""
         home = self.first_gateways[agent][0]
-        worked_ns = self.plane.env.now - self.failed_ns[home]
-        is_away = self.people.home[agent] != home and self.plane.online(agent)
+        worked_ns = self.model.env.now - self.failed_ns[home]
+        is_away = self.people.home[agent] != home and self.model.online(agent)
         return is_away and worked_ns >= (self.p.failback_ns or kinds.NEVER)
 
     def look(self, boundary_ns: int) -> None:
@@ -217,7 +217,7 @@ class FailoverReference:
         for agent in range(self.p.agents):
             if not (self._is_failed(agent, self.unbearable) or self._wants_back(agent)):
                 if agent in self.searches:
-                    self.plane.attempts.release(self.searches.pop(agent).request)
+                    self.model.attempts.release(self.searches.pop(agent).request)
                 continue
             if agent not in self.searches:
                 due_ns = boundary_ns + rules.detection_ns + self._jitter_ns(rules, agent, 2 * step)
@@ -230,7 +230,7 @@ class FailoverReference:
                 search.sent += 1
 
     def _jitter_ns(self, rules: Failover, agent: int, draw: int) -> int:
-        bits = mix(self.plane.keys["failover_wait"], agent, draw)
+        bits = mix(self.model.keys["failover_wait"], agent, draw)
         return bits % rules.jitter_ns if rules.jitter_ns else 0
 
     def _register(self, agent: int, search: GatewaySearch, step: int) -> None:
@@ -241,7 +241,7 @@ class FailoverReference:
         ident = kinds.FAILOVER_ID_BIT | agent << bits | step % (1 << bits)
         size = self.p.registration_bytes
         message = Message(ident, kinds.REGISTRATION, agent, -1, size, search.due_ns)
-        message.refuge = group[mix(self.plane.keys["failover_gateway"], agent, step) % len(group)]
+        message.refuge = group[mix(self.model.keys["failover_gateway"], agent, step) % len(group)]
         if self._wants_back(agent):
             message.refuge = self.first_gateways[agent][0]
         rounds, place = divmod(search.sent, len(groups))
@@ -250,21 +250,21 @@ class FailoverReference:
         message.reason = search.request.reason
         search.request.attempts += 1
         search.ident = search.ident or ident
-        self.plane.address(message)
-        self.plane.env.process(self._send(message, search.ident))
+        self.model.address(message)
+        self.model.env.process(self._send(message, search.ident))
 
     def _send(self, m: Message, first_ident: int) -> Generator[simpy.Event, Any, None]:
         """Send a registration when it is due. Only the first is a new request."""
-        plane = self.plane
+        model = self.model
         request = m.request
-        yield plane.env.timeout(m.created_ns - plane.env.now)
-        if not plane.online(m.source):
-            plane.attempts.release(request)
+        yield model.env.timeout(m.created_ns - model.env.now)
+        if not model.online(m.source):
+            model.attempts.release(request)
             return
         if request.first is None:
-            plane.ledgers.offer(m, plane.env.now)
+            model.ledgers.offer(m, model.env.now)
             request.first = replace(m, ident=first_ident)
         else:
             m.created_ns = request.first.created_ns
-            plane.ledgers.count(m, plane.env.now, tables.RETRIED, m.reason)
-        yield from plane.attempts.run(m)
+            model.ledgers.count(m, model.env.now, tables.RETRIED, m.reason)
+        yield from model.attempts.run(m)

@@ -16,7 +16,7 @@ from sim.world.agents import kinds, tables
 from sim.world.agents.changes import LinkChange
 from sim.world.agents.draws import below, jittered, scaled
 from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB
-from sim.world.agents.parameters import PlaneParameters
+from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.state import CELLS
 from sim.world.agents.tables import Counters, Drained, capped_bucket
 from sim.world.chance import I64, mix
@@ -367,7 +367,7 @@ class OpenBatch:
 class ReferenceLinks:
     """The links between nodes: the network tables, and the changes that faults make."""
 
-    def __init__(self, parameters: PlaneParameters, network: NetworkTables) -> None:
+    def __init__(self, parameters: AgentParameters, network: NetworkTables) -> None:
         self.region = parameters.node_region
         self.median = network.median_ns.tolist()
         self.spread = network.spread_ns.tolist()
@@ -426,7 +426,7 @@ def _machine_sums() -> defaultdict[tuple[int, int], list[int]]:
 class Ledgers:
     """The counts of everything that happened, per second."""
 
-    parameters: PlaneParameters
+    parameters: AgentParameters
     sample_key: int
     traffic: Counter[tuple[int, ...]] = field(default_factory=Counter)
     latency: Counter[tuple[int, ...]] = field(default_factory=Counter)

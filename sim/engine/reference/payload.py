@@ -23,7 +23,7 @@ from sim.world.agents.tables import DELIVERED, DROPPED, OFFERED, PULLED, RESENT,
 from sim.world.chance import I64, mix
 
 if TYPE_CHECKING:
-    from sim.engine.reference.plane import Reference
+    from sim.engine.reference.model import Reference
 
 Steps = Generator[simpy.Event, Any, None]
 
@@ -75,12 +75,12 @@ class Pull(NamedTuple):
 class PayloadReference:
     """All transaction batches of a run."""
 
-    def __init__(self, plane: Reference, priorities: tuple[int, int]) -> None:
-        self.plane = plane
-        self.p = plane.p.dissemination
-        self.env = plane.env
+    def __init__(self, model: Reference, priorities: tuple[int, int]) -> None:
+        self.model = model
+        self.p = model.p.dissemination
+        self.env = model.env
         self.adding, self.timing = priorities
-        self.nodes = len(plane.p.node_region)
+        self.nodes = len(model.p.node_region)
         self.receivers = self.p.receivers(self.nodes)
         self.open: dict[int, TransactionBatch] = {}
         self.joining: list[tuple[Message, int, simpy.Event]] = []
@@ -120,7 +120,7 @@ class PayloadReference:
                 timer = at_priority(self.env, self.timing, limits.age_ns)
                 timer.callbacks.append(lambda _, b=batch: self._close(b))
             batch.members.append((m, event))
-            batch.size_bytes += self.plane.wire_bytes(m)
+            batch.size_bytes += self.model.wire_bytes(m)
             if len(batch.members) >= limits.count or batch.size_bytes >= limits.size_bytes:
                 self._close(batch)
 
@@ -162,7 +162,7 @@ class PayloadReference:
     def attack(self, place: int, on: bool) -> None:
         """Start or stop the attack with the index `place`."""
         self._attacks = self._attacks | {place} if on else self._attacks - {place}
-        self.withholding = self.plane.p.withholding(self._attacks)
+        self.withholding = self.model.p.withholding(self._attacks)
 
     # -- dissemination ------------------------------------------------------------------------
 
@@ -170,7 +170,7 @@ class PayloadReference:
         """Return the validators in the batch's shuffled order, its gateway first."""
         others = [v for v in self.receivers if v != batch.gateway]
         for last in range(len(others), 1, -1):
-            place = draws.scaled(mix(self.plane.keys["copy_order"], batch.uid, last), last)
+            place = draws.scaled(mix(self.model.keys["copy_order"], batch.uid, last), last)
             others[last - 1], others[place] = others[place], others[last - 1]
         return [batch.gateway, *others]
 
@@ -183,7 +183,7 @@ class PayloadReference:
                 node: order[rank * fanout + 1 : (rank + 1) * fanout + 1]
                 for rank, node in enumerate(order)
             }
-        region = self.plane.p.node_region
+        region = self.model.p.node_region
         avoid_ns = self.avoid_ns[batch.gateway]
         near = [node for node in order[1:] if region[node] == region[batch.gateway]]
         far = [node for node in order[1:] if node not in near]
@@ -206,7 +206,7 @@ class PayloadReference:
                 yield left[-1]
             yield self._check(batch, batch.gateway)
         except Lost:
-            self.plane.ledgers.note("kept_through_a_crash")
+            self.model.ledgers.note("kept_through_a_crash")
         batch.settle(batch.gateway, self.env.now)
 
     def _pass_on(self, batch: TransactionBatch, sender: int) -> list[simpy.Event]:
@@ -255,7 +255,7 @@ class PayloadReference:
             self._abandon_children(batch, node, left_ns, failures + 1)
             return
         if node in self.withholding and batch.children[node]:
-            self.plane.ledgers.note("withheld")
+            self.model.ledgers.note("withheld")
             self._abandon_children(batch, node, left_ns, failures + 1)
         else:
             self._pass_on(batch, node)
@@ -279,21 +279,21 @@ class PayloadReference:
         assert relays is not None
         due_ns = left_ns + self._round_trip_ns(gateway, failed) + relays.timeout_ns
         yield self.env.timeout(max(1, due_ns - self.env.now))
-        if self.plane.down[gateway]:
-            self.plane.ledgers.note("gateway_down_at_timeout")
+        if self.model.down[gateway]:
+            self.model.ledgers.note("gateway_down_at_timeout")
             self._lose_children(batch, failed)
             return
         self.avoid_ns[gateway][failed] = self.env.now + relays.avoid_for_ns
         if failures >= relays.attempts:
-            self.plane.ledgers.note("relays_given_up")
+            self.model.ledgers.note("relays_given_up")
             self._lose_children(batch, failed)
             return
-        self.plane.ledgers.note("relay_replaced")
+        self.model.ledgers.note("relay_replaced")
         relay, *batch.children[relay] = batch.children[failed]
         yield from self._follow(batch, gateway, relay, self._send(batch, gateway, relay), failures)
 
     def _round_trip_ns(self, node: int, other: int) -> int:
-        links = self.plane.links
+        links = self.model.links
         here = links.region[node]
         there = links.region[other]
         return int(links.median[here][there] + links.median[there][here])
@@ -305,7 +305,7 @@ class PayloadReference:
 
     def _lose_children(self, batch: TransactionBatch, node: int) -> None:
         for child in batch.children[node]:
-            self.plane.ledgers.note("relay_lost")
+            self.model.ledgers.note("relay_lost")
             self._lose(batch, child)
 
     def _send(
@@ -313,7 +313,7 @@ class PayloadReference:
     ) -> simpy.Event:
         """Queue copies that leave an uplink together. Simultaneous calls go in `rank` order."""
         up_ns = -(-batch.size_bytes * 8 * 10**9 // self.uplink_bps[sender])
-        return self.plane.stations.copy_uplink[sender].serve(
+        return self.model.stations.copy_uplink[sender].serve(
             QueuedJob(batch.uid, rank, up_ns, batch, copies=copies)
         )
 
@@ -326,20 +326,20 @@ class PayloadReference:
         flow = (kind, sender, receiver)
 
         def count(outcome: int, reason: int = 0) -> None:
-            self.plane.ledgers.copy(self.env.now, flow, batch.size_bytes, outcome, reason)
+            self.model.ledgers.copy(self.env.now, flow, batch.size_bytes, outcome, reason)
 
         down_ns = -(-batch.size_bytes * 8 * 10**9 // self.downlink_bps[receiver])
         count(OFFERED)
         span = (self.env.now - sent.service_ns, self.env.now)
-        late_ns = self.plane.flows.late_ns(("copy", sender, receiver), batch.size_bytes, span)
+        late_ns = self.model.flows.late_ns(("copy", sender, receiver), batch.size_bytes, span)
         try:
-            crossing_ns = self.plane.crossing_ns(sender, receiver, batch.uid, number, "copy")
+            crossing_ns = self.model.crossing_ns(sender, receiver, batch.uid, number, "copy")
             yield self.env.timeout(late_ns + crossing_ns)
-            yield self.plane.stations.copy_downlink[receiver].serve(
+            yield self.model.stations.copy_downlink[receiver].serve(
                 QueuedJob(batch.uid, 0, down_ns, batch, lead_ns=sent.service_ns + late_ns)
             )
         except Lost as loss:
-            self.plane.ledgers.note("copy_lost")
+            self.model.ledgers.note("copy_lost")
             count(DROPPED, loss.reason)
             raise
         count(DELIVERED)
@@ -348,7 +348,7 @@ class PayloadReference:
         """Have a validator's workers verify a batch, sharing its signatures among them."""
         work_ns = -(-len(batch.members) // self.workers[node]) * self.p.verify_ns
         work_ns += -(-self.p.added_ns // self.workers[node])
-        return self.plane.stations.copy_cpu[node].serve(QueuedJob(batch.uid, 0, work_ns, batch))
+        return self.model.stations.copy_cpu[node].serve(QueuedJob(batch.uid, 0, work_ns, batch))
 
     def _keep(self, batch: TransactionBatch, node: int) -> Steps:
         """Verify the signatures of a received batch, after which the validator holds it."""
@@ -386,9 +386,9 @@ class PayloadReference:
 
     def _are_connected(self, node: int, other: int) -> bool:
         """Return whether two validators are up, and can reach each other in both directions."""
-        links = self.plane.links
+        links = self.model.links
         is_cut = links.blocked(node, other) or links.blocked(other, node)
-        return not (is_cut or self.plane.down[node] or self.plane.down[other])
+        return not (is_cut or self.model.down[node] or self.model.down[other])
 
     def request_wanted(self) -> None:
         """Send the requests for all missing copies, at the boundary between two time steps."""
@@ -415,18 +415,18 @@ class PayloadReference:
     def _request(self, pull: Pull, holders: list[int]) -> Steps:
         batch = pull.batch
         node = pull.node
-        keys = self.plane.keys
+        keys = self.model.keys
         number = pull_attempt(node, self.nodes, self.env.now)
         holder = holders[draws.scaled(mix(keys["pull_holder"], batch.uid, number), len(holders))]
         bits = mix(keys["pull_delay"], batch.uid, number)
-        yield self.env.timeout(self.plane.links.delay_ns(node, holder, bits))
+        yield self.env.timeout(self.model.links.delay_ns(node, holder, bits))
         try:
             sent = yield self._send(batch, holder, number)
             yield from self._cross(sent, holder, node, number, pull.kind)
         except Lost:
             batch.settle(node, NEVER)
         else:
-            self.plane.ledgers.note("pulled" if pull.kind == PULLED else "resent")
+            self.model.ledgers.note("pulled" if pull.kind == PULLED else "resent")
             yield from self._keep(batch, node)
 
     # -- queries of validators ----------------------------------------------------------------

@@ -28,7 +28,7 @@ from sim.world.registry.placement import Placement, coordinator, hand_over, repa
 from sim.world.registry.quorum import DOWN_NS, quorum_wait_ns
 
 if TYPE_CHECKING:
-    from sim.engine.reference.plane import Reference
+    from sim.engine.reference.model import Reference
 
 Steps = Generator[simpy.Event, Any, None]
 EVERYONE = -1
@@ -65,11 +65,11 @@ class Write:
 class RegistryReference:
     """All replicas of all shards."""
 
-    def __init__(self, plane: Reference, priority: int) -> None:
-        self.plane = plane
-        self.p = plane.p
-        self.env = plane.env
-        self.d = plane.p.directory
+    def __init__(self, model: Reference, priority: int) -> None:
+        self.model = model
+        self.p = model.p
+        self.env = model.env
+        self.d = model.p.directory
         self.priority = priority
         nodes = len(self.p.node_region)
         self.base: Placement = base_hosts(self.p)
@@ -78,7 +78,7 @@ class RegistryReference:
         self.down_since_ns = [0] * nodes
         self.viewed_ns = 0
         self.meter = RegistrationMeter(registration_limits(self.d.registration_limits), nodes)
-        self.neighbours = Neighbours(self.p, plane.links.median)
+        self.neighbours = Neighbours(self.p, model.links.median)
         self.records = [RecordVersions() for _ in range(self.p.agents if self.p.recorded else 0)]
         self.moving: dict[int, None] = {}
         self.wronged_ns: dict[int, int] = {}
@@ -86,7 +86,7 @@ class RegistryReference:
         self.written: list[Write] = []
         self.confirming: list[tuple[int, simpy.Event]] = []
         self.arriving: list[tuple[Message, int, simpy.Event]] = []
-        self.dht = DhtReference(plane) if self.p.dht else None
+        self.dht = DhtReference(model) if self.p.dht else None
         self.attacks: dict[int, None] = {}
         self.lies = [0] * nodes
 
@@ -112,7 +112,7 @@ class RegistryReference:
             if m.kind == kinds.REGISTRATION:
                 verdict = self.meter.admit(gateway, self.env.now)
                 if verdict != ADMITTED:
-                    self.plane.ledgers.registry(self.env.now, gateway, tables.LIMITED)
+                    self.model.ledgers.registry(self.env.now, gateway, tables.LIMITED)
                     event.fail(
                         Lost((kinds.GATEWAY_REGISTRATIONS, kinds.ALL_REGISTRATIONS)[verdict - 1])
                     )
@@ -121,7 +121,7 @@ class RegistryReference:
 
     def _consider_move(self, m: Message, gateway: int) -> None:
         """If the sender's home gateway is known to be down, make `gateway` its new home."""
-        people = self.plane.people
+        people = self.model.people
         agent = m.source
         if not self.d.re_home or agent in self.moving:
             return
@@ -135,7 +135,7 @@ class RegistryReference:
             query.kind = RE_HOME
             query.ident = m.ident | kinds.RE_HOME_ID_BIT
             query.fails_over = False
-            self.plane.caches[gateway].live.append(query)
+            self.model.caches[gateway].live.append(query)
             self.env.process(self.query(query, gateway))
 
     # -- one query ----------------------------------------------------------------------------
@@ -144,7 +144,7 @@ class RegistryReference:
         """Carry a query to its coordinator, and the answer back."""
         ident = query.ident
         attempt = query.attempt
-        plane = self.plane
+        model = self.model
         query.gateway = gateway
         asked_ns = self.env.now
         try:
@@ -153,16 +153,16 @@ class RegistryReference:
             else:
                 yield from self.dht.find(query, gateway)
             host = query.host
-            yield plane.stations.shard[host].serve(
+            yield model.stations.shard[host].serve(
                 QueuedJob(ident, attempt, self._work_ns(), query)
             )
             yield from self._act(query, host)
             back_ns = 0
             if host != gateway:
                 self._count_answer(query, host)
-                back_ns = plane.crossing_ns(host, gateway, ident, attempt, "answer")
+                back_ns = model.crossing_ns(host, gateway, ident, attempt, "answer")
             pair = (self.p.node_region[gateway], self.p.node_region[host])
-            plane.ledgers.answer(query, self.env.now, pair, self.env.now + back_ns - asked_ns)
+            model.ledgers.answer(query, self.env.now, pair, self.env.now + back_ns - asked_ns)
             yield self.env.timeout(back_ns)
         except Lost:
             query.failed_ns = max(query.asked_ns + self.d.timeout_ns, self.env.now + GRID_NS)
@@ -172,52 +172,52 @@ class RegistryReference:
             query.wake(Lost(kinds.LOOKUP_FAILED))
         else:
             query.wake(None)
-        if query in plane.caches[gateway].live:
-            plane.caches[gateway].live.remove(query)
+        if query in model.caches[gateway].live:
+            model.caches[gateway].live.remove(query)
 
     def _hop(self, query: Query, gateway: int) -> Steps:
         """Send a query directly to its coordinator."""
         host = self._coordinator(query.key, gateway, query.attempt)
         if query.fails_over and self.known_down[host]:
-            self.plane.ledgers.note("record_kept_by_gateway")
+            self.model.ledgers.note("record_kept_by_gateway")
             host = gateway
         query.host = host
         region = self.p.node_region
         away = int(host != gateway)
         pair = (region[gateway], region[host])
         sums = (away, away, away, away, away * self.d.query_bytes, pair[0] != pair[1], 0)
-        self.plane.ledgers.lookup(query, self.env.now, tables.ROUTE_FOUND, pair, sums)
+        self.model.ledgers.lookup(query, self.env.now, tables.ROUTE_FOUND, pair, sums)
         if away:
-            bits = mix(self.plane.keys["query_loss"], query.ident, query.attempt)
-            passes = self.plane.links.verdict(gateway, host, bits) is None
-            self.plane.count_unqueued(gateway, host, self.d.query_bytes, passes=passes)
+            bits = mix(self.model.keys["query_loss"], query.ident, query.attempt)
+            passes = self.model.links.verdict(gateway, host, bits) is None
+            self.model.count_unqueued(gateway, host, self.d.query_bytes, passes=passes)
             place = (query.ident, query.attempt, "query")
-            yield self.env.timeout(self.plane.crossing_ns(gateway, host, *place))
+            yield self.env.timeout(self.model.crossing_ns(gateway, host, *place))
 
     def _count_answer(self, query: Query, host: int) -> None:
         """Count the bytes of an answer to another node. Those of a DHT are part of its lookups."""
         if self.dht is None:
-            bits = mix(self.plane.keys["answer_loss"], query.ident, query.attempt)
-            passes = self.plane.links.verdict(host, query.gateway, bits) is None
-            self.plane.count_unqueued(host, query.gateway, self.d.answer_bytes, passes=passes)
-            self.plane.ledgers.answer_sent(self.env.now, host, query.gateway)
+            bits = mix(self.model.keys["answer_loss"], query.ident, query.attempt)
+            passes = self.model.links.verdict(host, query.gateway, bits) is None
+            self.model.count_unqueued(host, query.gateway, self.d.answer_bytes, passes=passes)
+            self.model.ledgers.answer_sent(self.env.now, host, query.gateway)
 
     def _work_ns(self) -> int:
         return work_ns(self.d, self.d.query_bytes)
 
     def shard_of(self, key: int) -> int:
-        return scaled(mix(self.plane.keys["shard"], key), len(self.hosts))
+        return scaled(mix(self.model.keys["shard"], key), len(self.hosts))
 
     def _coordinator(self, key: int, gateway: int, attempt: int) -> int:
         row = self.hosts[self.shard_of(key)]
-        links = self.plane.links
+        links = self.model.links
         here = self.p.node_region[gateway]
         away = [links.median[here][self.p.node_region[host]] for host in row]
         return coordinator(row, away, [self.known_down[host] for host in row], attempt)
 
     def _act(self, query: Query, host: int) -> Steps:
         """Perform a query's read or write at its coordinator, and wait for a quorum of replicas."""
-        ledgers = self.plane.ledgers
+        ledgers = self.model.ledgers
         writes = query.kind in WRITING
         ledgers.registry(self.env.now, host, tables.WRITE if writes else tables.READ)
         others = self._others(query.key, host)
@@ -240,14 +240,14 @@ class RegistryReference:
             yield self._confirmed(host, wait_ns)
         if writes:
             # A takeover may have replaced hosts while the write waited for its quorum.
-            links = self.plane.links
+            links = self.model.links
             others = self._others(query.key, host)
             missed = [rank for rank, node in others if links.blocked(host, node)]
             held_back = sum(1 << rank for rank in missed)
             for source, target in ((query.gateway, host), *((host, node) for _, node in others)):
                 ledgers.records(self.env.now, source, target, int(source != target))
-                passes = not self.plane.links.blocked(source, target)
-                self.plane.count_unqueued(source, target, self.d.record_bytes, passes=passes)
+                passes = not self.model.links.blocked(source, target)
+                self.model.count_unqueued(source, target, self.d.record_bytes, passes=passes)
             self.written.append(Write(self.env.now, query, host, held_back, confirmed))
 
     def _others(self, key: int, node: int) -> list[tuple[int, int]]:
@@ -258,10 +258,10 @@ class RegistryReference:
         return away[: self.d.replicas - 1]
 
     def _trip_ns(self, query: Query, host: int, rank: int, node: int) -> int:
-        links = self.plane.links
-        key = self.plane.keys["replica_trip"]
+        links = self.model.links
+        key = self.model.keys["replica_trip"]
         blocked = links.blocked(host, node) or links.blocked(node, host)
-        if self.plane.down[node] or blocked:
+        if self.model.down[node] or blocked:
             return DOWN_NS
         ways = ((host, node), (node, host))
         place = query.attempt << 8 | rank << 1
@@ -285,12 +285,12 @@ class RegistryReference:
 
     def _read(self, query: Query, host: int, witnesses: list[int]) -> None:
         """Answer with the newest version held by any of the replicas listed in `witnesses`."""
-        people = self.plane.people
+        people = self.model.people
         agent = query.key
         is_denied = all(self.lies[node] == DENY for node in witnesses)
         if query.kind == kinds.LOOKUP_CAPABILITY:
             query.found = not is_denied
-            self.plane.ledgers.registry(self.env.now, host, tables.STALE, int(is_denied))
+            self.model.ledgers.registry(self.env.now, host, tables.STALE, int(is_denied))
             return
         lease, home, second = (
             int(column[agent]) for column in (people.lease_until_ns, people.home, people.secondary)
@@ -302,11 +302,11 @@ class RegistryReference:
             if not newest and not (lie == STALE_LIE and self.records[agent].version == 0):
                 lease, home, second = self.records[agent].before
                 lease = 0 if lie == DENY else lease
-                self.plane.ledgers.registry(self.env.now, host, tables.STALE)
-                self.plane.ledgers.note("lied" if lie else "lagged")
+                self.model.ledgers.registry(self.env.now, host, tables.STALE)
+                self.model.ledgers.note("lied" if lie else "lagged")
         elif is_denied and self.env.now < lease:
             lease = 0
-            self.plane.ledgers.registry(self.env.now, host, tables.STALE)
+            self.model.ledgers.registry(self.env.now, host, tables.STALE)
         query.found = self.env.now < lease
         query.home = home
         query.secondary = second
@@ -316,7 +316,7 @@ class RegistryReference:
 
     def _has_newest(self, agent: int, node: int) -> bool:
         record = self.records[agent]
-        plane = self.plane
+        model = self.model
         row = self.hosts[self.shard_of(agent)]
         if record.coordinator in (EVERYONE, node):
             return True
@@ -324,9 +324,9 @@ class RegistryReference:
             return True
         if node in row and record.missed >> row.index(node) & 1:
             return False
-        bits = mix(plane.keys["replica_copy"], agent, record.version << 16 | node)
+        bits = mix(model.keys["replica_copy"], agent, record.version << 16 | node)
         a, b = self.p.node_region[record.coordinator], self.p.node_region[node]
-        links = plane.links
+        links = model.links
         wire = jittered(links.median[a][b], links.spread[a][b], links.shape, bits)
         return self.env.now >= record.written_ns + self.d.replication_lag_ns + wire
 
@@ -337,7 +337,7 @@ class RegistryReference:
         if boundary_ns <= self.viewed_ns:
             return
         self.viewed_ns = boundary_ns
-        self.plane.failover.count(boundary_ns)
+        self.model.failover.count(boundary_ns)
         writes = self.written
         self.written = []
         for write in sorted(writes, key=lambda w: (w.time_ns, w.query.ident, w.query.attempt)):
@@ -345,11 +345,11 @@ class RegistryReference:
         self._view(boundary_ns)
         if self.dht is not None:
             self.dht.look(boundary_ns)
-        self.plane.failover.look(boundary_ns)
+        self.model.failover.look(boundary_ns)
 
     def _apply(self, write: Write) -> None:
         query = write.query
-        people = self.plane.people
+        people = self.model.people
         agent = write.query.key
         now = tuple(int(c[agent]) for c in (people.lease_until_ns, people.home, people.secondary))
         if self.p.recorded:
@@ -367,22 +367,22 @@ class RegistryReference:
                 region, query.gateway, now[1], self.known_down
             )
             self.moving.pop(agent, None)
-            self.plane.ledgers.registry(self.env.now, query.gateway, tables.RE_HOMED)
+            self.model.ledgers.registry(self.env.now, query.gateway, tables.RE_HOMED)
         else:
             lease = self.d.lease_ns
             people.lease_until_ns[agent] = write.time_ns + lease if lease else NEVER
             self.wronged_ns.pop(agent, None)
         if query.fails_over:
-            self.plane.failover.move(agent, query.gateway)
+            self.model.failover.move(agent, query.gateway)
 
     def _view(self, boundary_ns: int) -> None:
         """Mark the nodes that have been down for the timeout, and reassign their shards."""
-        plane = self.plane
+        model = self.model
         timeout = self.d.timeout_ns
         before = self.known_down
         self.known_down = [
             down and boundary_ns - since >= timeout
-            for down, since in zip(plane.down, self.down_since_ns, strict=True)
+            for down, since in zip(model.down, self.down_since_ns, strict=True)
         ]
         if self.known_down == before or self.d.replicas == 1:
             return
@@ -390,14 +390,14 @@ class RegistryReference:
         p = self.p
         after = repaired(self.hosts, self.base, p.gateways, p.node_region, down=down)
         records = [0] * len(after)
-        for agent, lease in enumerate(plane.people.lease_until_ns.tolist()):
+        for agent, lease in enumerate(model.people.lease_until_ns.tolist()):
             records[self.shard_of(agent)] += boundary_ns < lease
         for move in hand_over(self.hosts, after, records, self.d.record_bytes, down=down):
-            plane.ledgers.registry(self.env.now, move.target, tables.TAKEN_OVER)
-            plane.ledgers.registry(
+            model.ledgers.registry(self.env.now, move.target, tables.TAKEN_OVER)
+            model.ledgers.registry(
                 self.env.now, move.target, tables.MOVED_IN, move.records, move.size_bytes
             )
-            plane.ledgers.records(self.env.now, move.source, move.target, move.records)
+            model.ledgers.records(self.env.now, move.source, move.target, move.records)
         changed = [old != new for old, new in zip(self.hosts, after, strict=True)]
         for agent, record in enumerate(self.records):
             if changed[self.shard_of(agent)]:
@@ -417,7 +417,7 @@ class RegistryReference:
         gone = [w for w in self.written if w.node == node and self._alone(w, w.query.key)]
         for write in gone:
             self.written.remove(write)
-            self.plane.ledgers.registry(self.env.now, node, tables.LOST_WRITE)
+            self.model.ledgers.registry(self.env.now, node, tables.LOST_WRITE)
             if write.query.kind == RE_HOME:
                 self.moving.pop(write.query.key, None)
         for agent, record in enumerate(self.records):
@@ -458,16 +458,16 @@ class RegistryReference:
         }
         for write in [w for w in self.written if self._lost_with(w, w.query.key, left, change)]:
             self.written.remove(write)
-            self.plane.ledgers.registry(self.env.now, write.node, tables.LOST_WRITE)
+            self.model.ledgers.registry(self.env.now, write.node, tables.LOST_WRITE)
             if write.query.kind == RE_HOME:
                 self.moving.pop(write.query.key, None)
-        people = self.plane.people
+        people = self.model.people
         for agent in range(self.p.agents):
             shard = self.shard_of(agent)
             if left.get(shard) == []:
                 if self.env.now < int(people.lease_until_ns[agent]):
                     self.wronged_ns.setdefault(agent, self.env.now)
-                    self.plane.ledgers.registry(
+                    self.model.ledgers.registry(
                         self.env.now, self.hosts[shard][0], tables.LOST_WRITE
                     )
                 people.lease_until_ns[agent] = 0
@@ -494,22 +494,22 @@ class RegistryReference:
 
     def _make_anew(self, left: dict[int, list[int]], change: CopiesLost) -> None:
         records = [0] * len(self.hosts)
-        for agent, lease in enumerate(self.plane.people.lease_until_ns.tolist()):
+        for agent, lease in enumerate(self.model.people.lease_until_ns.tolist()):
             records[self.shard_of(agent)] += self.env.now < lease
         for shard, copies in left.items():
             for host in self.hosts[shard] if copies else ():
                 if host in change.nodes:
                     size = records[shard] * self.d.record_bytes
-                    self.plane.ledgers.registry(
+                    self.model.ledgers.registry(
                         self.env.now, host, tables.MOVED_IN, records[shard], size
                     )
-                    self.plane.ledgers.records(self.env.now, copies[0], host, records[shard])
-                    self.plane.ledgers.note("copied_anew")
+                    self.model.ledgers.records(self.env.now, copies[0], host, records[shard])
+                    self.model.ledgers.note("copied_anew")
 
     def _roll_back(self, agent: int) -> None:
         record = self.records[agent]
-        people = self.plane.people
-        self.plane.ledgers.registry(self.env.now, record.coordinator, tables.LOST_WRITE)
+        people = self.model.people
+        self.model.ledgers.registry(self.env.now, record.coordinator, tables.LOST_WRITE)
         record.coordinator = EVERYONE
         record.missed = 0
         lease, home, second = record.before
@@ -523,7 +523,7 @@ class RegistryReference:
         """Replicate the writes that a blocked link has delayed, if that link is open again."""
         if self.dht is not None:
             self.dht.nodes.cut(change)
-        links = self.plane.links
+        links = self.model.links
         for write in self.written:
             write.missed = self._still_missed(write.missed, write.node, write.query.key, links)
         for agent, record in enumerate(self.records):

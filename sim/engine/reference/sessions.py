@@ -18,17 +18,17 @@ from sim.world.agents.tables import HELD_TOO_LONG, RELEASED
 from sim.world.chance import mix
 
 if TYPE_CHECKING:
-    from sim.engine.reference.plane import Reference
+    from sim.engine.reference.model import Reference
 
 
 class SessionsReference:
     """All agents' sessions."""
 
-    def __init__(self, plane: Reference) -> None:
-        self.plane = plane
-        self.p = plane.p
-        self.env = plane.env
-        self.people = plane.people
+    def __init__(self, model: Reference) -> None:
+        self.model = model
+        self.p = model.p
+        self.env = model.env
+        self.people = model.people
         self.version = [0] * self.p.agents
         self.tables = session_tables(self.p.sessions).whole.tolist() if self.p.sessions else None
         for agent in range(self.p.agents if self.p.sessions else 0):
@@ -43,14 +43,14 @@ class SessionsReference:
     def _toggle(self, agent: int, version: int) -> None:
         if version != self.version[agent]:
             return
-        online = not self.plane.online(agent)
+        online = not self.model.online(agent)
         number = int(self.people.toggles[agent])
         self.people.toggles[agent] += 1
         if self.tables is None:
             self.people.session[agent] = (1 << 62) | 1
         else:
             table = self.tables[online]
-            length = draws.duration_ns(table, mix(self.plane.keys["session"], agent, number))
+            length = draws.duration_ns(table, mix(self.model.keys["session"], agent, number))
             self.people.session[agent] = (self.env.now + length) << 1 | online
             self.watch(agent)
         if online:
@@ -60,32 +60,32 @@ class SessionsReference:
         """Release what is stored for an agent that came back, and renew its lease."""
         now = self.env.now
         ttl = self.p.store.ttl_ns
-        for stored, _, stored_ns, event in self.plane.stored.pop(agent, []):
+        for stored, _, stored_ns, event in self.model.stored.pop(agent, []):
             if ttl and now - stored_ns > ttl:
                 event.fail(Lost(kinds.EXPIRED))
             else:
-                self.plane.ledgers.count(stored, now, RELEASED)
+                self.model.ledgers.count(stored, now, RELEASED)
                 if now + self.p.store.release_delay_ns - stored.created_ns > self.p.deadline_ns:
-                    self.plane.ledgers.count_blame(stored, now, HELD_TOO_LONG)
+                    self.model.ledgers.count_blame(stored, now, HELD_TOO_LONG)
                 event.succeed(True)
         sessions = self.p.sessions
         if sessions and sessions.renew_within_ns:
             number = int(self.people.toggles[agent])
             ident = kinds.RETURN_ID_BIT | agent << kinds.ID_INDEX_BITS | number
-            wait = mix(self.plane.keys["return_"], agent, number) % sessions.renew_within_ns
+            wait = mix(self.model.keys["return_"], agent, number) % sessions.renew_within_ns
             send_ns = now + GRID_NS + wait
             size = sessions.renew_size_bytes
             message = Message(ident, kinds.RENEWAL, agent, -1, size, send_ns)
-            self.env.process(self.plane.drawn(message))
+            self.env.process(self.model.drawn(message))
 
     def disconnect(self, change: Disconnect) -> None:
         now = self.env.now
-        key = self.plane.keys["disconnect"]
+        key = self.model.keys["disconnect"]
         for agent in range(self.p.agents):
             inside = change.region is None or self.people.region[agent] == change.region
             inside = inside and (change.homes is None or self.people.home[agent] in change.homes)
             struck = scaled(mix(key, agent, now), PPM) < change.share_ppm
-            if inside and struck and self.plane.online(agent):
+            if inside and struck and self.model.online(agent):
                 spread = mix(key, agent, now + 1) % change.spread_ns if change.spread_ns else 0
                 self.people.session[agent] = (change.back_ns + spread) << 1
                 self.version[agent] += 1
@@ -99,5 +99,5 @@ class SessionsReference:
         number = int(self.people.toggles[agent])
         ident = kinds.RECONNECT_ID_BIT | agent << kinds.ID_INDEX_BITS | number
         message = Message(ident, kinds.REGISTRATION, agent, -1, size, back_ns + GRID_NS)
-        self.env.process(self.plane.drawn(message))
-        self.plane.ledgers.note("forgotten")
+        self.env.process(self.model.drawn(message))
+        self.model.ledgers.note("forgotten")

@@ -10,7 +10,7 @@ from itertools import chain
 from sim.engine.reference.lanes import DOWN, UP, MeterReference
 from sim.engine.reference.parts import Clock, Ledgers, ReferenceStation
 from sim.world.agents import kinds
-from sim.world.agents.parameters import Link, PlaneParameters, Workers, per_node
+from sim.world.agents.parameters import AgentParameters, Link, Workers, per_node
 from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
 
 # The order within one instant. SimPy's own events have the priorities 0 (urgent) and 1 (normal).
@@ -26,7 +26,7 @@ class StationsReference:
         self,
         env: Clock,
         ledgers: Ledgers,
-        p: PlaneParameters,
+        p: AgentParameters,
         down: list[bool],
         meter: MeterReference | None,
     ) -> None:

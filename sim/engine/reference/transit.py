@@ -15,7 +15,7 @@ from sim.world.agents.parameters import per_node
 from sim.world.chance import mix
 
 if TYPE_CHECKING:
-    from sim.engine.reference.plane import Reference
+    from sim.engine.reference.model import Reference
 
 Steps = Generator[simpy.Event, Any, None]
 
@@ -23,12 +23,12 @@ Steps = Generator[simpy.Event, Any, None]
 class TransitReference:
     """The message batches between gateways, on their first hop or on the relayed second one."""
 
-    def __init__(self, plane: Reference, priorities: tuple[int, int], *, second: bool) -> None:
-        self.plane = plane
-        self.p = plane.p
-        self.env = plane.env
+    def __init__(self, model: Reference, priorities: tuple[int, int], *, second: bool) -> None:
+        self.model = model
+        self.p = model.p
+        self.env = model.env
         self.second = second
-        stations = plane.stations
+        stations = model.stations
         self.uplink = stations.uplink
         self.downlink = stations.downlink
         links = (self.p.uplink, self.p.downlink)
@@ -62,7 +62,7 @@ class TransitReference:
                 batch = self.open[pair] = OpenBatch(m, self.p.batch_header_bytes)
                 timer = at_priority(self.env, self.timing, limits.age_ns)
                 timer.callbacks.append(lambda _, b=batch, w=pair: self._close(w, b))
-            batch.add(event, self.plane.wire_bytes(m))
+            batch.add(event, self.model.wire_bytes(m))
             if len(batch.members) >= limits.count or batch.size_bytes >= limits.size_bytes:
                 self._close(pair, batch)
 
@@ -79,10 +79,10 @@ class TransitReference:
         try:
             up = -(-bits // self.bps[0][gateway])
             yield self.uplink[gateway].serve(QueuedJob(m, attempt, up, batch))
-            self.plane.ledgers.batch(batch, self.env.now, self.second, (gateway, host))
+            self.model.ledgers.batch(batch, self.env.now, self.second, (gateway, host))
             span = (self.env.now - up, self.env.now)
-            late_ns = self.plane.flows.late_ns((self.way, gateway, host), batch.size_bytes, span)
-            crossing_ns = self.plane.crossing_ns(gateway, host, m, attempt, self.way)
+            late_ns = self.model.flows.late_ns((self.way, gateway, host), batch.size_bytes, span)
+            crossing_ns = self.model.crossing_ns(gateway, host, m, attempt, self.way)
             yield self.env.timeout(late_ns + crossing_ns)
             down = -(-bits // self.bps[1][host])
             # The batch has flowed into the downlink for as long as the faster link needs for it.
@@ -102,12 +102,12 @@ class TransitReference:
         if self.p.relay is None or region[gateway] == region[host]:
             return host
         entries = [g for g in self.p.gateways if region[g] == region[host]]
-        key = self.plane.keys["entry"]
+        key = self.model.keys["entry"]
         first = draws.scaled(mix(key, gateway, region[host]), len(entries)) + attempt
         turn = [entries[(first + i) % len(entries)] for i in range(len(entries))]
-        up = [entry for entry in turn if not self.plane.registry.known_down[entry]]
+        up = [entry for entry in turn if not self.model.registry.known_down[entry]]
         if up and up[0] != turn[0]:
-            self.plane.ledgers.note("entered_elsewhere")
+            self.model.ledgers.note("entered_elsewhere")
         return up[0] if up else turn[0]
 
     def crash(self, node: int) -> None:

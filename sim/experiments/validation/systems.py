@@ -20,9 +20,9 @@ import polars as pl
 from sim.analysis.stats import theory
 from sim.attacks.leading import Forking
 from sim.attacks.silence import Silent
-from sim.engine.agents.parameters import plane_of
+from sim.engine.agents.parameters import agent_model_inputs
 from sim.engine.probe import Probe
-from sim.engine.reference.plane import Reference
+from sim.engine.reference.model import Reference
 from sim.experiments.protocols import (
     ProtocolComparison,
     epoch_ns,
@@ -403,7 +403,7 @@ def compare_with_reference(scenario: Scenario | str | Path | None = None) -> pl.
         For each `table`, its number of `rows` and how many are `equal`, times included.
     """
     # Kernels compile when they are first imported.
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
     asked = _people(RATES_NHZ[-1], Station(servers=1, service_ns=INGRESS_NS), TWIN_SECONDS)
     if scenario is not None:
@@ -412,12 +412,12 @@ def compare_with_reference(scenario: Scenario | str | Path | None = None) -> pl.
             raise ValueError(f"{asked.name} has no agents, so there is nothing to compare")
         asked = replace(asked, agents=replace(asked.agents, count=min(asked.agents.count, PEOPLE)))
     chance = Chance(asked.seed, 0)
-    parameters, tables = plane_of(asked, chance)
+    parameters, tables = agent_model_inputs(asked, chance)
     drained = []
-    for make in (AgentPlane, Reference):
-        plane = make(parameters, tables, chance)
-        plane.advance(TWIN_SECONDS * NS)
-        drained.append(plane.drain(final=True))
+    for make in (AgentModel, Reference):
+        model = make(parameters, tables, chance)
+        model.advance(TWIN_SECONDS * NS)
+        drained.append(model.drain(final=True))
     return pl.DataFrame(list(_equal(*drained)), schema=EQUAL)
 
 

@@ -55,7 +55,7 @@ def _work(world: Replicate) -> int:
     seconds = world.now_ns // SECOND_NS
     work = _PER_RUN + messages * _per_message(world.scenario) + seconds * _PER_SECOND
     work += world.chain_rows.height * len(world.nodes) * _PER_BLOCK_AND_VALIDATOR
-    if world.plane is not None:
-        requests = sum(world.plane.counters().offered)
+    if world.agent_model is not None:
+        requests = sum(world.agent_model.counters().offered)
         work += seconds * _PER_SECOND_OF_AGENTS + requests // _REQUESTS_PER_MESSAGE
     return work

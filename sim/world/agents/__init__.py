@@ -4,7 +4,6 @@
 exact rules, which the reference model in `sim.engine.reference` also follows, and explains the
 names used in this package. The most frequent are:
 
-- plane: the agent model, or its state.
 - cell: a time step of 100 ms (`GRID_NS`).
 - slice: an interval (t0, t1] within one time step, which is simulated in one go.
 - station: a FIFO queue with servers.

@@ -1,4 +1,4 @@
-"""The changes that faults and attacks make to the agent model, as values for `AgentPlane.apply`.
+"""The changes that faults and attacks make to the agent model, as values for `AgentModel.apply`.
 
 They carry no start time: the engine decides when to apply them.
 """
@@ -133,7 +133,7 @@ class CopiesLost:
 
 @dataclass(frozen=True, slots=True)
 class Attack:
-    """Start or stop the attack at index `place` of `PlaneParameters.assaults`.
+    """Start or stop the attack at index `place` of `AgentParameters.assaults`.
 
     A flood starts or stops with the next time step, and other attacks immediately.
     """

@@ -21,8 +21,8 @@ from sim.world.agents.room import with_samples
 from sim.world.agents.state import (
     DELIVERED_COLUMN,
     I32,
+    AgentModelState,
     JobBlock,
-    PlaneState,
     TrafficCounts,
     empty_block,
     empty_counts,
@@ -37,7 +37,7 @@ from sim.world.kernels.precompile import KernelCall
 
 @by_address
 class CommitState(NamedTuple):
-    """The parts of `PlaneState` needed to complete a message, with its own sums and scratch."""
+    """The parts of `AgentModelState` that complete a message, with their own sums and scratch."""
 
     counts: TrafficCounts
     block: JobBlock
@@ -54,7 +54,7 @@ class CommitState(NamedTuple):
 class Commits:
     """Table rows and totals of committed transactions, and the slots that remain to be freed."""
 
-    def __init__(self, state: PlaneState) -> None:
+    def __init__(self, state: AgentModelState) -> None:
         regions = state.counts.lookups.shape[1]
         floods = len(state.first_flooded) > 0
         counts = empty_counts(0, regions, DELIVERED_COLUMN + 1, floods=floods)
@@ -70,13 +70,13 @@ class Commits:
         self.second = 0
         """The first second that has not been closed."""
 
-    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+    def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each call of a kernel that counting and freeing make."""
         rows = state.messages.row
         yield commit_batches, self._state, rows, state.shared, self._totals, state.keys, 0
         yield free_committed, state, state.keys, 0, 0
 
-    def count(self, state: PlaneState, batches: I64, now_ns: int) -> None:
+    def count(self, state: AgentModelState, batches: I64, now_ns: int) -> None:
         """Count the transactions of `batches` as committed. Calls must come in time order."""
         self.close((now_ns - 1) // SECOND_NS)
         slots = np.empty(int(batches[:, COUNT].sum()), dtype=np.int64)
@@ -94,7 +94,7 @@ class Commits:
         self._rows += counted
         self._ended.append((slots, counted, now_ns))
 
-    def free(self, state: PlaneState) -> None:
+    def free(self, state: AgentModelState) -> None:
         """Free the rows of committed transactions. Only the agent model's thread calls this."""
         while self._ended:
             slots, counted, committed_ns = self._ended.popleft()
@@ -114,11 +114,11 @@ class Commits:
         self._closed = []
         return taken
 
-    def added_to(self, plane: Counters, freed: int) -> Counters:
+    def added_to(self, totals: Counters, freed: int) -> Counters:
         """Add all commits so far to the model's counters, read when `freed` rows had been freed."""
-        delivered = list(plane.delivered)
-        in_flight = list(plane.in_flight)
+        delivered = list(totals.delivered)
+        in_flight = list(totals.in_flight)
         running = self._state.counts.traffic["messages"][DELIVERED_COLUMN].sum()
         delivered[TRANSACTION] += int(self._totals[TRANSACTION, DELIVERED_COLUMN] + running)
         in_flight[TRANSACTION] -= self._rows - freed
-        return plane._replace(delivered=tuple(delivered), in_flight=tuple(in_flight))
+        return totals._replace(delivered=tuple(delivered), in_flight=tuple(in_flight))

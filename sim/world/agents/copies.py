@@ -19,7 +19,7 @@ from sim.world.agents.kernels.copy_relays import NONE
 from sim.world.agents.kernels.payload import GATEWAY, SIZE
 from sim.world.agents.kinds import NEVER, PPB, STATION_CLASSES
 from sim.world.agents.parameters import Dissemination, per_node
-from sim.world.agents.state import I32, U8, JobBlock, PlaneState
+from sim.world.agents.state import I32, U8, AgentModelState, JobBlock
 from sim.world.agents.traffic_rows import Rows, taken
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
@@ -146,12 +146,14 @@ class BatchNetwork:
         self._checked_ns = np.zeros(nodes, np.int64)
         """The time that each validator's workers have spent in all closed seconds."""
 
-    def kernel_calls(self, plane: PlaneState, closed: I64, places: I32) -> Iterator[KernelCall]:
+    def kernel_calls(
+        self, model: AgentModelState, closed: I64, places: I32
+    ) -> Iterator[KernelCall]:
         """Yield an example of each call of a kernel that the network may make."""
-        yield copies.solve, plane, self._net, closed, places, 0, 0
+        yield copies.solve, model, self._net, closed, places, 0, 0
         yield copies.want, self._net, places, 0, 0
         yield copies.want_from, self._net, places, self._net.order, self._net.order, 0
-        yield copies.crash, plane, self._net, 0, 0
+        yield copies.crash, model, self._net, 0, 0
 
     @property
     def queues(self) -> CopyQueues:
@@ -203,12 +205,12 @@ class BatchNetwork:
             heap=np.zeros(size, np.int32),
         )
 
-    def solve(self, plane: PlaneState, closed: I64, places: I32, t0: int, t1: int) -> None:
+    def solve(self, model: AgentModelState, closed: I64, places: I32, t0: int, t1: int) -> None:
         """Simulate (t0, t1], in which the new batches `closed` get the table rows `places`."""
         np.add.at(self.sealed_bytes, closed[:, GATEWAY], closed[:, SIZE])
         self._make_room(len(closed) * len(self._net.order))
         if len(closed) or self._net.cursor["free"][0] < len(self._net.copies):
-            copies.solve(plane, self._net, closed, places, t0, t1)
+            copies.solve(model, self._net, closed, places, t0, t1)
 
     def pull(self, validator: int, places: I32, overdue: int) -> None:
         """At the next step boundary, request the batches that a validator lacks."""
@@ -219,13 +221,13 @@ class BatchNetwork:
         """At the next step boundary, have each validator ask one signer for one batch."""
         self._want_from(places, validators, signers, copies.FROM_SIGNER)
 
-    def resend(self, plane: PlaneState, places: I32, gateways: I64) -> None:
+    def resend(self, model: AgentModelState, places: I32, gateways: I64) -> None:
         """At the next step boundary, have gateways resend the lost copies of their batches.
 
         A copy is left for later while either end is down or a direction of the link is blocked.
         """
-        links = plane.links
-        is_up = np.asarray(plane.down) == 0
+        links = model.links
+        is_up = np.asarray(model.down) == 0
         is_open = (np.asarray(links.special) == 0) | (np.asarray(links.loss_ppb) <= PPB)
         is_usable = is_open & is_open.T & is_up & is_up[:, None]
         rows, validators = np.nonzero((self._net.held[places] == NEVER) & is_usable[gateways])
@@ -251,11 +253,11 @@ class BatchNetwork:
         self._net.withholds[:] = 0
         self._net.withholds[list(nodes)] = 1
 
-    def crash(self, plane: PlaneState, node: int, now_ns: int) -> None:
+    def crash(self, model: AgentModelState, node: int, now_ns: int) -> None:
         """Drop the copies in the queues of a validator that crashes, and its record of relays."""
         self._net.avoid_ns[node] = 0
         if len(self._net.copies):
-            copies.crash(plane, self._net, node, now_ns)
+            copies.crash(model, self._net, node, now_ns)
 
     def sent_bytes(self) -> int:
         """Return the bytes that all uplinks have sent since the start."""

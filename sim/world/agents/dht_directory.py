@@ -15,7 +15,7 @@ import numpy as np
 from sim.protocol.units import SECOND_NS
 from sim.world.agents.dht_nodes import Askers, DhtNodes
 from sim.world.agents.kernels.dht import list_requests, send_questions
-from sim.world.agents.state import ROUTING, PlaneState, bytes_of
+from sim.world.agents.state import ROUTING, AgentModelState, bytes_of
 from sim.world.kernels.compiler import is_interpreted, patient
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import records
@@ -52,7 +52,7 @@ class Router:
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), ()
 
-    def route(self, state: PlaneState, bundle: Bundle, askers: Askers) -> Any:
+    def route(self, state: AgentModelState, bundle: Bundle, askers: Askers) -> Any:
         """Return a LOOKUP record for each query of the interval. The next call overwrites them."""
         count = int(state.pending.size[ROUTING])
         if count > len(self._requests):
@@ -81,7 +81,7 @@ class Router:
         return self._results[:count]
 
     def _run(
-        self, state: PlaneState, bundle: Bundle, askers: Askers, chunks: Iterator[slice]
+        self, state: AgentModelState, bundle: Bundle, askers: Askers, chunks: Iterator[slice]
     ) -> None:
         """Run chunks of lookups until none is left; both threads take from the same iterator."""
         for chunk in chunks:
@@ -101,7 +101,7 @@ class DhtDirectory(DhtNodes):
     def _router(self) -> Router:
         return Router()
 
-    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+    def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each call of a kernel that lookups make."""
         requests = np.zeros(0, REQUEST)
         results = np.zeros(0, LOOKUP)
@@ -109,11 +109,11 @@ class DhtDirectory(DhtNodes):
         yield routing_kernel(self.bundle), self.bundle, requests, results
         yield send_questions, state, self.bundle, results
 
-    def look_up(self, state: PlaneState) -> None:
+    def look_up(self, state: AgentModelState) -> None:
         """Find the host for each query raised in this interval, and send the query there."""
         send_questions(state, self.bundle, self._router.route(state, self.bundle, self.askers))
 
-    def look(self, state: PlaneState, boundary_ns: int) -> None:
+    def look(self, state: AgentModelState, boundary_ns: int) -> None:
         """Update which nodes are up, at a step boundary."""
         if not self.agents:
             self.look_at_hosts(state.down, boundary_ns)

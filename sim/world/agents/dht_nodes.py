@@ -12,10 +12,10 @@ from sim.world.agents.changes import LinkChange
 from sim.world.agents.parameters import (
     DHT_AGENTS,
     DHT_ROUTERS,
+    AgentParameters,
     Chosen,
     Dht,
     Malice,
-    PlaneParameters,
 )
 from sim.world.agents.population import Neighbours, Population, past_sessions
 from sim.world.chance import I64, U64, Chance, mix_array
@@ -40,7 +40,7 @@ class DhtNodes:
 
     def __init__(
         self,
-        parameters: PlaneParameters,
+        parameters: AgentParameters,
         network: NetworkTables,
         people: Population,
         keys: dict[str, int],
@@ -102,7 +102,7 @@ class Assaults:
 
     def __init__(
         self,
-        p: PlaneParameters,
+        p: AgentParameters,
         dht: Dht,
         members: nodes.Members,
         region: NDArray[Any],
@@ -208,7 +208,7 @@ class Assaults:
         )
 
 
-def _members(p: PlaneParameters, dht: Dht, people: Population) -> nodes.Members:
+def _members(p: AgentParameters, dht: Dht, people: Population) -> nodes.Members:
     if dht.nodes == DHT_AGENTS:
         delays = np.array([access.delay_ns for access in p.access], dtype=np.int64)
         return nodes.agents(people.home, delays[people.access])
@@ -217,7 +217,7 @@ def _members(p: PlaneParameters, dht: Dht, people: Population) -> nodes.Members:
     return nodes.gateways(p.gateways)
 
 
-def _own_nodes(p: PlaneParameters, dht: Dht, bundle: Bundle) -> NDArray[np.int32]:
+def _own_nodes(p: AgentParameters, dht: Dht, bundle: Bundle) -> NDArray[np.int32]:
     """Return each gateway's node: itself, a router that it hosts, else one of its region's."""
     own = np.full(len(p.node_region), -1, dtype=np.int32)
     if dht.nodes == DHT_AGENTS:

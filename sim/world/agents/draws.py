@@ -20,7 +20,7 @@ PURPOSES = (
     *("copy_delay", "copy_loss", "copy_order", "pull_holder", "pull_delay"),
     *("failover_wait", "failover_gateway"),
 )
-"""The purposes of keyed draws. `PlaneState.draw` holds one key for each."""
+"""The purposes of keyed draws. `AgentModelState.draw` holds one key for each."""
 
 _CELLS = 1 << TABLE_BITS
 _TABLE_UNIT_NS = 1_000

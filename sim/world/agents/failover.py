@@ -12,9 +12,9 @@ from sim.protocol.units import PPM
 from sim.world.agents.kernels.faults import end_searches, register_elsewhere
 from sim.world.agents.kinds import GRID_NS, HOST_TURNS
 from sim.world.agents.outages import NOBODY, Mask
-from sim.world.agents.parameters import PlaneParameters
+from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.population import Neighbours
-from sim.world.agents.state import PlaneState
+from sim.world.agents.state import AgentModelState
 from sim.world.chance import I64, mix_array
 from sim.world.network.tables import NetworkTables
 
@@ -26,7 +26,7 @@ class FailoverTimers:
     """The searches of the online agents that want another gateway."""
 
     def __init__(
-        self, parameters: PlaneParameters, network: NetworkTables, keys: dict[str, int]
+        self, parameters: AgentParameters, network: NetworkTables, keys: dict[str, int]
     ) -> None:
         assert parameters.failover is not None
         self._rules = parameters.failover
@@ -47,7 +47,7 @@ class FailoverTimers:
         """Note that a fault may have changed some agents' gateways."""
         self._moved_ns = -1
 
-    def follow(self, state: PlaneState, leaving: I64, boundary_ns: int) -> int:
+    def follow(self, state: AgentModelState, leaving: I64, boundary_ns: int) -> int:
         """Start and end searches, and return how many send a registration in the next time step.
 
         `leaving` lists the online agents whose gateways fail them now, in ascending order.
@@ -59,7 +59,7 @@ class FailoverTimers:
             self._replace_agents(state, agents, boundary_ns)
         return int(np.count_nonzero(self._searches[_DUE_NS] <= boundary_ns + GRID_NS))
 
-    def register(self, state: PlaneState, boundary_ns: int) -> None:
+    def register(self, state: AgentModelState, boundary_ns: int) -> None:
         """Schedule the registrations of the time step that starts now. Each needs two free rows."""
         step = boundary_ns // GRID_NS
         places = np.flatnonzero(self._searches[_DUE_NS] <= boundary_ns + GRID_NS)
@@ -86,7 +86,7 @@ class FailoverTimers:
         """Return for each node whether it has worked long enough for its agents to return."""
         return boundary_ns - self._failed_ns >= (self._rules.failback_ns or 0)
 
-    def _returning(self, state: PlaneState, boundary_ns: int) -> I64:
+    def _returning(self, state: AgentModelState, boundary_ns: int) -> I64:
         """Return the online agents that have left a gateway which is ready for them again."""
         registry = state.registry
         homes = registry.first_gateways[:, 0]
@@ -97,7 +97,7 @@ class FailoverTimers:
         agents = self._away[self._is_ready(boundary_ns)[homes[self._away]]]
         return np.asarray(agents[state.people["session"][agents] & 1 == 1])
 
-    def _replace_agents(self, state: PlaneState, agents: I64, boundary_ns: int) -> None:
+    def _replace_agents(self, state: AgentModelState, agents: I64, boundary_ns: int) -> None:
         """Keep the searches of those who are among `agents`, end the others, and start new ones."""
         rules = self._rules
         places = self._agents.searchsorted(agents)

@@ -10,7 +10,7 @@ import numpy as np
 from sim.protocol.units import PPM
 from sim.world.agents import tables
 from sim.world.agents.kinds import CORES
-from sim.world.agents.state import PlaneState
+from sim.world.agents.state import AgentModelState
 from sim.world.chance import I64
 
 _LARGE_SHARE = 3
@@ -49,7 +49,7 @@ class GatewayMeter:
         """Note that a node's transmissions take `links_ppm` / 10**6 of their normal time."""
         self._large[:CORES, node] = int(self._capacity[0, node]) * PPM // links_ppm // _LARGE_SHARE
 
-    def _busy_ns(self, world: PlaneState, now_ns: int | None) -> I64:
+    def _busy_ns(self, world: AgentModelState, now_ns: int | None) -> I64:
         """Return the servers' running sum of time, without any part that lies after `now_ns`."""
         total_ns = np.zeros_like(self._seen_ns)
         classes = (world.ingress, world.egress, world.shard, world.relay) if self._has_cores else ()
@@ -59,12 +59,12 @@ class GatewayMeter:
                 total_ns -= np.maximum(stations.free_ns - now_ns, 0).sum(axis=1)
         return total_ns
 
-    def before_reset(self, world: PlaneState) -> None:
+    def before_reset(self, world: AgentModelState) -> None:
         """Allow for the running sums being set to 0, as they are when a second is closed."""
         self._seen -= world.counts.machines
         self._seen_ns -= self._busy_ns(world, None)
 
-    def end_step(self, world: PlaneState, now_ns: int) -> None:
+    def end_step(self, world: AgentModelState, now_ns: int) -> None:
         """Add the time step that ends now to `steps`."""
         sums = (world.counts.machines - self._seen).T
         self._seen = world.counts.machines.copy()

@@ -20,8 +20,8 @@ from sim.world.agents.kinds import (
     MACHINE_PARTS,
     UPLINK_GATE,
 )
-from sim.world.agents.parameters import PlaneParameters
-from sim.world.agents.state import PlaneState
+from sim.world.agents.parameters import AgentParameters
+from sim.world.agents.state import AgentModelState
 from sim.world.chance import I64
 
 _SLOT, _WORK, _SINCE_NS = range(3)
@@ -39,12 +39,12 @@ _PART_OF = {gate: part for part, gates in enumerate(GATES_OF_PARTS) for gate in 
 class HeldMessages:
     """The FIFO queues at the gates of all machines. Work is in bytes or nanoseconds of a core."""
 
-    def __init__(self, parameters: PlaneParameters) -> None:
+    def __init__(self, parameters: AgentParameters) -> None:
         self._stations = {INGRESS_GATE: parameters.ingress, EGRESS_GATE: parameters.egress}
         self._queues: dict[tuple[int, int], I64] = {}
         """The queues that are not empty, by gate and node."""
 
-    def _collect(self, world: PlaneState) -> None:
+    def _collect(self, world: AgentModelState) -> None:
         """Move the messages that kernels have held to the ends of their queues."""
         events = np.asarray(world.pending.due)[state.HELD, : world.pending.size[state.HELD]]
         if not len(events):
@@ -61,14 +61,14 @@ class HeldMessages:
                 queue = np.concatenate((self._queues[gate, node], queue))
             self._queues[gate, node] = queue
 
-    def _work(self, world: PlaneState, gate: int, node: int, size_bytes: I64) -> I64:
+    def _work(self, world: AgentModelState, gate: int, node: int, size_bytes: I64) -> I64:
         """Return what messages of some sizes need of the part for which a gate holds them."""
         if (station := self._stations.get(gate)) is None:
             return size_bytes
         work_ns = station.service_ns + station.service_per_kib_ns * size_bytes // 1024
         return work_ns * int(world.ingress.state["factor_ppm"][node]) // PPM
 
-    def backlog(self, world: PlaneState, now_ns: int) -> tuple[I64, I64]:
+    def backlog(self, world: AgentModelState, now_ns: int) -> tuple[I64, I64]:
         """Return the work that is held, and the longest wait so far, each by [part, node]."""
         self._collect(world)
         work = np.zeros((len(MACHINE_PARTS), len(world.down)), np.int64)
@@ -86,7 +86,7 @@ class HeldMessages:
             waits_ns[node] = max(waits_ns[node], now_ns - queue[0, _SINCE_NS])
         return waits_ns
 
-    def release(self, world: PlaneState, change: MachineBacklogs, now_ns: int) -> None:
+    def release(self, world: AgentModelState, change: MachineBacklogs, now_ns: int) -> None:
         """Schedule the messages whose turn comes in the next time step, and set the gates."""
         self._collect(world)
         for part, gates in enumerate(GATES_OF_PARTS):
@@ -98,7 +98,7 @@ class HeldMessages:
                     world.holds[gate, node] = ahead > capacity or (gate, node) in self._queues
 
     def _let_pass(
-        self, world: PlaneState, place: tuple[int, int], ahead: int, capacity: int, now_ns: int
+        self, world: AgentModelState, place: tuple[int, int], ahead: int, capacity: int, now_ns: int
     ) -> int:
         """Release messages while the work `ahead` of them is below `capacity`; return that work."""
         gate, node = place
@@ -112,7 +112,7 @@ class HeldMessages:
         _schedule(world, stage, queue[:count, _SLOT], times_ns, node, note)
         return ahead + int(queue[:count, _WORK].sum())
 
-    def crash(self, world: PlaneState, node: int, now_ns: int) -> None:
+    def crash(self, world: AgentModelState, node: int, now_ns: int) -> None:
         """Hand the messages that wait at a node to the kernel `crash`, which loses them."""
         self._collect(world)
         for gate in _NEXT:
@@ -121,7 +121,7 @@ class HeldMessages:
 
 
 def _schedule(
-    world: PlaneState, stage: int, slots: I64, times_ns: list[int], node: int, note: int
+    world: AgentModelState, stage: int, slots: I64, times_ns: list[int], node: int, note: int
 ) -> None:
     first = world.pending.size[stage]
     events = np.asarray(world.pending.due)[stage, first : first + len(slots)]

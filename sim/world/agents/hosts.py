@@ -6,8 +6,8 @@ import numpy as np
 
 from sim.world.agents.changes import CopiesLost
 from sim.world.agents.kernels.replicas import forget_missed, lose_shards
-from sim.world.agents.parameters import PlaneParameters
-from sim.world.agents.state import PlaneState, base_hosts
+from sim.world.agents.parameters import AgentParameters
+from sim.world.agents.state import AgentModelState, base_hosts
 from sim.world.agents.tables import MOVED_IN, TAKEN_OVER
 from sim.world.chance import I64, mix_array
 from sim.world.registry.placement import hand_over, hosts_array, repaired
@@ -16,7 +16,7 @@ from sim.world.registry.placement import hand_over, hosts_array, repaired
 class Hosts:
     """The hosts of all shards; a node that is down for longer than the timeout is replaced."""
 
-    def __init__(self, parameters: PlaneParameters) -> None:
+    def __init__(self, parameters: AgentParameters) -> None:
         self._p = parameters
         self._base = self._current = base_hosts(parameters)
         self._record_bytes = parameters.directory.record_bytes
@@ -24,13 +24,13 @@ class Hosts:
         self._troubled = False
         """Whether any node may be down or still be recorded as down."""
 
-    def crashed(self, state: PlaneState, node: int, now_ns: int) -> None:
+    def crashed(self, state: AgentModelState, node: int, now_ns: int) -> None:
         """Record when a node crashed. Call this before the node is marked as down."""
         self._troubled = True
         if not state.down[node]:
             self._down_since_ns[node] = now_ns
 
-    def look(self, state: PlaneState, boundary_ns: int) -> None:
+    def look(self, state: AgentModelState, boundary_ns: int) -> None:
         """At a step boundary, update which nodes are known to be down, and replace those hosts."""
         known = state.registry.known_down
         self._troubled = self._troubled and bool(state.down.any() or known.any())
@@ -46,7 +46,7 @@ class Hosts:
         if self._p.directory.replicas > 1:
             self._rebalance(state, boundary_ns)
 
-    def lose(self, state: PlaneState, change: CopiesLost, now_ns: int) -> None:
+    def lose(self, state: AgentModelState, change: CopiesLost, now_ns: int) -> None:
         """Delete some hosts' replicas. Restore those that another host has, and count the bytes."""
         hosts = state.registry.hosts
         struck = np.zeros(len(hosts), dtype=np.uint8)
@@ -62,13 +62,13 @@ class Hosts:
             for host in hosts[shard][hit[shard]].tolist():
                 self._count_move(state, source, host, int(records[shard]))
 
-    def _count_move(self, state: PlaneState, source: int, target: int, records: int) -> None:
+    def _count_move(self, state: AgentModelState, source: int, target: int, records: int) -> None:
         """Count the records of a shard that one host sends to another."""
         region = self._p.node_region
         state.counts.registry[target, MOVED_IN] += (records, records * self._record_bytes)
         state.counts.records[region[source], region[target], 0] += records
 
-    def _rebalance(self, state: PlaneState, boundary_ns: int) -> None:
+    def _rebalance(self, state: AgentModelState, boundary_ns: int) -> None:
         p = self._p
         before = self._current
         down = np.flatnonzero(state.registry.known_down).tolist()
@@ -82,7 +82,7 @@ class Hosts:
         forget_missed(state, changed)
         self._current = after
 
-    def _records(self, state: PlaneState, now_ns: int) -> I64:
+    def _records(self, state: AgentModelState, now_ns: int) -> I64:
         """Return the number of registered agents in each shard."""
         agents = np.flatnonzero(state.people["lease_until_ns"] > now_ns)
         bits = mix_array(int(state.draw["shard"][0]), agents)

@@ -20,8 +20,8 @@ from sim.protocol.units import SECOND_NS
 from sim.world.agents.held import HeldMessages
 from sim.world.agents.kernels.sums import list_failed
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB
-from sim.world.agents.parameters import PlaneParameters
-from sim.world.agents.state import PlaneState
+from sim.world.agents.parameters import AgentParameters
+from sim.world.agents.state import AgentModelState
 from sim.world.agents.traffic_rows import Rows
 from sim.world.chance import I64
 from sim.world.kernels.precompile import KernelCall
@@ -43,7 +43,7 @@ class _Counts:
     One thread may count while another takes the rows.
     """
 
-    def __init__(self, table: str, parameters: PlaneParameters) -> None:
+    def __init__(self, table: str, parameters: AgentParameters) -> None:
         self._table = table
         self._starts = np.cumsum((0, *parameters.placement))
         self._regions = np.flatnonzero(parameters.placement)
@@ -51,7 +51,7 @@ class _Counts:
         """The counts of the last rows, or None if there is no outage."""
         self._rows: deque[I64] = deque()
 
-    def count(self, state: PlaneState, agents: I64, boundary_ns: int) -> None:
+    def count(self, state: AgentModelState, agents: I64, boundary_ns: int) -> None:
         """Add rows for the time step that ends now, if it changes the counts of an outage."""
         if self._counts is None and not len(agents):
             return
@@ -82,7 +82,7 @@ class _Waits:
     Time steps are numbered by the boundaries at which they end.
     """
 
-    def __init__(self, parameters: PlaneParameters) -> None:
+    def __init__(self, parameters: AgentParameters) -> None:
         self._fails_over = parameters.failover is not None
         self._starts = np.cumsum((0, *parameters.placement))
         self._first_step = np.zeros(parameters.agents, dtype=np.int32)
@@ -142,7 +142,7 @@ def _summed(step: int, region: I64, first_step: I64, change: I64) -> I64:
 class Outages:
     """The agents that their gateways fail, and the rows of the tables about them."""
 
-    def __init__(self, parameters: PlaneParameters) -> None:
+    def __init__(self, parameters: AgentParameters) -> None:
         self._p = parameters
         nodes = len(parameters.node_region)
         self._weights = np.array(parameters.weights, dtype=np.float64)
@@ -159,13 +159,13 @@ class Outages:
         self._found: dict[tuple[bytes, bytes, int], I64] = {}
         """The results of `_failed_by` at this step boundary. The standards mostly agree."""
 
-    def links_changed(self, state: PlaneState) -> None:
+    def links_changed(self, state: AgentModelState) -> None:
         """Find the nodes that can exchange messages with no more than half of the weight."""
         passes = state.links.loss_ppb < PPB
         reaches = (passes & passes.T) | np.eye(len(passes), dtype=np.bool_)
         self._isolated = 2 * (reaches @ self._weights) <= self._weights.sum()
 
-    def count(self, state: PlaneState, held: HeldMessages, boundary_ns: int) -> None:
+    def count(self, state: AgentModelState, held: HeldMessages, boundary_ns: int) -> None:
         """Judge the gateways, and count the agents for the time step that ends now."""
         self._found = {}
         retries = self._p.retries
@@ -191,7 +191,7 @@ class Outages:
         state.registry.failing[:] = silent | self._unbearable.useless
 
     def _follow_waits(
-        self, state: PlaneState, unserved: I64, failures: Failures, boundary_ns: int
+        self, state: AgentModelState, unserved: I64, failures: Failures, boundary_ns: int
     ) -> None:
         if self._waits is None and not len(unserved):
             return
@@ -203,11 +203,11 @@ class Outages:
         if not len(unserved) and not self._waits.has_offline():
             self._waits = None
 
-    def leaving(self, state: PlaneState) -> I64:
+    def leaving(self, state: AgentModelState) -> I64:
         """Return the online agents that want to leave their gateways, as last judged."""
         return self._failed_by(state, self._unbearable, falls_back=self._p.retries.limit > 0)
 
-    def _failed_by(self, state: PlaneState, failures: Failures, *, falls_back: bool) -> I64:
+    def _failed_by(self, state: AgentModelState, failures: Failures, *, falls_back: bool) -> I64:
         """Return the online agents whom their gateways fail, in ascending order.
 
         If an agent `falls_back`, it is served by its secondary gateway while its home is silent.
@@ -222,7 +222,7 @@ class Outages:
             self._found[key] = agents[: list_failed(*_columns(state), failing, retried, agents)]
         return self._found[key]
 
-    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+    def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of the call of a kernel that finding the agents makes."""
         yield list_failed, *_columns(state), self._isolated, self._isolated, NOBODY
 
@@ -232,7 +232,9 @@ class Outages:
         return self._availability.take(before) + self._service.take(before) + waits
 
 
-def _is_failed(state: PlaneState, failures: Failures, agents: I64, *, falls_back: bool) -> Mask:
+def _is_failed(
+    state: AgentModelState, failures: Failures, agents: I64, *, falls_back: bool
+) -> Mask:
     """Return for some agents whether their gateways fail them, or would if they were online."""
     home, secondary, *_ = _columns(state)
     gateways = home[agents]
@@ -241,14 +243,14 @@ def _is_failed(state: PlaneState, failures: Failures, agents: I64, *, falls_back
     return np.asarray((failures.silent | failures.useless)[gateways])
 
 
-def _columns(state: PlaneState) -> tuple[NDArray[Any], ...]:
+def _columns(state: AgentModelState) -> tuple[NDArray[Any], ...]:
     """Return the columns of all agents that `list_failed` reads."""
     contacts = np.asarray(state.contacts)
     session = np.asarray(state.people)["session"]
     return contacts["home"], contacts["secondary"], contacts["marks"], session
 
 
-def _longest_waits_ns(state: PlaneState, held: HeldMessages, now_ns: int) -> I64:
+def _longest_waits_ns(state: AgentModelState, held: HeldMessages, now_ns: int) -> I64:
     """Return each node's longest wait so far at ingress, at egress or at a gate of its machine."""
     waits_ns = held.waits_ns(len(state.down), now_ns)
     for stations in (state.ingress, state.egress):

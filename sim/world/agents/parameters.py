@@ -236,7 +236,7 @@ Assault: TypeAlias = Flood | Malice | Lies | Withholding
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PlaneParameters:
+class AgentParameters:
     """Everything that defines the agent model, except the network tables and the random seed.
 
     Nodes are validators. A gateway is a node that serves agents, and `PayloadRef.gateway` is its

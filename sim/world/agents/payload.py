@@ -31,7 +31,7 @@ from sim.world.agents.kernels.payload import (
 )
 from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.agents.parameters import Dissemination
-from sim.world.agents.state import I32, PlaneState
+from sim.world.agents.state import I32, AgentModelState
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.precompile import KernelCall
@@ -117,7 +117,7 @@ class PayloadBook:
         self.awaiting = 0
         """The number of transactions in closed batches that are not yet committed."""
 
-    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+    def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each call of a kernel that the book and its network may make."""
         book = self._book
         held = self.network.held
@@ -140,7 +140,7 @@ class PayloadBook:
         if self.closed.shape[1] < room:
             self.closed = np.zeros((2, room * 3 // 2, len(COLUMNS)), dtype=np.int64)
 
-    def solve(self, state: PlaneState, closed: I64, t0: int, t1: int) -> None:
+    def solve(self, state: AgentModelState, closed: I64, t0: int, t1: int) -> None:
         """Record the batches that closed in (t0, t1], and advance all copies to `t1`."""
         count = len(closed)
         self._make_room(count, t1)
@@ -187,7 +187,7 @@ class PayloadBook:
         count = release_places(self._book, queues, self._size, before_ns, freed)
         self._free = np.concatenate((self._free, freed[:count]))
 
-    def crash(self, state: PlaneState, node: int, now_ns: int) -> None:
+    def crash(self, state: AgentModelState, node: int, now_ns: int) -> None:
         """Drop a crashed gateway's open batch and the copies in its queues.
 
         The validator also loses its mempool, so its batches will be given to it again.
@@ -224,7 +224,7 @@ class PayloadBook:
         is_waiting = self._book.committed[first : self._size] == NEVER
         return np.asarray(self._book.batch[first : self._size][is_waiting])
 
-    def transactions(self, state: PlaneState, ref: PayloadRef) -> list[tuple[int, int]]:
+    def transactions(self, state: AgentModelState, ref: PayloadRef) -> list[tuple[int, int]]:
         """Return the agent and the sending time of each transaction of an uncommitted batch."""
         number = self._numbers.get(ref)
         if number is None:
@@ -262,7 +262,7 @@ class PayloadBook:
         is_lacked = places >= 0
         self.network.fetch(places[is_lacked], validators[is_lacked], signers[is_lacked])
 
-    def resend(self, state: PlaneState, closed_by_ns: int) -> None:
+    def resend(self, state: AgentModelState, closed_by_ns: int) -> None:
         """Have gateways resend the lost copies of the uncommitted batches closed by a time."""
         rows = np.fromiter(self._refs, np.int64) - self._base
         book = self._book

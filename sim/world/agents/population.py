@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 from sim.protocol.units import PPM
 from sim.world.agents.draws import weibull_mean_ns, weibull_residual_table, weibull_table
 from sim.world.agents.kinds import NEVER
-from sim.world.agents.parameters import PlaneParameters
+from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.settings import WeibullSessions
 from sim.world.chance import I64, U64, interpolate_array, mix, mix_array
 from sim.world.kernels.shared import aligned_rows, line_dtype
@@ -161,7 +161,7 @@ def session_tables(sessions: WeibullSessions) -> SessionTables:
 
 
 def draw_population(
-    parameters: PlaneParameters, network: NetworkTables, keys: dict[str, int]
+    parameters: AgentParameters, network: NetworkTables, keys: dict[str, int]
 ) -> Population:
     """Draw all agents. The result depends only on the arguments."""
     count = parameters.agents
@@ -180,7 +180,7 @@ def draw_population(
 
 
 def _draw(
-    row: NDArray[Any], contacts: NDArray[Any], index: I64, p: PlaneParameters, keys: dict[str, int]
+    row: NDArray[Any], contacts: NDArray[Any], index: I64, p: AgentParameters, keys: dict[str, int]
 ) -> None:
     """Fill in the random attributes of the agents in `index`."""
     key = keys["population"]
@@ -207,7 +207,7 @@ class Neighbours:
     distance. `median_ns` holds the median delay of each pair of regions.
     """
 
-    def __init__(self, parameters: PlaneParameters, median_ns: Sequence[Sequence[int]]) -> None:
+    def __init__(self, parameters: AgentParameters, median_ns: Sequence[Sequence[int]]) -> None:
         self._zones = parameters.zones
         by_region: dict[int, list[int]] = {}
         for gateway in parameters.gateways:
@@ -273,16 +273,16 @@ class Neighbours:
         return [by_zone[(by_zone.index(home) + largest) % len(homes)] for home in homes]
 
 
-def registration_order(parameters: PlaneParameters, keys: dict[str, int]) -> Affine:
+def registration_order(parameters: AgentParameters, keys: dict[str, int]) -> Affine:
     """Permute agents: those that map below `registered_count` start registered."""
     return affine(keys["population"], 4, parameters.agents)
 
 
-def registered_count(parameters: PlaneParameters) -> int:
+def registered_count(parameters: AgentParameters) -> int:
     return parameters.agents * parameters.directory.registered_ppm // PPM
 
 
-def _place(contacts: NDArray[Any], parameters: PlaneParameters, network: NetworkTables) -> None:
+def _place(contacts: NDArray[Any], parameters: AgentParameters, network: NetworkTables) -> None:
     """Spread each region's agents evenly over its gateways, in order.
 
     The secondary is in another zone of the region, else in the same zone, else in the nearest other

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from sim.world.agents.state import SHARED_ROW, SOON, PlaneState, TrafficCounts
+from sim.world.agents.state import SHARED_ROW, SOON, AgentModelState, TrafficCounts
 from sim.world.kernels.events import orders, widened
 from sim.world.kernels.shared import holds_gil, inlined, records, sparse_zeros
 from sim.world.kernels.slots import USED, WORD, grown
@@ -25,53 +25,53 @@ class Needs(NamedTuple):
 
 
 @inlined
-def needs(plane: Any, fresh: int, idle: int, released: int) -> Needs:
+def needs(model: Any, fresh: int, idle: int, released: int) -> Needs:
     """Return the table sizes for an interval with `fresh` new and `released` stored messages.
 
     At least `idle` messages only wait for their commit. Every other message in flight may need a
     query, a batch, a sample and an event in any list. Branch-free loops write a few entries past
     those that they keep.
     """
-    constants = plane.constants[0]
-    used = plane.messages.marks[USED]
+    constants = model.constants[0]
+    used = model.messages.marks[USED]
     flight = used - idle + fresh
     messages = used + fresh + released
     # Besides its own query, a message may raise a `re_home` query for its sender.
-    queries = plane.queries.marks[USED] + flight * (2 if constants["re_home"] else 1)
-    batches = plane.batches.marks[USED] + flight
+    queries = model.queries.marks[USED] + flight * (2 if constants["re_home"] else 1)
+    batches = model.batches.marks[USED] + flight
     return Needs(
         messages,
-        plane.shelf.marks[USED] + flight + released,
+        model.shelf.marks[USED] + flight + released,
         queries,
         batches,
-        max(queries, batches, flight + released, plane.thinkers.size[0]) + WORD,
-        plane.counts.sampled[0] + messages if constants["sample_ppm"] else 0,
+        max(queries, batches, flight + released, model.thinkers.size[0]) + WORD,
+        model.counts.sampled[0] + messages if constants["sample_ppm"] else 0,
     )
 
 
 @holds_gil
-def slice_adds(plane: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int, int]:
+def slice_adds(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int, int]:
     """Return whether the tables suffice until `t1`, and the `fresh` and `released` counts."""
-    fresh = arrivals + plane.thinkers.size[0]
+    fresh = arrivals + model.thinkers.size[0]
     released = 0
-    sessions = plane.sessions
+    sessions = model.sessions
     for event in sessions.due[SOON, : sessions.size[SOON]]:
         if event.time_ns <= t1:
             fresh += 1
-            released += int(plane.people[event.slot].stored)
-    need = needs(plane, fresh, idle, released)
+            released += int(model.people[event.slot].stored)
+    need = needs(model, fresh, idle, released)
     fits = (
-        need.messages < len(plane.messages.row)
-        and need.shelf < len(plane.shelf.row)
-        and need.queries < len(plane.queries.row)
-        and need.batches < len(plane.batches.row)
-        and need.events <= min(plane.pending.due.shape[1], len(plane.keys))
-        and need.samples <= len(plane.counts.samples)
+        need.messages < len(model.messages.row)
+        and need.shelf < len(model.shelf.row)
+        and need.queries < len(model.queries.row)
+        and need.batches < len(model.batches.row)
+        and need.events <= min(model.pending.due.shape[1], len(model.keys))
+        and need.samples <= len(model.counts.samples)
     )
     return fits, fresh, released
 
 
-def fitted(state: PlaneState, fresh: int, idle: int, released: int) -> PlaneState:
+def fitted(state: AgentModelState, fresh: int, idle: int, released: int) -> AgentModelState:
     """Return the state with its tables grown to the sizes that `needs` gives."""
     need = Needs._make(map(int, needs(state, fresh, idle, released)))
     for name in ("messages", "shelf", "queries", "batches"):
@@ -93,7 +93,7 @@ def fitted(state: PlaneState, fresh: int, idle: int, released: int) -> PlaneStat
     return state
 
 
-def with_shared(state: PlaneState) -> PlaneState:
+def with_shared(state: AgentModelState) -> AgentModelState:
     """Return the state with a row of `shared` for each row of `messages`."""
     if len(state.shared) == len(state.messages.row):
         return state
@@ -102,7 +102,7 @@ def with_shared(state: PlaneState) -> PlaneState:
     return state._replace(shared=shared)
 
 
-def with_step(state: PlaneState, step: int) -> PlaneState:
+def with_step(state: AgentModelState, step: int) -> AgentModelState:
     """Return the state with an entry of `first_flooded` for the time step `step`."""
     if step < len(state.first_flooded):
         return state

@@ -27,8 +27,8 @@ from sim.world.agents.state import (
     OFFERED_COLUMN,
     RETRIED_COLUMN,
     TRAFFIC_COLUMNS,
+    AgentModelState,
     Histogram,
-    PlaneState,
     TrafficCounts,
 )
 from sim.world.agents.tables import Counters, Drained
@@ -53,7 +53,7 @@ class TrafficRows:
     One thread may close seconds while another takes their rows.
     """
 
-    def __init__(self, state: PlaneState) -> None:
+    def __init__(self, state: AgentModelState) -> None:
         self._dht = bool(state.constants[0]["dht"])
         self._query_bytes = int(state.constants[0]["query_bytes"])
         self._answer_bytes = int(state.constants[0]["answer_bytes"])
@@ -63,7 +63,7 @@ class TrafficRows:
         """The result of `_sent_between` for all closed seconds."""
         self._closed: deque[tuple[int, Rows]] = deque()
 
-    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+    def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each call of a kernel that turns sums into rows."""
         table = self._totals
         words = self._lost_writes
@@ -74,7 +74,7 @@ class TrafficRows:
         yield list_octaves, state.counts.latency, places
         yield take_latencies, state.counts.latency, places, 0, 0, table
 
-    def close_second(self, state: PlaneState, second: int) -> None:
+    def close_second(self, state: AgentModelState, second: int) -> None:
         """Turn the running sums into table rows for `second`, and reset them."""
         if second < 0:
             return
@@ -110,7 +110,7 @@ class TrafficRows:
             seconds.append(rows)
         return seconds
 
-    def bytes_between(self, state: PlaneState, record_bytes: int) -> I64:
+    def bytes_between(self, state: AgentModelState, record_bytes: int) -> I64:
         """Return the bytes that gateways have sent each other so far, by pair of regions."""
         size_bytes, records = self._between + self._sent_between(state.counts)
         return np.asarray(size_bytes + records * record_bytes)
@@ -125,11 +125,11 @@ class TrafficRows:
             queries += counts.records[..., 1] * self._answer_bytes
         return np.stack((counts.batches[..., -1].sum(axis=0) + queries, counts.records[..., 0]))
 
-    def lost_writes(self, state: PlaneState) -> I64:
+    def lost_writes(self, state: AgentModelState) -> I64:
         """Return the acknowledged writes lost since the start, by node."""
         return np.asarray(self._lost_writes + state.counts.registry[:, tables.LOST_WRITE, 0])
 
-    def counters(self, state: PlaneState) -> Counters:
+    def counters(self, state: AgentModelState) -> Counters:
         """Return the totals since the start. Every request that has a row counts as in flight."""
         sums = self._totals.copy()
         in_flight = np.zeros(len(KINDS), dtype=np.int64)

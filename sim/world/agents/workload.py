@@ -38,7 +38,7 @@ from sim.world.agents.kernels.offered import (
     draw_uniform,
 )
 from sim.world.agents.kinds import GRID_NS, KINDS, MESSAGE
-from sim.world.agents.parameters import Flood, PlaneParameters, Traffic
+from sim.world.agents.parameters import AgentParameters, Flood, Traffic
 from sim.world.agents.population import (
     Affine,
     Population,
@@ -108,7 +108,7 @@ class WorkloadDraws:
 
     def __init__(
         self,
-        parameters: PlaneParameters,
+        parameters: AgentParameters,
         population: Population,
         keys: dict[str, int],
         chance: Chance,
@@ -333,7 +333,7 @@ def _exponent_micro(traffic: Traffic) -> int:
     return to.exponent_micro if addressed and not isinstance(to, Uniform) else 0
 
 
-def _crowd(p: PlaneParameters, keys: dict[str, int], chance: Chance, tables: int) -> Crowd:
+def _crowd(p: AgentParameters, keys: dict[str, int], chance: Chance, tables: int) -> Crowd:
     digit_bits = (p.agents.bit_length() + 1) // 2
     return Crowd(
         starts=np.concatenate(([0], np.cumsum(p.placement))).astype(np.int64),
@@ -391,7 +391,7 @@ def _peak_nhz(traffic: Traffic) -> float:
 
 
 def _senders(
-    p: PlaneParameters, people: Population, shard_key: int, chance: Chance, place: int, flood: Flood
+    p: AgentParameters, people: Population, shard_key: int, chance: Chance, place: int, flood: Flood
 ) -> Senders:
     """Select the attackers and the targets of the flood at index `place` of the attacks."""
     key = chance.key(f"agents/assault/{place}")

@@ -61,7 +61,7 @@ def test_a_higher_quorum_sees_the_same_traffic(tmp_path: Path) -> None:
 
 
 class Book:
-    """Every reference that a run commits, as the plane is told."""
+    """Every reference that a run commits, as the agent model is told."""
 
     def __init__(self, made: Replicate) -> None:
         self.refs: list[PayloadRef] = []
@@ -116,8 +116,8 @@ def test_transactions_are_committed_exactly_once(trouble: str, tmp_path: Path) -
         assert [first for first, _ in found] == [found[0][0], *ends[:-1]]
     total = sum(ref.tx_count for ref in book.refs)
     assert total == made.chain_rows.transactions_committed > 100
-    assert made.plane is not None
-    counters = made.plane.counters()
+    assert made.agent_model is not None
+    counters = made.agent_model.counters()
     assert counters.conserved()
     assert counters.delivered[TRANSACTION] == total
 
@@ -134,10 +134,10 @@ def test_the_backlog_of_a_halt_drains(struck: range, tmp_path: Path) -> None:
     )
     made.start()
     made.advance(3 * SECOND)
-    assert made.plane is not None
-    waiting = made.plane.counters().in_flight[TRANSACTION]
+    assert made.agent_model is not None
+    waiting = made.agent_model.counters().in_flight[TRANSACTION]
     made.advance(8 * SECOND)
-    left = made.plane.counters().in_flight[TRANSACTION]
+    left = made.agent_model.counters().in_flight[TRANSACTION]
     assert waiting > 60
     assert left < 40
     assert made.close(8 * SECOND) == ()

@@ -15,7 +15,7 @@ from sim.engine.agents import kernel_choice
 from sim.engine.agents.kernel_choice import takes_sources
 from sim.study.runner import WorkerPool
 from sim.world.agents import dht_directory
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.kernels import interpreter
 from sim.world.kernels.compiler import COMPILING_S, Patience, is_interpreted
 from tests.engine.worlds import AGENTS, ran, scenario, scenario_text, written
@@ -48,13 +48,13 @@ def test_a_run_that_goes_over_to_machine_code_gives_the_same(
     if is_interpreted():
         pytest.skip("nothing is compiled here")
     from_sources, compiled = [], []
-    solve = AgentPlane._submit
+    solve = AgentModel._submit
 
-    def watched(plane, t0, t1):
+    def watched(agent_model, t0, t1):
         (from_sources if is_interpreted() else compiled).append(t0)
-        return solve(plane, t0, t1)
+        return solve(agent_model, t0, t1)
 
-    monkeypatch.setattr(AgentPlane, "_submit", watched)
+    monkeypatch.setattr(AgentModel, "_submit", watched)
     digests = []
     for sources, spent_s in ((False, 0.0), (True, COMPILING_S - 0.05)):
         monkeypatch.setattr(kernel_choice, "takes_sources", lambda _, now=sources: now)

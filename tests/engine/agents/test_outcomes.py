@@ -75,10 +75,10 @@ def test_outcomes_add_up_to_the_counters_of_the_agent_model(seed: int, tmp_path:
     counters: dict[int, Any] = {}
 
     def look(progress: Any) -> None:
-        plane = worlds[0].plane
-        assert plane is not None
+        agent_model = worlds[0].agent_model
+        assert agent_model is not None
         if progress.simulated_ns and progress.simulated_ns % SECOND == 0:
-            counters[progress.simulated_ns // SECOND - 1] = plane.counters()
+            counters[progress.simulated_ns // SECOND - 1] = agent_model.counters()
 
     asked, folder = scenario(tmp_path, **drawn(seed)), tmp_path / "replicate"
     place = ReplicateIndex(0, 1, 0, 1)
@@ -90,8 +90,8 @@ def test_outcomes_add_up_to_the_counters_of_the_agent_model(seed: int, tmp_path:
             pl.scan_parquet(file) if file.exists() else pl.LazyFrame(schema=table_of(name).schema)
         )
 
-    assert worlds[0].plane is not None
-    last, outcomes = worlds[0].plane.counters(), Outcomes(tables)
+    assert worlds[0].agent_model is not None
+    last, outcomes = worlds[0].agent_model.counters(), Outcomes(tables)
     for group, kinds in GROUPS.items():
         codes = [KINDS.index(kind) for kind in kinds]
         entered = outcomes.of(*kinds).entered

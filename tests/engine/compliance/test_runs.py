@@ -45,7 +45,7 @@ def test_without_the_section_there_is_no_trace_of_it(tmp_path: Path) -> None:
 
 
 def test_acts_of_agents_are_counted_by_class_action_and_second(tmp_path: Path) -> None:
-    """As many as the agent plane offered: no message is an object, and none is left out."""
+    """As many as the agent model offered: no message is an object, and none is left out."""
     sections = everything()[1]
     done = ran(tmp_path, **{**sections, "compliance": {"audit": AUDIT}, "duration": "3500 ms"})
     offered = done.rows("traffic", lane="agents", outcome="offered")

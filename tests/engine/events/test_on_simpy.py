@@ -87,7 +87,7 @@ def test_a_step_of_simpy_completes_each_time_step_of_the_agents(tmp_path, monkey
     steps = Steps(monkeypatch)
     everybody = CRASH | {"nodes": {"ids": [0, 1, 2, 3]}, "at": "0 s"}
     probe = Probe(scenario(tmp_path, duration="1 s", agents=AGENTS, faults=[everybody]))
-    agents = probe.world.plane
+    agents = probe.world.agent_model
     steps.watch(type(agents), "advance")
     # No validator is up to ask for transactions, so only the agents' own events advance them.
     for number in range(1, 5):

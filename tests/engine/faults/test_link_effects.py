@@ -98,8 +98,8 @@ def test_loss_of_the_network_compounds_with_that_of_faults_for_agents(tmp_path: 
         faults=[lossy] * 2,
     )
     made.advance(0)
-    assert made.plane is not None
-    assert made.plane._world.links.loss_ppb[0, 2] == 1_000_000_000 - 900_000_000 // 4
+    assert made.agent_model is not None
+    assert made.agent_model._world.links.loss_ppb[0, 2] == 1_000_000_000 - 900_000_000 // 4
 
 
 def test_a_cut_stays_shut_for_agents_while_another_fault_comes_and_goes(tmp_path: Path) -> None:

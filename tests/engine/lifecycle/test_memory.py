@@ -90,8 +90,8 @@ def growth(early: Counter[str], late: Counter[str]) -> dict[str, tuple[int, int]
 @pytest.mark.usefixtures("small_memories")
 def test_a_run_three_times_as_long_holds_no_more(tmp_path: Path) -> None:
     built = world(tmp_path, **LONG)
-    assert built.plane is not None
-    built.plane._payload._retain_ns = SECOND
+    assert built.agent_model is not None
+    built.agent_model._payload._retain_ns = SECOND
     built.start()
     now_ns = grown(built, 400, 0)
     early = census(built)

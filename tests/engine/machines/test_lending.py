@@ -82,8 +82,8 @@ def test_agents_are_faster_with_what_consensus_leaves(tmp_path: Path) -> None:
 
 def carried_into(made: Replicate, node: Node, way: int, cell: int) -> int:
     """Bits of a cell that agents have begun before it: they keep the rate they had then."""
-    assert made.plane is not None
-    return int(made.plane._world.use.bits[way, node.id, cell % CELLS]) + BATCH_BITS
+    assert made.agent_model is not None
+    return int(made.agent_model._world.use.bits[way, node.id, cell % CELLS]) + BATCH_BITS
 
 
 @pytest.mark.parametrize("share", ["20 %", "70 %"])
@@ -98,7 +98,7 @@ def test_a_link_is_overcommitted_by_what_the_cell_before_left_at_most(
         validators={"count": 7},
         consensus={"timer_base": "2 s", "min_block_interval": "300 ms"},
     )
-    assert made.plane is not None
+    assert made.agent_model is not None
     made.start()
     capacity = RATE * GRID_NS // 10**9
     before: dict[tuple[int, int], list[int]] = {}
@@ -143,7 +143,7 @@ TROUBLED: dict[str, Any] = {
 
 
 def test_loans_know_nothing_of_slices(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Faults within cells and at their boundaries, with the plane solved ahead or not."""
+    """Faults within cells and at their boundaries, with the agent model solved ahead or not."""
     whole = on_disk(tmp_path / "whole", **TROUBLED)
     monkeypatch.setattr(running, "TICK_NS", 37 * MS + 1)
     parts = on_disk(tmp_path / "parts", **TROUBLED)
@@ -160,19 +160,19 @@ def test_a_throttled_lane_gets_its_part_of_what_is_left(tmp_path: Path) -> None:
     made.advance(1_699 * MS)
     (link, _) = made.nodes[0].links
     assert 6_000_000 <= link.agents.bits_per_s <= 12_000_000
-    assert made.plane is not None
-    factor = int(made.plane._world.uplink.state["factor_ppm"][0])
+    assert made.agent_model is not None
+    factor = int(made.agent_model._world.uplink.state["factor_ppm"][0])
     assert factor == -(-15_000_000 * 10**6 // link.agents.bits_per_s)
-    assert made.plane._copies._net.queues["factor_ppm"][0, 0] == factor
+    assert made.agent_model._copies._net.queues["factor_ppm"][0, 0] == factor
 
 
 def test_use_is_taken_once_at_each_boundary(tmp_path: Path) -> None:
     made = world(tmp_path, network={"lanes": "shared"}, agents=AGENTS)
-    assert made.plane is not None
-    made.plane.advance(GRID_NS // 2)
+    assert made.agent_model is not None
+    made.agent_model.advance(GRID_NS // 2)
     with pytest.raises(ValueError, match="due at 100000000"):
-        made.plane.take_use()
-    made.plane.advance(GRID_NS)
-    assert made.plane.take_use().shape == (2, 4)
+        made.agent_model.take_use()
+    made.agent_model.advance(GRID_NS)
+    assert made.agent_model.take_use().shape == (2, 4)
     with pytest.raises(ValueError, match="due at 200000000"):
-        made.plane.take_use()
+        made.agent_model.take_use()

@@ -1,4 +1,4 @@
-"""What adversaries can do to a random plane, and when they begin and end."""
+"""What adversaries can do to a random agent model, and when they begin and end."""
 
 from __future__ import annotations
 
@@ -63,8 +63,8 @@ def assaults(
     return tuple(found)
 
 
-def attacks(parameters: p.PlaneParameters) -> list[st.SearchStrategy[changes.Change]]:
-    """Draw surges, lost shards, beginnings and ends of the plane's assaults."""
+def attacks(parameters: p.AgentParameters) -> list[st.SearchStrategy[changes.Change]]:
+    """Draw surges, lost shards, beginnings and ends of the model's assaults."""
     surge = st.builds(
         changes.Surge,
         factor_ppm=st.sampled_from((PPM, 2 * PPM, 3_500_000)),
@@ -87,7 +87,7 @@ def attacks(parameters: p.PlaneParameters) -> list[st.SearchStrategy[changes.Cha
     return [surge, loss, on, on, on]
 
 
-def besieged(plane: p.PlaneParameters) -> p.PlaneParameters:
+def besieged(parameters: p.AgentParameters) -> p.AgentParameters:
     """Let everything be attacked: by floods, lying hosts and, where there is a DHT, its nodes."""
     rate = 20 * 10**9
     spam = p.Flood(who=p.Chosen(random=3), kind=kinds.MESSAGE, rate_nhz=rate, size_bytes=900)
@@ -106,13 +106,13 @@ def besieged(plane: p.PlaneParameters) -> p.PlaneParameters:
         ),
         p.Malice(who=p.Chosen(near=7, random=4), malice=POISON, victims=p.Chosen(numbers=(7,))),
     ]
-    dht = plane.dht is not None
-    return replace(plane, assaults=(spam, sybils, *lies, *(nodes if dht else ())))
+    dht = parameters.dht is not None
+    return replace(parameters, assaults=(spam, sybils, *lies, *(nodes if dht else ())))
 
 
-def siege(plane: p.PlaneParameters) -> list[tuple[int, changes.Change]]:
+def siege(parameters: p.AgentParameters) -> list[tuple[int, changes.Change]]:
     """Begin all assaults, end them, and break what is left (ms, change)."""
-    places = range(len(plane.assaults))
+    places = range(len(parameters.assaults))
     begin = [(100 + 130 * place, changes.Attack(place, True)) for place in places]
     end = [(1_290 + 50 * place, changes.Attack(place, False)) for place in places]
     away = changes.Disconnect(

@@ -1,8 +1,8 @@
-"""Measure the agent plane: delivered messages per CPU-second and bytes, at any population.
+"""Measure the agent model: delivered messages per CPU-second and bytes, at any population.
 
 The figures that are quoted come from `creto-sim bench` (sim.experiments.bench), on
 `million_agents`;
-this is a denser one, for tests of the plane alone.
+this is a denser one, for tests of the model alone.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from sim.world.agents.kinds import (
     RENEWAL,
     TRANSACTION,
 )
-from sim.world.agents.parameters import Dissemination, Link, PlaneParameters, Traffic
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
+from sim.world.agents.parameters import AgentParameters, Dissemination, Link, Traffic
 from sim.world.agents.settings import (
     AccessClass,
     Admission,
@@ -82,7 +82,7 @@ class Figures:
     offered: int
     delivered: int
     cpu_ns: int
-    plane_bytes: int
+    model_bytes: int
     peak_bytes: int
     """Peak resident memory of the process so far."""
 
@@ -96,8 +96,8 @@ def bench_network() -> NetworkTables:
     return build_tables(REGIONS)
 
 
-def bench_parameters(agents: int, offered_per_s: int = OFFERED_PER_S) -> PlaneParameters:
-    """Return the plane that figures are quoted for: all stages on, sessions and losses too.
+def bench_parameters(agents: int, offered_per_s: int = OFFERED_PER_S) -> AgentParameters:
+    """Return the model that figures are quoted for: all stages on, sessions and losses too.
 
     The load is the same at every population, so that figures show what size alone costs.
     """
@@ -123,7 +123,7 @@ def bench_parameters(agents: int, offered_per_s: int = OFFERED_PER_S) -> PlanePa
     whole = [agents // regions] * regions
     whole[0] += agents - sum(whole)
     nodes = tuple(range(NODES))
-    return PlaneParameters(
+    return AgentParameters(
         placement=tuple(whole),
         node_region=tuple(node % regions for node in nodes),
         gateways=nodes,
@@ -166,11 +166,11 @@ def bench_parameters(agents: int, offered_per_s: int = OFFERED_PER_S) -> PlanePa
     )
 
 
-def commit_all(plane: AgentPlane, now_ns: int) -> None:
-    """Commit what the first validator holds: the place of consensus in a plane measured alone."""
-    refs = plane.new_refs(0, now_ns)
+def commit_all(model: AgentModel, now_ns: int) -> None:
+    """Commit what the first validator holds: the place of consensus in a model measured alone."""
+    refs = model.new_refs(0, now_ns)
     if refs:
-        plane.commit(refs, now_ns)
+        model.commit(refs, now_ns)
 
 
 def measure(agents: int, seconds: int, *, seed: int = 1, warm_up_s: int = 2) -> Figures:
@@ -179,13 +179,13 @@ def measure(agents: int, seconds: int, *, seed: int = 1, warm_up_s: int = 2) -> 
     Commits of transactions count as deliveries. Tables are drained as in a run.
     """
     compile_kernels(seed)
-    plane = AgentPlane(bench_parameters(agents), bench_network(), Chance(seed, 0))
-    _run(plane, 0, warm_up_s * SECOND_NS)
-    before = plane.counters()
+    model = AgentModel(bench_parameters(agents), bench_network(), Chance(seed, 0))
+    _run(model, 0, warm_up_s * SECOND_NS)
+    before = model.counters()
     start_ns = time.process_time_ns()
-    _run(plane, warm_up_s * SECOND_NS, (warm_up_s + seconds) * SECOND_NS)
+    _run(model, warm_up_s * SECOND_NS, (warm_up_s + seconds) * SECOND_NS)
     cpu_ns = time.process_time_ns() - start_ns
-    after = plane.counters()
+    after = model.counters()
     if not after.conserved():
         raise AssertionError(f"messages vanished: {after}")
     return Figures(
@@ -194,21 +194,21 @@ def measure(agents: int, seconds: int, *, seed: int = 1, warm_up_s: int = 2) -> 
         offered=sum(after.offered) - sum(before.offered),
         delivered=sum(after.delivered) - sum(before.delivered),
         cpu_ns=cpu_ns,
-        plane_bytes=plane.memory_bytes(),
+        model_bytes=model.memory_bytes(),
         peak_bytes=peak_memory_bytes(),
     )
 
 
 def compile_kernels(seed: int = 1) -> int:
-    """Run a tiny plane so that every kernel is compiled; return the CPU time it took, ns."""
+    """Run a tiny model so that every kernel is compiled; return the CPU time it took, ns."""
     start_ns = time.process_time_ns()
-    plane = AgentPlane(bench_parameters(1_000, 2_000), bench_network(), Chance(seed, 0))
-    _run(plane, 0, SECOND_NS)
+    model = AgentModel(bench_parameters(1_000, 2_000), bench_network(), Chance(seed, 0))
+    _run(model, 0, SECOND_NS)
     return time.process_time_ns() - start_ns
 
 
-def _run(plane: AgentPlane, from_ns: int, until_ns: int) -> None:
+def _run(model: AgentModel, from_ns: int, until_ns: int) -> None:
     for now_ns in range(from_ns + 5 * GRID_NS, until_ns + 1, 5 * GRID_NS):
-        plane.advance(now_ns)
-        commit_all(plane, now_ns)
-        plane.drain()
+        model.advance(now_ns)
+        commit_all(model, now_ns)
+        model.drain()

@@ -1,4 +1,4 @@
-"""Random planes, random faults, and one script that either program of the plane runs."""
+"""Random agent models, random faults, and one script that both implementations run."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ def network(regions: int, median_ms: int = 20, spread_ms: int = 4, loss_ppb: int
     return NetworkTables(names, median, spread, loss, np.array(shape_table(), dtype=np.int64))
 
 
-def basic(**changed: Any) -> p.PlaneParameters:
-    """A plane of 40 agents, four gateways of five nodes, two regions, all kinds of traffic."""
+def basic(**changed: Any) -> p.AgentParameters:
+    """A model of 40 agents, four gateways of five nodes, two regions, all kinds of traffic."""
     rate = 2 * 10**9
 
     def traffic(kind: int, size: int, share: int = 1, **more: Any) -> p.Traffic:
@@ -82,14 +82,14 @@ def basic(**changed: Any) -> p.PlaneParameters:
         "admission": s.Admission(),
         "sample_ppm": PPM,
     }
-    return p.PlaneParameters(**(values | changed))
+    return p.AgentParameters(**(values | changed))
 
 
 @dataclass(frozen=True)
 class Case:
-    """A plane and what happens to it: (time, change or engine call)."""
+    """A model and what happens to it: (time, change or engine call)."""
 
-    parameters: p.PlaneParameters
+    parameters: p.AgentParameters
     network: NetworkTables
     seed: int
     script: tuple[tuple[int, Any], ...]
@@ -97,8 +97,8 @@ class Case:
 
 
 @st.composite
-def planes(draw: DrawFn) -> p.PlaneParameters:
-    """Draw the parameters of a small plane, tight enough to overflow and time out."""
+def random_parameters(draw: DrawFn) -> p.AgentParameters:
+    """Draw the parameters of a small model, tight enough to overflow and time out."""
     regions = pick(draw, 1, 2, 3)
     nodes = draw(st.integers(3, 6))
     gateways = draw(st.sets(st.integers(0, nodes - 1), min_size=1))
@@ -291,7 +291,7 @@ def _station(draw: DrawFn, scale: int) -> s.Station:
     )
 
 
-def drill(parameters: p.PlaneParameters) -> list[tuple[int, Any]]:
+def drill(parameters: p.AgentParameters) -> list[tuple[int, Any]]:
     """Everything that can go wrong, once, so that no case set does without it (ms, change)."""
     everyone = tuple(range(len(parameters.node_region)))
     first, last = parameters.gateways[0], parameters.gateways[-1]
@@ -311,8 +311,8 @@ def drill(parameters: p.PlaneParameters) -> list[tuple[int, Any]]:
     ]
 
 
-def directories(busy: p.PlaneParameters) -> tuple[p.PlaneParameters, ...]:
-    """Planes of two replicas, one without a quorum, one with, and one whose nodes are agents."""
+def directories(busy: p.AgentParameters) -> tuple[p.AgentParameters, ...]:
+    """Models of two replicas, one without a quorum, one with, and one whose nodes are agents."""
     copied = basic(
         traffic=(
             replace(basic().traffic[0], arrivals=s.Poisson(kind="poisson", rate_nhz=6 * 10**9)),
@@ -351,7 +351,7 @@ def directories(busy: p.PlaneParameters) -> tuple[p.PlaneParameters, ...]:
     return copied, sure, routed
 
 
-def relayed() -> p.PlaneParameters:
+def relayed() -> p.AgentParameters:
     """Two regions of three gateways whose relays are slow; some is sent on, some refused."""
     return basic(
         traffic=(
@@ -402,7 +402,7 @@ def failing_over() -> list[Case]:
         (1_900, 4),
     )
     timed = tuple((t * MS, what) for t, what in script)
-    return [Case(plane, network(3), 7, timed, 2_050 * MS) for plane in (plain, strained)]
+    return [Case(each, network(3), 7, timed, 2_050 * MS) for each in (plain, strained)]
 
 
 def storms() -> list[Case]:
@@ -423,7 +423,7 @@ def storms() -> list[Case]:
         retries=eager,
         assaults=(p.Lies(nodes=(2,), lie=p.DENY),),
     )
-    planes = (
+    variants = (
         plain,
         replace(plain, retries=replace(eager, budget=budget, commit_timeout_ns=150 * MS)),
         replace(plain, retries=replace(eager, deadline_propagation=True), failover=rules),
@@ -443,11 +443,11 @@ def storms() -> list[Case]:
         *((t, t // 170 % 5) for t in range(90, 2_400, 170)),
     ]
     timed = tuple((t * MS, what) for t, what in sorted(script, key=lambda row: row[0]))
-    return [Case(plane, network(2), seed, timed, 2_450 * MS) for seed, plane in enumerate(planes)]
+    return [Case(each, network(2), seed, timed, 2_450 * MS) for seed, each in enumerate(variants)]
 
 
 def fixed_cases() -> list[Case]:
-    """Planes that overflow where random ones rarely do, each through the whole drill."""
+    """Models that overflow where random ones rarely do, each through the whole drill."""
     slow = basic(
         uplink=p.Link(bits_per_s=400_000, queue=1),
         downlink=p.Link(bits_per_s=200_000, queue=0),
@@ -478,17 +478,17 @@ def fixed_cases() -> list[Case]:
     narrow = basic(egress=s.Station(servers=1, service_ns=25 * MS, queue=1))
     found = []
     lent = replace(slow, metered=True, uplink=p.Link(bits_per_s=400_000, queue=50))
-    attacked = [besieged(plane) for plane in directories(busy)]
-    planes = (basic(), slow, busy, narrow, *directories(busy), lent, *attacked, relayed())
+    attacked = [besieged(each) for each in directories(busy)]
+    variants = (basic(), slow, busy, narrow, *directories(busy), lent, *attacked, relayed())
     quota = s.AgentQuota(rate_nhz=2 * 10**9, burst=4, token_size_bytes=2_048, transaction_factor=2)
     limited = replace(busy.admission, per_agent=replace(quota, spare=2))
     large = (replace(busy.traffic[0], size_spread_bytes=80_000), *busy.traffic[1:])
-    planes += (
+    variants += (
         replace(busy, admission=limited, traffic=large),
         replace(attacked[0], admission=limited),
         *budgeted(replace(busy, admission=limited)),
     )
-    for seed, parameters in enumerate(planes):
+    for seed, parameters in enumerate(variants):
         asks = [(t, t // 130 % 5) for t in range(90, 1_900, 130)]
         away = [(1_300, changes.NodeDown(0)), (1_610, changes.NodeUp(0))]
         struck = siege(parameters) if parameters.assaults else drill(parameters)
@@ -498,21 +498,21 @@ def fixed_cases() -> list[Case]:
     return found + failing_over() + crowded(found) + storms()
 
 
-def budgeted(plane: p.PlaneParameters) -> list[p.PlaneParameters]:
-    """Return planes whose gateways lack the budget for all transactions, and skip a stranger."""
+def budgeted(base: p.AgentParameters) -> list[p.AgentParameters]:
+    """Return models whose gateways lack the budget for all transactions, and skip a stranger."""
     budget = s.TransactionBudget(link_share_ppm=10_000, burst_ns=600 * MS, spare_ppm=500_000)
     budget = replace(budget, saved_bytes=8_000)
     lanes = {"uplink_bps": 30_000_000, "strangers": (2,)}
-    plane = replace(plane, gateways=(0, 1, 3, 4), shards=(0, 1, 3, 4))
-    plain = replace(plane.dissemination, **lanes)
+    base = replace(base, gateways=(0, 1, 3, 4), shards=(0, 1, 3, 4))
+    plain = replace(base.dissemination, **lanes)
     relayed = replace(plain, fanout=0, relays=s.TransactionRelays())
-    both = replace(plane.admission, transactions=budget)
+    both = replace(base.admission, transactions=budget)
     crowded_out = replace(budget, burst_ns=10 * MS, saved_bytes=50_000)
     alone = replace(both, per_agent=None, transactions=crowded_out)
     return [
-        replace(plane, admission=alone, dissemination=plain),
-        replace(plane, admission=replace(alone, transactions=budget), dissemination=plain),
-        replace(plane, admission=both, dissemination=relayed),
+        replace(base, admission=alone, dissemination=plain),
+        replace(base, admission=replace(alone, transactions=budget), dissemination=plain),
+        replace(base, admission=both, dissemination=relayed),
     ]
 
 
@@ -537,8 +537,8 @@ def crowded(plain: list[Case]) -> list[Case]:
 
 @st.composite
 def cases(draw: DrawFn) -> Case:
-    """Draw a plane with a script of faults and commits."""
-    parameters = draw(planes())
+    """Draw a model with a script of faults and commits."""
+    parameters = draw(random_parameters())
     nodes, regions = len(parameters.node_region), len(parameters.placement)
     until_ms = draw(st.sampled_from((1_300, 2_100)))
     node = st.integers(0, nodes - 1)

@@ -1,4 +1,4 @@
-"""Run a case's script on either program of the plane, and compare what it hands out."""
+"""Run a case's script on both implementations of the agent model, and compare the results."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 import pytest
 
-from sim.engine.reference.plane import Reference
+from sim.engine.reference.model import Reference
 from sim.protocol.types import PayloadRef
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import changes
 from sim.world.agents.kinds import GRID_NS, UNDER_WAY
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.agents.tables import Counters, Drained
 from sim.world.chance import Chance, mix
 from tests.world.agents.cases import MS, Case, fixed_cases
@@ -31,7 +31,7 @@ def settled(answers: list[Any]) -> list[Any]:
     return [a._replace(held_ns=max(*a)) if isinstance(a, Held) else a for a in answers]
 
 
-class Plane(Protocol):
+class Model(Protocol):
     """What the reference and the columns both answer."""
 
     def advance(self, now_ns: int, horizon_ns: int | None = None) -> None: ...
@@ -48,9 +48,9 @@ class Plane(Protocol):
 
 
 def run_script(
-    plane: Plane, case: Case, slices_ns: int = 0, ahead: bool = False, thread: bool = False
+    model: Model, case: Case, slices_ns: int = 0, ahead: bool = False, thread: bool = False
 ) -> list[Any]:
-    """Run a case; return all that the plane answered.
+    """Run a case; return all that the model answered.
 
     `slices_ns`: advance in steps of this length; 0: from one entry of the script to the next.
     `ahead`: promise that no fault comes before the next one in the script.
@@ -70,57 +70,57 @@ def run_script(
             step_ns = min(target_ns, now + slices_ns) if slices_ns else target_ns
             if case.parameters.metered or thread:
                 step_ns = min(step_ns, (now // GRID_NS + 1) * GRID_NS)
-            if thread and plane.now_ns == now and now % GRID_NS == 0:
-                plane.solve_ahead(min(later, (now // SECOND_NS + 2) * SECOND_NS))
+            if thread and model.now_ns == now and now % GRID_NS == 0:
+                model.solve_ahead(min(later, (now // SECOND_NS + 2) * SECOND_NS))
             now = step_ns
-            plane.advance(now, horizon)
+            model.advance(now, horizon)
             if case.parameters.metered and now % GRID_NS == 0:
-                answers.append(lend(plane, case, now))
+                answers.append(lend(model, case, now))
             if thread and now % SECOND_NS == 0:
-                assert plane.counters().conserved()
+                assert model.counters().conserved()
 
     for time_ns, what in case.script:
         to(time_ns)
         if isinstance(what, int):
-            refs = plane.new_refs(what, now)
+            refs = model.new_refs(what, now)
             answers.append((now, what, refs))
-            lacking = pull_lacking(plane, [*lacking, *refs], what + 1, now, answers)
+            lacking = pull_lacking(model, [*lacking, *refs], what + 1, now, answers)
             if now % GRID_NS == 0:
-                plane.resend(now - GRID_NS)
+                model.resend(now - GRID_NS)
             fresh = tuple(r for r in refs if r not in committed)
-            plane.commit(fresh, now)
+            model.commit(fresh, now)
             committed.update(fresh)
         else:
-            plane.apply(what)
+            model.apply(what)
     to(case.until_ns)
-    counters = plane.counters()
+    counters = model.counters()
     assert counters.conserved(), counters
     answers.append(counters)
     return answers
 
 
 def pull_lacking(
-    plane: Plane, refs: list[PayloadRef], puller: int, now_ns: int, answers: list[Any]
+    model: Model, refs: list[PayloadRef], puller: int, now_ns: int, answers: list[Any]
 ) -> list[PayloadRef]:
     """Note when each validator holds each batch, and let one pull; return those that some lack."""
     lacking = []
     for ref in refs:
         # Columns that have run ahead already know of arrivals and losses up to the end of the cell.
-        held = [int(ns) if ns <= now_ns else UNDER_WAY for ns in plane.held_by_all((ref,))]
+        held = [int(ns) if ns <= now_ns else UNDER_WAY for ns in model.held_by_all((ref,))]
         answers += [Held(now_ns, held_ns) for held_ns in held]
         if UNDER_WAY in held:
             lacking.append(ref)
             if now_ns % GRID_NS == 0 and ref.first % 4 == 3:
                 asker, signer = np.array([[puller], [ref.last]]) % len(held)
-                plane.fetch([ref], asker, signer)
+                model.fetch([ref], asker, signer)
             elif now_ns % GRID_NS == 0:
-                plane.pull(puller % len(held), (ref,), overdue=puller % 3)
+                model.pull(puller % len(held), (ref,), overdue=puller % 3)
     return lacking
 
 
-def lend(plane: Plane, case: Case, now_ns: int) -> list[list[int]]:
+def lend(model: Model, case: Case, now_ns: int) -> list[list[int]]:
     """Take the use of links in a cell, and lend by it: less is lent to who used more."""
-    used = [[int(bits) for bits in way] for way in plane.take_use()]
+    used = [[int(bits) for bits in way] for way in model.take_use()]
     least_ppm = 200_000
     rates = [
         tuple(
@@ -129,7 +129,7 @@ def lend(plane: Plane, case: Case, now_ns: int) -> list[list[int]]:
         )
         for way in used
     ]
-    plane.apply(changes.LinkRates(uplink_ppm=rates[0], downlink_ppm=rates[1]))
+    model.apply(changes.LinkRates(uplink_ppm=rates[0], downlink_ppm=rates[1]))
     return used
 
 
@@ -162,20 +162,20 @@ def compare(case: Case, seen: Counter[str]) -> None:
                 # So few that they are used again and again.
                 patch.setattr("sim.world.agents.copies._FIRST_PLACES", places)
                 # Marks are set anew within a case, too.
-                patch.setattr("sim.world.agents.plane._HORIZON_S", 1)
-            plane = AgentPlane(case.parameters, case.network, chance)
-            answers = run_script(plane, case, slices_ns, ahead, thread)
-        seen["in_a_thread"] += plane._ahead_ns > 0
+                patch.setattr("sim.world.agents.model._HORIZON_S", 1)
+            model = AgentModel(case.parameters, case.network, chance)
+            answers = run_script(model, case, slices_ns, ahead, thread)
+        seen["in_a_thread"] += model._ahead_ns > 0
         if places:
             assert settled(answers) == settled(expected)
         else:
             assert answers == expected
-        found = rows(plane.drain(final=True))
+        found = rows(model.drain(final=True))
         for name, table in tables.items():
             assert found[name] == table, name
 
 
 def compile_kernels() -> None:
-    """Run what calls every kernel of the agents' plane, so that their machine code is kept."""
+    """Run what calls every kernel of the agent model, so that their machine code is kept."""
     for case in fixed_cases():
-        run_script(AgentPlane(case.parameters, case.network, Chance(case.seed, 0)), case)
+        run_script(AgentModel(case.parameters, case.network, Chance(case.seed, 0)), case)

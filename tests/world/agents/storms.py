@@ -13,7 +13,7 @@ from typing import NamedTuple
 from sim.world.agents import changes, kinds, tables
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, PPM, SECOND, basic, network
 
@@ -78,13 +78,13 @@ def queues(policy: Policy, load: float, end_s: int = END_S) -> dict[int, int]:
         ),
         sample_ppm=0,
     )
-    plane = AgentPlane(parameters, network(1), Chance(1, 0))
-    plane.apply(changes.Surge(factor_ppm=SPIKE * PPM))
-    plane.advance(SPIKE_S * SECOND)
-    plane.apply(changes.Surge(factor_ppm=PPM))
-    plane.advance(end_s * SECOND)
-    assert plane.counters().conserved()
-    drained = plane.drain(final=True)
+    model = AgentModel(parameters, network(1), Chance(1, 0))
+    model.apply(changes.Surge(factor_ppm=SPIKE * PPM))
+    model.advance(SPIKE_S * SECOND)
+    model.apply(changes.Surge(factor_ppm=PPM))
+    model.advance(end_s * SECOND)
+    assert model.counters().conserved()
+    drained = model.drain(final=True)
     assert drained.traffic["messages"][drained.traffic["outcome"] == tables.DROPPED].sum() == 0
     stations = drained.stations
     at_ingress = stations["class"] == kinds.STATIONS.index("ingress")

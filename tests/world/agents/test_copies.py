@@ -13,7 +13,7 @@ from sim.world.agents import changes, kinds, tables
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
 from sim.world.agents.kinds import NEVER
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, Case, basic, network
 from tests.world.agents.scripts import compare
@@ -31,8 +31,8 @@ def only_transactions(**dissemination):
     return basic(traffic=(traffic,), dissemination=replace(basic().dissemination, **dissemination))
 
 
-def plane_of(parameters):
-    return AgentPlane(parameters, network(2), Chance(1, 0))
+def agent_model_inputs(parameters):
+    return AgentModel(parameters, network(2), Chance(1, 0))
 
 
 def test_congested_queues_equal_the_reference_under_crashes_and_cuts():
@@ -49,14 +49,14 @@ def test_congested_queues_equal_the_reference_under_crashes_and_cuts():
     ]
     asks = [(t, t // 100 % NODES) for t in range(100, 1_900, 100)]
     script = tuple((t * MS, what) for t, what in sorted([*faults, *asks], key=lambda row: row[0]))
-    planes = (
+    variants = (
         only_transactions(downlink_bps=3 * 10**6),
         only_transactions(uplink_bps=3 * 10**6, fanout=2, added_bytes=300, added_ns=2 * MS + 1),
         replace(only_transactions(verify_ns=15 * MS, workers=1, fanout=1), metered=True),
         replace(only_transactions(uplink_bps=4 * 10**6, downlink_bps=4 * 10**6), metered=True),
     )
     seen = Counter()
-    for seed, parameters in enumerate(planes):
+    for seed, parameters in enumerate(variants):
         compare(Case(parameters, network(2, loss_ppb=10**7), seed, script, 1_950 * MS), seen)
     queues = [f"crash_with_queue_at_copy_{name}" for name in ("uplink", "downlink", "cpu")]
     for what in (*queues, "kept_through_a_crash", "relay_lost", "resent"):
@@ -75,7 +75,7 @@ def held_by_last(source):
 
 def test_a_gateway_with_a_jammed_uplink_delays_no_batch_of_another():
     parameters = only_transactions(uplink_bps=10**9, downlink_bps=10**9, verify_ns=10_000)
-    free, jammed = plane_of(parameters), plane_of(parameters)
+    free, jammed = agent_model_inputs(parameters), agent_model_inputs(parameters)
     slow = tuple(PPM * (2_000 if node == 0 else 1) for node in EVERYONE)
     jammed.apply(changes.LinkRates(uplink_ppm=slow, downlink_ppm=(PPM,) * NODES))
     before, after = held_by_last(free), held_by_last(jammed)
@@ -86,7 +86,7 @@ def test_a_gateway_with_a_jammed_uplink_delays_no_batch_of_another():
 
 
 def test_a_cut_stops_copies_that_were_queued_before_it():
-    source = plane_of(only_transactions(uplink_bps=10**6))
+    source = agent_model_inputs(only_transactions(uplink_bps=10**6))
     source.advance(SECOND)
     source.drain(final=True)
     source.apply(changes.LinkChange(sources=EVERYONE, targets=EVERYONE, blocked=True))
@@ -98,7 +98,7 @@ def test_a_cut_stops_copies_that_were_queued_before_it():
 
 
 def test_a_lost_copy_is_pulled_over_the_same_queues():
-    source = plane_of(only_transactions())
+    source = agent_model_inputs(only_transactions())
     source.apply(changes.LinkChange(sources=EVERYONE, targets=(4,), blocked=True))
     source.advance(SECOND)
     refs = tuple(ref for ref in source.new_refs(0, SECOND) if ref.gateway == 0)
@@ -118,7 +118,9 @@ def test_a_lost_copy_is_pulled_over_the_same_queues():
 @pytest.mark.parametrize("fanout", [0, 2])
 def test_each_batch_is_sent_once_to_every_other_validator_and_keeps_links_busy_that_long(fanout):
     rate = 8 * 10**8  # 10 ns per byte
-    source = plane_of(only_transactions(uplink_bps=rate, downlink_bps=rate, fanout=fanout))
+    source = agent_model_inputs(
+        only_transactions(uplink_bps=rate, downlink_bps=rate, fanout=fanout)
+    )
     source.advance(2 * SECOND)
     source.apply(changes.Disconnect(share_ppm=PPM, back_ns=60 * SECOND))
     source.advance(3 * SECOND)

@@ -12,7 +12,7 @@ from sim.world.agents import changes, kinds, tables
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
 from sim.world.agents.kinds import NEVER
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, SECOND, Case, basic, network
 from tests.world.agents.scripts import compare
@@ -52,21 +52,21 @@ def settled(parameters, *faults):
     Return when each validator holds each batch, counted from its close, and the copies sent by
     (kind, source region, target region).
     """
-    plane = AgentPlane(parameters, network(3, spread_ms=0), Chance(1, 0))
+    model = AgentModel(parameters, network(3, spread_ms=0), Chance(1, 0))
     for fault in faults:
-        plane.apply(fault)
-    plane.advance(2 * SECOND)
-    plane.apply(changes.Disconnect(share_ppm=PPM, back_ns=60 * SECOND))
-    plane.advance(4 * SECOND)
-    held = [plane.held_by_all((ref,)).tolist() for ref in plane.new_refs(0, 4 * SECOND)]
+        model.apply(fault)
+    model.advance(2 * SECOND)
+    model.apply(changes.Disconnect(share_ppm=PPM, back_ns=60 * SECOND))
+    model.advance(4 * SECOND)
+    held = [model.held_by_all((ref,)).tolist() for ref in model.new_refs(0, 4 * SECOND)]
     sent = Counter()
     for _, kind, source, target, outcome, _, count, size in zip(
-        *plane.drain(final=True).copies.values(), strict=True
+        *model.drain(final=True).copies.values(), strict=True
     ):
         assert size == count * SIZE
         if outcome == tables.OFFERED:
             sent[tables.COPY_KINDS[kind], source, target] += count
-    assert plane.sent_bytes() == sent.total() * SIZE
+    assert model.sent_bytes() == sent.total() * SIZE
     return held, sent
 
 
@@ -142,9 +142,9 @@ def test_each_validator_has_its_own_bandwidth_and_workers():
     )
     times = []
     for parameters in (even, uneven):
-        plane = AgentPlane(parameters, network(3, spread_ms=0), Chance(1, 0))
-        plane.advance(2 * SECOND)
-        times.append(plane.held_by_all(plane.new_refs(0, 2 * SECOND)[:1]))
+        model = AgentModel(parameters, network(3, spread_ms=0), Chance(1, 0))
+        model.advance(2 * SECOND)
+        times.append(model.held_by_all(model.new_refs(0, 2 * SECOND)[:1]))
     # The slow downlink takes 100 ns for a byte, and the uplink 10 ns for each of eight copies.
     slower_ns = (100 - 8 * 10) * (4 * 5_120 + 64)
     assert (times[1] - times[0]).tolist() == [0, slower_ns, -3 * CHECK_NS, *[0] * 6]
@@ -172,7 +172,7 @@ def test_kernels_and_reference_agree_on_flows_that_are_behind():
 
 def test_rates_for_too_few_validators_are_refused():
     with pytest.raises(ValueError, match="got values for 2 nodes, need 9"):
-        AgentPlane(spreading(world(None), workers=(1, 2)), network(3), Chance(1, 0))
+        AgentModel(spreading(world(None), workers=(1, 2)), network(3), Chance(1, 0))
 
 
 def script_of(faults, nodes):

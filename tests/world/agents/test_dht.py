@@ -13,7 +13,7 @@ import pytest
 from sim.world.agents import changes, dht_directory, kinds
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.agents.tables import ROUTE_FOUND
 from sim.world.chance import Chance
 from sim.world.routing.nodes import with_malice
@@ -32,9 +32,9 @@ REGIONS = 3
 NODES = 6
 
 
-def plane(
+def model(
     *, locality_ppm: int = 0, sessions: s.WeibullSessions | None = None, **dht: int
-) -> AgentPlane:
+) -> AgentModel:
     """Three regions of two gateways; 300 agents send messages."""
     nodes = dht.pop("nodes", p.DHT_AGENTS)
     routing = RoutingParameters(**({"k": 8, "deadline_ns": 5 * SECOND} | dht))  # type: ignore[arg-type]
@@ -56,10 +56,10 @@ def plane(
         dht=p.Dht(routing=routing, nodes=nodes, per_region=5),
         sessions=sessions,
     )
-    return AgentPlane(parameters, network(REGIONS), Chance(3, 0))
+    return AgentModel(parameters, network(REGIONS), Chance(3, 0))
 
 
-def lookups(source: AgentPlane) -> dict[str, int]:
+def lookups(source: AgentModel) -> dict[str, int]:
     table = source.drain(final=True).lookups
     found = table["outcome"] == ROUTE_FOUND
     sums = {name: int(column.sum()) for name, column in table.items()}
@@ -68,7 +68,7 @@ def lookups(source: AgentPlane) -> dict[str, int]:
 
 @pytest.mark.parametrize("nodes", [p.DHT_GATEWAYS, p.DHT_ROUTERS, p.DHT_AGENTS])
 def test_an_agent_of_the_own_region_is_found_without_leaving_it(nodes: int) -> None:
-    source = plane(locality_ppm=1_000_000, kind=HIERARCHICAL, nodes=nodes)
+    source = model(locality_ppm=1_000_000, kind=HIERARCHICAL, nodes=nodes)
     source.advance(3 * SECOND)
     sums = lookups(source)
     assert sums["found"] == sums["lookups"] > 700
@@ -77,7 +77,7 @@ def test_an_agent_of_the_own_region_is_found_without_leaving_it(nodes: int) -> N
 
 
 def test_one_ring_for_all_crosses_for_most() -> None:
-    source = plane(locality_ppm=1_000_000, kind=KADEMLIA, proximity=0)
+    source = model(locality_ppm=1_000_000, kind=KADEMLIA, proximity=0)
     source.advance(3 * SECOND)
     sums = lookups(source)
     assert sums["found"] == sums["lookups"] > 700
@@ -94,8 +94,8 @@ def test_contacts_that_are_gone_cost_their_timeout(style: int) -> None:
         off_shape_micro=1_000_000,
         off_scale_ns=2 * SECOND,
     )
-    churned = plane(kind=KADEMLIA, style=style, sessions=sessions, rpc_timeout_ns=50 * MS)
-    calm = plane(kind=KADEMLIA, style=style, rpc_timeout_ns=50 * MS)
+    churned = model(kind=KADEMLIA, style=style, sessions=sessions, rpc_timeout_ns=50 * MS)
+    calm = model(kind=KADEMLIA, style=style, rpc_timeout_ns=50 * MS)
     for source in (churned, calm):
         source.advance(4 * SECOND)
     assert calm.routing_ppm() == (0, 0)
@@ -108,7 +108,7 @@ def test_contacts_that_are_gone_cost_their_timeout(style: int) -> None:
 
 
 def test_a_gateway_that_crashes_leaves_the_dht_and_comes_back() -> None:
-    source = plane(kind=KADEMLIA, nodes=p.DHT_GATEWAYS)
+    source = model(kind=KADEMLIA, nodes=p.DHT_GATEWAYS)
     source.advance(250 * MS)
     source.apply(changes.NodeDown(0))
     source.advance(320 * MS)
@@ -122,8 +122,8 @@ def test_a_gateway_that_crashes_leaves_the_dht_and_comes_back() -> None:
     assert rows["up"].all()
 
 
-def test_a_plane_with_a_dht_is_solved_ahead_in_a_thread() -> None:
-    ahead, plain = (plane(kind=HIERARCHICAL) for _ in range(2))
+def test_a_model_with_a_dht_is_solved_ahead_in_a_thread() -> None:
+    ahead, plain = (model(kind=HIERARCHICAL) for _ in range(2))
     ahead.solve_ahead(2 * SECOND)
     assert ahead.is_ahead
     for source in (ahead, plain):
@@ -152,7 +152,7 @@ def test_lookups_that_two_threads_share_end_as_on_one(
     """The second thread sees later partitions and attackers, and survives a checkpoint."""
 
     def history() -> tuple[Any, ...]:
-        source = plane(kind=HIERARCHICAL, style=style, disjoint_paths=paths, k=3)
+        source = model(kind=HIERARCHICAL, style=style, disjoint_paths=paths, k=3)
         source.advance(SECOND)
         source.apply(changes.LinkChange(sources=(0, 1), targets=(2, 3), blocked=True))
         source.advance(2 * SECOND)

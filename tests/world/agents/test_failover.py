@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from sim.world.agents import changes, kinds, tables
 from sim.world.agents import settings as s
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.chance import Chance
 from tests.world.agents.assaults import pick
 from tests.world.agents.cases import MS, SECOND, Case, basic, cases, failing_over, network
@@ -24,7 +24,7 @@ LOSS = ((200 * MS, changes.NodeDown(0)), (200 * MS, changes.NodeDown(1)))
 
 def lose_region(failover: s.Failover | None, *more: Any, **changed: Any) -> tables.Drained:
     """Lose the first of three regions, with its 12 agents, at 0.2 s. Regions are 20 ms apart."""
-    plane = {
+    values = {
         "placement": (12, 4, 4),
         "node_region": (0, 0, 1, 1, 2, 2),
         "gateways": tuple(range(6)),
@@ -33,8 +33,8 @@ def lose_region(failover: s.Failover | None, *more: Any, **changed: Any) -> tabl
         "access": (s.AccessClass(delay_ns=5 * MS, spread_ns=0),),
         "failover": failover,
     }
-    case = Case(basic(**plane | changed), network(3, spread_ms=0), 1, (*LOSS, *more), 3 * SECOND)
-    agents = AgentPlane(case.parameters, case.network, Chance(case.seed, 0))
+    case = Case(basic(**values | changed), network(3, spread_ms=0), 1, (*LOSS, *more), 3 * SECOND)
+    agents = AgentModel(case.parameters, case.network, Chance(case.seed, 0))
     run_script(agents, case)
     return agents.drain(final=True)
 
@@ -78,15 +78,15 @@ def outages(draw: st.DrawFn) -> Case:
         order=pick(draw, "nearest", "random"),
         failback_ns=pick(draw, None, 150 * MS),
     )
-    plane, at_ns = case.parameters, pick(draw, 100, 237) * MS
+    base, at_ns = case.parameters, pick(draw, 100, 237) * MS
     # Nodes take the regions in turn, and these two are the gateways of the first agents.
-    nodes, regions = len(plane.node_region), len(plane.placement)
+    nodes, regions = len(base.node_region), len(base.placement)
     lost = (0, regions if regions < nodes else 1)
-    directory = replace(plane.directory, re_home=pick(draw, True, False))
-    plane = replace(plane, gateways=tuple(range(nodes)), directory=directory)
+    directory = replace(base.directory, re_home=pick(draw, True, False))
+    base = replace(base, gateways=tuple(range(nodes)), directory=directory)
     script = sorted([*((at_ns, changes.NodeDown(g)) for g in lost), *case.script], key=_time)
-    plane = replace(plane, failover=rules, failover_regions=pick(draw, None, None, (1,)))
-    return replace(case, parameters=plane, script=tuple(script))
+    base = replace(base, failover=rules, failover_regions=pick(draw, None, None, (1,)))
+    return replace(case, parameters=base, script=tuple(script))
 
 
 def _time(entry: tuple[int, Any]) -> int:
@@ -182,7 +182,7 @@ def test_a_failover_gets_past_a_host_that_is_cut_off(replicas: int, allowed: Any
     )
     case = Case(parameters, network(3, spread_ms=0), 1, script, 2 * SECOND)
     compare(case, Counter())
-    agents = AgentPlane(case.parameters, case.network, Chance(case.seed, 0))
+    agents = AgentModel(case.parameters, case.network, Chance(case.seed, 0))
     run_script(agents, case)
     assert cut_off(agents.drain(final=True))[-1][1] == 0
 
@@ -198,9 +198,9 @@ def test_the_waits_of_agents_that_go_offline_agree_with_the_reference(failover: 
 def test_failover_changes_nothing_without_a_fault() -> None:
     found = []
     for failover in (None, PROMPT):
-        plane = AgentPlane(basic(failover=failover), network(2), Chance(1, 0))
-        plane.advance(SECOND)
-        found.append(rows(plane.drain(final=True)))
+        model = AgentModel(basic(failover=failover), network(2), Chance(1, 0))
+        model.advance(SECOND)
+        found.append(rows(model.drain(final=True)))
     assert found[0] == found[1]
     assert found[0]["traffic"]
     assert not found[0]["availability"]

@@ -12,7 +12,7 @@ import pytest
 from sim.world.agents import changes, kinds, tables
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.agents.tables import Drained
 from sim.world.chance import Chance
 from sim.world.routing.parameters import ITERATIVE, KADEMLIA, RECURSIVE, RoutingParameters
@@ -24,9 +24,9 @@ LANE_BPS = 400_000
 
 def drained(until_ns: int, *script: tuple[int, Any], **changed: Any) -> Drained:
     case = Case(basic(**changed), network(2), 1, script, until_ns)
-    plane = AgentPlane(case.parameters, case.network, Chance(case.seed, 0))
-    run_script(plane, case)
-    return plane.drain(final=True)
+    model = AgentModel(case.parameters, case.network, Chance(case.seed, 0))
+    run_script(model, case)
+    return model.drain(final=True)
 
 
 def by_node(rows: dict[str, Any], column: str, second: int) -> list[int]:
@@ -105,11 +105,11 @@ def test_a_checkpoint_keeps_the_counts_of_machines_and_of_attackers() -> None:
     flood = p.Flood(
         who=p.Chosen(random=3), kind=kinds.TRANSACTION, rate_nhz=10**10, size_bytes=5_120
     )
-    plane = AgentPlane(basic(assaults=(flood,)), network(2), Chance(1, 0))
-    plane.apply(changes.Attack(0, True))
-    plane.advance(750 * MS)
+    model = AgentModel(basic(assaults=(flood,)), network(2), Chance(1, 0))
+    model.apply(changes.Attack(0, True))
+    model.advance(750 * MS)
     found = []
-    for each in (pickle.loads(pickle.dumps(plane)), plane):
+    for each in (pickle.loads(pickle.dumps(model)), model):
         each.advance(1_200 * MS)
         each.commit(each.new_refs(0, 1_200 * MS), 1_200 * MS)
         found.append(rows(each.drain(final=True)))

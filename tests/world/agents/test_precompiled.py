@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sim.world.agents import plane as agent_plane
+from sim.world.agents import model as agent_model
 from sim.world.chance import Chance
 from sim.world.kernels.compiler import dispatcher_of, is_interpreted
 from sim.world.kernels.precompile import KernelCall, precompile
@@ -33,7 +33,7 @@ class KernelLog:
         values = [value for module in modules for value in vars(module).values()]
         for kernel in {each for each in values if callable(each) and hasattr(each, "dispatcher")}:
             monkeypatch.setattr(kernel, "dispatcher", Watched(kernel, self.called))
-        monkeypatch.setattr(agent_plane, "precompile", self._precompile)
+        monkeypatch.setattr(agent_model, "precompile", self._precompile)
 
     def _precompile(self, calls: Iterable[KernelCall]) -> None:
         calls = list(calls)
@@ -63,10 +63,10 @@ def test_no_fault_or_attack_calls_a_kernel_that_was_not_precompiled(monkeypatch)
     for case in (*fixed_cases(), *failing_over()):
         log.precompiled.clear()
         log.called.clear()
-        plane = agent_plane.AgentPlane(case.parameters, case.network, Chance(case.seed, 0))
+        model = agent_model.AgentModel(case.parameters, case.network, Chance(case.seed, 0))
         when_built = set(log.precompiled)
-        run_script(plane, case)
-        plane.drain(final=True)
+        run_script(model, case)
+        model.drain(final=True)
         assert len(log.called) > 15
         assert log.called - when_built == set()
 

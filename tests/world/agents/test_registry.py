@@ -8,7 +8,7 @@ import pytest
 
 from sim.world.agents import changes, kinds
 from sim.world.agents import settings as s
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.agents.tables import (
     MOVED_IN,
     RE_HOMED,
@@ -23,7 +23,7 @@ REGIONS = 4
 NODES = 12
 
 
-def plane(**directory: object) -> AgentPlane:
+def model(**directory: object) -> AgentModel:
     """Four regions of three gateways; 400 agents register and renew all the time."""
     chosen = replace(
         basic().directory,
@@ -44,14 +44,14 @@ def plane(**directory: object) -> AgentPlane:
         directory=chosen,
         shards=tuple(range(NODES)),
     )
-    return AgentPlane(parameters, network(REGIONS), Chance(7, 0))
+    return AgentModel(parameters, network(REGIONS), Chance(7, 0))
 
 
 def region(number: int) -> list[int]:
     return [node for node in range(NODES) if node % REGIONS == number]
 
 
-def events(source: AgentPlane) -> dict[int, tuple[int, int]]:
+def events(source: AgentModel) -> dict[int, tuple[int, int]]:
     """Return (count, bytes) of each registry event."""
     table = source.drain(final=True).registry
     found: dict[int, tuple[int, int]] = {}
@@ -63,7 +63,7 @@ def events(source: AgentPlane) -> dict[int, tuple[int, int]]:
 
 @pytest.mark.parametrize("gone", range(REGIONS))
 def test_no_region_takes_a_registration_with_it_that_a_quorum_has(gone: int) -> None:
-    source = plane(replicas=3, writes="quorum")
+    source = model(replicas=3, writes="quorum")
     source.advance(1_030 * MS)
     for node in region(gone):
         source.apply(changes.NodeDown(node))
@@ -77,7 +77,7 @@ def test_no_region_takes_a_registration_with_it_that_a_quorum_has(gone: int) -> 
 
 @pytest.mark.parametrize("gone", range(REGIONS))
 def test_a_host_that_acknowledges_alone_takes_what_it_has_not_sent_on(gone: int) -> None:
-    source = plane(replicas=3, replication_lag_ns=400 * MS)
+    source = model(replicas=3, replication_lag_ns=400 * MS)
     source.advance(1_030 * MS)
     for node in region(gone):
         source.apply(changes.NodeDown(node))
@@ -90,7 +90,7 @@ def test_a_host_that_acknowledges_alone_takes_what_it_has_not_sent_on(gone: int)
 
 
 def test_copies_without_a_lag_have_left_when_the_host_crashes() -> None:
-    source = plane(replicas=3)
+    source = model(replicas=3)
     source.advance(1_030 * MS)
     for node in region(0):
         source.apply(changes.NodeDown(node))
@@ -98,7 +98,7 @@ def test_copies_without_a_lag_have_left_when_the_host_crashes() -> None:
 
 
 def test_a_host_cut_off_from_all_others_takes_its_writes_with_it() -> None:
-    source = plane(replicas=3)
+    source = model(replicas=3)
     here, there = tuple(region(0)), tuple(n for n in range(NODES) if n % REGIONS)
     source.advance(1_000 * MS)
     source.apply(changes.LinkChange(sources=here, targets=there, blocked=True))
@@ -109,7 +109,7 @@ def test_a_host_cut_off_from_all_others_takes_its_writes_with_it() -> None:
 
 
 def test_copies_that_a_cut_held_back_leave_when_it_ends() -> None:
-    source = plane(replicas=3)
+    source = model(replicas=3)
     here, there = tuple(region(0)), tuple(n for n in range(NODES) if n % REGIONS)
     source.advance(1_000 * MS)
     source.apply(changes.LinkChange(sources=here, targets=there, blocked=True))
@@ -121,7 +121,7 @@ def test_copies_that_a_cut_held_back_leave_when_it_ends() -> None:
 
 
 def test_others_take_over_what_was_down_for_longer_than_the_timeout() -> None:
-    source = plane(replicas=2, record_size_bytes=1_000)
+    source = model(replicas=2, record_size_bytes=1_000)
     source.advance(1_000 * MS)
     source.apply(changes.NodeDown(0))
     source.advance(1_200 * MS)
@@ -139,7 +139,7 @@ def test_others_take_over_what_was_down_for_longer_than_the_timeout() -> None:
 
 
 def test_agents_move_once_their_gateway_is_known_to_be_down_and_stay() -> None:
-    source = plane(replicas=2, re_home=True)
+    source = model(replicas=2, re_home=True)
     source.advance(500 * MS)
     homes = source._world.contacts["home"].copy()
     source.apply(changes.NodeDown(0))
@@ -157,7 +157,7 @@ def test_agents_move_once_their_gateway_is_known_to_be_down_and_stay() -> None:
 def test_the_share_of_stale_answers_grows_with_the_lag() -> None:
     shares = []
     for lag_ns in (0, 200 * MS, 2 * SECOND):
-        source = plane(replicas=3, replication_lag_ns=lag_ns, cache_slots=0)
+        source = model(replicas=3, replication_lag_ns=lag_ns, cache_slots=0)
         source.advance(6 * SECOND)
         found = events(source)
         shares.append(found.get(STALE, (0, 0))[0] / found[READ][0])
@@ -166,6 +166,6 @@ def test_the_share_of_stale_answers_grows_with_the_lag() -> None:
 
 def test_a_quorum_of_readers_and_writers_never_answers_stale_for_long() -> None:
     """Two of three have each write when it is in force, and a reader asks two of three."""
-    source = plane(replicas=3, reads="quorum", writes="quorum", cache_slots=0)
+    source = model(replicas=3, reads="quorum", writes="quorum", cache_slots=0)
     source.advance(4 * SECOND)
     assert STALE not in events(source)

@@ -11,7 +11,7 @@ import pytest
 from sim.world.agents import changes, kinds
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.agents.tables import Drained
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, PPM, SECOND, basic, network
@@ -41,19 +41,19 @@ SIX = {
 }
 
 
-def made(relay: p.RelayParameters | None, **more: Any) -> AgentPlane:
-    return AgentPlane(basic(**{**SIX, **more}, relay=relay), network(2), Chance(5, 0))
+def made(relay: p.RelayParameters | None, **more: Any) -> AgentModel:
+    return AgentModel(basic(**{**SIX, **more}, relay=relay), network(2), Chance(5, 0))
 
 
-def settled(plane: AgentPlane) -> Drained:
+def settled(model: AgentModel) -> Drained:
     """Let agents talk for two seconds and leave, and what they said arrive or be kept."""
-    plane.advance(2 * SECOND)
-    plane.apply(changes.Disconnect(share_ppm=PPM, back_ns=60 * SECOND))
-    plane.advance(8 * SECOND)
-    counters = plane.counters()
+    model.advance(2 * SECOND)
+    model.apply(changes.Disconnect(share_ppm=PPM, back_ns=60 * SECOND))
+    model.advance(8 * SECOND)
+    counters = model.counters()
     assert sum(counters.in_flight) == 0
     assert counters.conserved()
-    return plane.drain(final=True)
+    return model.drain(final=True)
 
 
 def sums(found: Drained, leg: int, across: bool) -> tuple[int, int, int]:
@@ -103,9 +103,9 @@ def test_a_third_has_arrived_where_it_enters_and_the_rest_is_worked_on() -> None
 
 
 def test_each_gateway_enters_a_region_at_one_place() -> None:
-    plane = made(RELAY)
-    plane.advance(SECOND)
-    rows = plane._world.batches.row
+    model = made(RELAY)
+    model.advance(SECOND)
+    rows = model._world.batches.row
     used = rows["count"] > 0
     far = used & (rows["leg"] == 0) & ((rows["gateway"] < 3) != (rows["host"] < 3))
     pairs = sorted(set(zip(rows["gateway"][far].tolist(), rows["host"][far].tolist(), strict=True)))
@@ -119,15 +119,15 @@ def test_a_crashed_entry_is_tried_anew_and_then_gone_around() -> None:
     straight.advance(SECOND)
     straight.apply(changes.NodeDown(3))
     straight.advance(6 * SECOND)
-    plane = made(RELAY, directory=directory)
-    plane.advance(SECOND)
-    plane.apply(changes.NodeDown(3))
-    plane.advance(SECOND + 100 * MS)
-    early = plane.drain(final=True).traffic
+    model = made(RELAY, directory=directory)
+    model.advance(SECOND)
+    model.apply(changes.NodeDown(3))
+    model.advance(SECOND + 100 * MS)
+    early = model.drain(final=True).traffic
     lost = early["reason"] == kinds.GATEWAY_DOWN
     assert early["messages"][lost].sum() > 20
-    plane.advance(6 * SECOND)
-    found = plane.drain(final=True)
+    model.advance(6 * SECOND)
+    found = model.drain(final=True)
     entered = found.batches
     late = (entered["second"] >= 2) & (entered["leg"] == 0)
     assert entered["batches"][late].sum() > 0
@@ -135,17 +135,17 @@ def test_a_crashed_entry_is_tried_anew_and_then_gone_around() -> None:
     busy = (stations["class"] == kinds.STATIONS.index("relay")) & (stations["station"] == 3)
     assert stations["served"][busy & (stations["second"] >= 2)].sum() == 0
     # Dropped are those that meet node 3 at one end or the other at each try, relays or not.
-    unlucky, dropped = sum(straight.counters().dropped), sum(plane.counters().dropped)
+    unlucky, dropped = sum(straight.counters().dropped), sum(model.counters().dropped)
     assert unlucky > 200
     assert dropped == pytest.approx(unlucky, rel=0.05)
 
 
 def test_relays_slow_down_with_their_node_and_refuse_what_is_too_much() -> None:
     tight = replace(RELAY, station=s.Station(servers=1, service_ns=MS, queue=3))
-    plane = made(tight)
-    plane.apply(changes.ServiceRate(node=4, service_ppm=50 * PPM))
-    plane.advance(2 * SECOND)
-    found = plane.drain(final=True)
+    model = made(tight)
+    model.apply(changes.ServiceRate(node=4, service_ppm=50 * PPM))
+    model.advance(2 * SECOND)
+    found = model.drain(final=True)
     traffic, stations = found.traffic, found.stations
     slow = (stations["class"] == kinds.STATIONS.index("relay")) & (stations["station"] == 4)
     assert stations["busy_ns"][slow].sum() == 50 * MS * stations["served"][slow].sum() > 0

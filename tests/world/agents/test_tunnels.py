@@ -8,7 +8,7 @@ import numpy as np
 
 from sim.world.agents import changes, tables
 from sim.world.agents import directory_settings as d
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, SECOND, Case, basic, network
 from tests.world.agents.scripts import compare
@@ -31,10 +31,10 @@ def test_waits_add_to_faults_of_links_as_in_the_reference():
 
 
 def test_the_running_count_of_bytes_equals_the_recorded_rows():
-    plane = AgentPlane(basic(directory=REPLICATED), network(2), Chance(1, 0))
-    plane.advance(2 * SECOND + 300 * MS)
-    counted = plane.bytes_between_regions()
-    rows = plane.drain(final=True)
+    model = AgentModel(basic(directory=REPLICATED), network(2), Chance(1, 0))
+    model.advance(2 * SECOND + 300 * MS)
+    counted = model.bytes_between_regions()
+    rows = model.drain(final=True)
     recorded = np.zeros((2, 2), np.int64)
     for table, size_bytes in (
         (rows.batches, rows.batches["bytes"]),
@@ -45,4 +45,4 @@ def test_the_running_count_of_bytes_equals_the_recorded_rows():
     ):
         assert size_bytes.sum() > 0
         np.add.at(recorded, (table["source_region"], table["destination_region"]), size_bytes)
-    assert counted.tolist() == recorded.tolist() == plane.bytes_between_regions().tolist()
+    assert counted.tolist() == recorded.tolist() == model.bytes_between_regions().tolist()

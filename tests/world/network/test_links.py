@@ -90,7 +90,7 @@ def test_rules_hold_from_start_to_before_end_at_the_time_of_sending() -> None:
     links = LinkRules((LinkRule(DROP, start_ns=100, end_ns=200),), SITES)
     judged = [links.judge(0, 1, now, 0) is not None for now in (0, 99, 100, 199, 200, 10**15)]
     assert judged == [False, False, True, True, False, False]
-    # Drivers may ask about an earlier time again: the plane lags behind the clock.
+    # Drivers may ask about an earlier time again: the agent model lags behind the clock.
     assert links.judge(0, 1, 150, 0) is not None
     assert links.judge(0, 1, 50, 0) is None
 

@@ -26,14 +26,14 @@ SECOND_NS = 10**9
 
 @pytest.fixture(scope="module")
 def registry() -> AgentRegistry:
-    plane, network = bench_parameters(AGENTS), bench_network()
-    people = draw_population(plane, network, keys_of(Chance(1, 0)))
-    placement = place(plane.gateways, plane.gateways, plane.node_region, 3)
+    parameters, network = bench_parameters(AGENTS), bench_network()
+    people = draw_population(parameters, network, keys_of(Chance(1, 0)))
+    placement = place(parameters.gateways, parameters.gateways, parameters.node_region, 3)
     p = RegistryParameters(
         placement=placement,
-        node_region=plane.node_region,
+        node_region=parameters.node_region,
         regions=len(network.regions),
-        capabilities=plane.capabilities,
+        capabilities=parameters.capabilities,
         writes="quorum",
         lease_ns=120 * SECOND_NS,
     )

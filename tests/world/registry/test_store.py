@@ -166,16 +166,16 @@ def test_frames_go_in_and_out() -> None:
 
 
 def test_a_population_starts_with_who_is_registered() -> None:
-    """Half of the plane's agents have a lease at the start; those are the records, no others."""
-    plane = basic(directory=replace(basic().directory, registered_ppm=500_000, lease_ns=SECOND_NS))
-    people = draw_population(plane, tables(2), keys_of(Chance(3, 0)))
+    """Half of the model's agents have a lease at the start; those are the records, no others."""
+    model = basic(directory=replace(basic().directory, registered_ppm=500_000, lease_ns=SECOND_NS))
+    people = draw_population(model, tables(2), keys_of(Chance(3, 0)))
     p = RegistryParameters(
-        node_region=plane.node_region, regions=2, capabilities=plane.capabilities
+        node_region=model.node_region, regions=2, capabilities=model.capabilities
     )
     one = AgentRegistry.from_population(people, p)
     leased = np.flatnonzero(people.lease_until_ns > 0).tolist()
-    assert len(one) == len(leased) == plane.agents // 2
-    for agent in range(plane.agents):
+    assert len(one) == len(leased) == model.agents // 2
+    for agent in range(model.agents):
         record = one.get(int(people.ident[agent]))
         assert (record is not None) == (agent in leased)
         if record is not None:

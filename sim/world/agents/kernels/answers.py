@@ -46,69 +46,69 @@ from sim.world.kernels.slots import give_back_all
 
 
 @noinline
-def shard_pass(plane: Any, t0: int, t1: int) -> None:
+def shard_pass(model: Any, t0: int, t1: int) -> None:
     """Queue and serve the queries that reach each host, then execute and answer them."""
-    pending = plane.pending
-    row = plane.queries.row
-    keys = plane.keys
-    hosts = len(plane.down)
-    take_by_station(pending, state.ASKING, row, t0, t1, hosts, plane.order)
-    take_by_station(pending, state.SHARDED, row, t0, t1, hosts, plane.carried)
-    give_back_all(plane.queries, keys[: take_due(pending, state.ANSWERED, t0, t1, keys)])
+    pending = model.pending
+    row = model.queries.row
+    keys = model.keys
+    hosts = len(model.down)
+    take_by_station(pending, state.ASKING, row, t0, t1, hosts, model.order)
+    take_by_station(pending, state.SHARDED, row, t0, t1, hosts, model.carried)
+    give_back_all(model.queries, keys[: take_due(pending, state.ANSWERED, t0, t1, keys)])
     for host in range(hosts):
-        n = copy_due(plane.carried, host, keys)
-        station = plane.shard.state[host]
-        free = plane.shard.free_ns[host]
-        down = plane.down[host]
-        ends = completions(plane, keys, state.SHARDED, host, t0, t1)
-        n = serve(station, free, row, plane.order.keys[due_at(plane.order, host)], down, ends, n)
+        n = copy_due(model.carried, host, keys)
+        station = model.shard.state[host]
+        free = model.shard.free_ns[host]
+        down = model.down[host]
+        ends = completions(model, keys, state.SHARDED, host, t0, t1)
+        n = serve(station, free, row, model.order.keys[due_at(model.order, host)], down, ends, n)
         for event in pending.due[state.REFUSED, : pending.size[state.REFUSED]]:
-            fail(plane, event.slot, event.time_ns)
+            fail(model, event.slot, event.time_ns)
         pending.size[state.REFUSED] = 0
         for low in range(0, n, BLOCK):
             ended = keys[low : min(low + BLOCK, n)]
-            place = plane.order.first[host] + low
-            answer_all(plane, host, ended, place, t0, t1)
+            place = model.order.first[host] + low
+            answer_all(model, host, ended, place, t0, t1)
     if pending.size[state.CONFIRMING] > 0:
-        take_by_station(pending, state.CONFIRMING, row, t0, t1, hosts, plane.order)
+        take_by_station(pending, state.CONFIRMING, row, t0, t1, hosts, model.order)
         for host in range(hosts):
-            confirmed = plane.order.keys[due_at(plane.order, host)]
+            confirmed = model.order.keys[due_at(model.order, host)]
             for low in range(0, len(confirmed), BLOCK):
-                reply_all(plane, host, confirmed[low : low + BLOCK], t0)
+                reply_all(model, host, confirmed[low : low + BLOCK], t0)
 
 
 @inlined
-def reads_records(plane: Any) -> bool:
+def reads_records(model: Any) -> bool:
     """Return whether answers depend on the agent's record. If not, every agent is found."""
-    constants = plane.constants[0]
-    troubled = plane.registry.troubled[0] != 0
+    constants = model.constants[0]
+    troubled = model.registry.troubled[0] != 0
     return bool(constants.leases or constants.recorded or constants.lies) or troubled
 
 
 @noinline
-def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -> None:
+def answer_all(model: Any, host: int, keys: Any, place: int, t0: int, t1: int) -> None:
     """Execute the queries whose service has ended, and answer those that need no quorum.
 
     Most answers are *expected*: exactly one message waits, and the answer confirms the location
     that its row already holds. These take a fast path. `place` is the position for `ask_far`.
     """
-    constants = plane.constants[0]
-    block = plane.block
-    row = plane.queries.row
+    constants = model.constants[0]
+    block = model.block
+    row = model.queries.row
     writes = 0
-    looks = reads_records(plane)
+    looks = reads_records(model)
     quorum = constants.quorum_reads
-    moved_ns = plane.registry.moved_ns[0] if constants.moves else -1
+    moved_ns = model.registry.moved_ns[0] if constants.moves else -1
     count = 0
     others = 0
     # Until the first fault, a single replica without leases confirms every expected answer.
     changes = constants.leases or constants.lies or constants.replicated
-    doubts = looks and (changes != 0 or plane.registry.troubled[0] != 0)
+    doubts = looks and (changes != 0 or model.registry.troubled[0] != 0)
     if doubts:
         for key in keys:
-            prefetch(plane.contacts, row[key & SLOT].key)
+            prefetch(model.contacts, row[key & SLOT].key)
     for j in range(len(keys)):
-        ask_far(row, plane.order, place + j)
+        ask_far(row, model.order, place + j)
         ask_near(row, keys, j)
         key = keys[j]
         query = key & SLOT
@@ -119,10 +119,10 @@ def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
             question.station = host
             if quorum or not is_cached(question.kind):
                 writes += not is_cached(question.kind)
-                if not act(plane, query, t):
+                if not act(model, query, t):
                     continue
             elif looks:
-                read(plane, query, t, 0)
+                read(model, query, t, 0)
             news = not question.found or question.stale or question.asked_ns <= moved_ns
             if news or not expected:
                 keys[others] = key
@@ -130,32 +130,32 @@ def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
                 continue
         enter_answer(block, count, question, query, t)
         count += 1
-    plane.counts.registry[host, READ, 0] += len(keys) - writes
-    plane.counts.registry[host, WRITE, 0] += writes
-    wake_askers(plane, send_answers(plane, host, count), t1)
+    model.counts.registry[host, READ, 0] += len(keys) - writes
+    model.counts.registry[host, WRITE, 0] += writes
+    wake_askers(model, send_answers(model, host, count), t1)
     if others:
-        reply_all(plane, host, keys[:others], t0)
+        reply_all(model, host, keys[:others], t0)
 
 
 @noinline
-def act(plane: Any, query: int, t: int) -> bool:
+def act(model: Any, query: int, t: int) -> bool:
     """Execute a write or a quorum read; return whether the answer can leave immediately."""
-    question = plane.queries.row[query]
-    constants = plane.constants[0]
+    question = model.queries.row[query]
+    constants = model.constants[0]
     writes = not is_cached(question.kind)
     wait = 0
     if constants.quorum_writes or not writes:
-        wait = wait_for_quorum(plane, query)
+        wait = wait_for_quorum(model, query)
         if wait < 0:
-            plane.counts.registry[question.station, FAILED_QUORUM, 0] += 1
-            fail(plane, query, t)
+            model.counts.registry[question.station, FAILED_QUORUM, 0] += 1
+            fail(model, query, t)
             return False
     if writes:
-        question.home = confirming(plane, wait) if constants.quorum_writes else 0
-    elif reads_records(plane):
-        read(plane, query, t, wait)
+        question.home = confirming(model, wait) if constants.quorum_writes else 0
+    elif reads_records(model):
+        read(model, query, t, wait)
     if wait > 0:
-        schedule(plane.pending, state.CONFIRMING, t + wait, query, question.station, 0)
+        schedule(model.pending, state.CONFIRMING, t + wait, query, question.station, 0)
     return wait == 0
 
 
@@ -175,41 +175,41 @@ def enter_answer(block: Any, j: int, question: Any, query: int, t: int) -> None:
 
 
 @noinline
-def send_answers(plane: Any, host: int, count: int) -> int:
+def send_answers(model: Any, host: int, count: int) -> int:
     """Send `count` answers from a registry host back to the gateways that asked.
 
-    The answers are in `plane.block`. Those that are not lost stay at its front, with their arrival
+    The answers are in `model.block`. Those that are not lost stay at its front, with their arrival
     times. Return their number.
     """
-    block = plane.block
-    draws = plane.draw[0]
-    region = plane.links.region
-    sent = over_links(plane.links, block, host, count, draws.answer_loss, draws.answer_delay)
-    for j in range(0 if plane.constants[0].dht else count):
+    block = model.block
+    draws = model.draw[0]
+    region = model.links.region
+    sent = over_links(model.links, block, host, count, draws.answer_loss, draws.answer_delay)
+    for j in range(0 if model.constants[0].dht else count):
         gateway = block.to[j]
-        plane.counts.records[region[host], region[gateway], 1] += gateway != host
-        count_unqueued(plane, host, gateway, plane.constants[0].answer_bytes, j < sent)
+        model.counts.records[region[host], region[gateway], 1] += gateway != host
+        count_unqueued(model, host, gateway, model.constants[0].answer_bytes, j < sent)
     for j in range(sent, count):
-        fail(plane, block.key[j], block.time_ns[j])
+        fail(model, block.key[j], block.time_ns[j])
     for j in range(sent):
         block.here[j] = region[block.to[j]]
     there = region[host]
     for j in range(padded(sent)):
         block.time_ns[j] = block.time_ns[j] + block.delay[j]
         block.delay[j] = 0
-        block.flow[j] = flow_of(plane.counts, block.kind[j], block.here[j], there)
-    count_latencies(plane.counts.answers, block, sent)
+        block.flow[j] = flow_of(model.counts, block.kind[j], block.here[j], there)
+    count_latencies(model.counts.answers, block, sent)
     return int(sent)
 
 
 @noinline
-def wake_askers(plane: Any, count: int, t1: int) -> None:
+def wake_askers(model: Any, count: int, t1: int) -> None:
     """Complete the chunk's queries, each of which has one waiting message and an expected answer.
 
     Neither the message's row nor the cache entry is touched; see `resolve.joins`.
     """
-    block = plane.block
-    pending = plane.pending
+    block = model.block
+    pending = model.pending
     ended = 0
     schedule_all(pending, state.RESOLVED, block, count, state.FOUND)
     events = pending.due[state.ANSWERED]
@@ -217,7 +217,7 @@ def wake_askers(plane: Any, count: int, t1: int) -> None:
     for j in range(count):
         query = block.key[j]
         t = block.time_ns[j]
-        question = plane.queries.row[query]
+        question = model.queries.row[query]
         question.arrival_ns = t
         question.live = 0
         block.aside[ended] = query
@@ -225,58 +225,58 @@ def wake_askers(plane: Any, count: int, t1: int) -> None:
         ended = ended + (t <= t1)
         kept = kept + (t > t1)
     pending.size[state.ANSWERED] = kept
-    give_back_all(plane.queries, block.aside[:ended])
+    give_back_all(model.queries, block.aside[:ended])
 
 
 @noinline
-def reply_all(plane: Any, host: int, keys: Any, t0: int) -> None:
+def reply_all(model: Any, host: int, keys: Any, t0: int) -> None:
     """Answer up to one chunk of queries of any kind. A write's answer is its acknowledgement."""
-    block = plane.block
-    row = plane.queries.row
+    block = model.block
+    row = model.queries.row
     for j in range(len(keys)):
         query = keys[j] & SLOT
         t = t0 + (keys[j] >> TIME_SHIFT)
-        prefetch(plane.cache, row[query].entry)
+        prefetch(model.cache, row[query].entry)
         enter_answer(block, j, row[query], query, t)
         if not is_cached(row[query].kind):
-            acknowledge(plane, query, t)
-    for j in range(send_answers(plane, host, len(keys))):
+            acknowledge(model, query, t)
+    for j in range(send_answers(model, host, len(keys))):
         question = row[block.key[j]]
-        if owns_entry(plane, block.key[j]):
-            known = plane.cache[question.entry]
+        if owns_entry(model, block.key[j]):
+            known = model.cache[question.entry]
             known.known_ns = block.time_ns[j]
             known.state = question.found
             known.home = question.home
             known.secondary = question.secondary
-        wake(plane, block.key[j], block.time_ns[j])
+        wake(model, block.key[j], block.time_ns[j])
 
 
 @cold
-def acknowledge(plane: Any, query: int, t: int) -> None:
+def acknowledge(model: Any, query: int, t: int) -> None:
     """Schedule a write to take effect at the next step boundary; note the unreachable replicas."""
-    question = plane.queries.row[query]
+    question = model.queries.row[query]
     question.missed = 0
-    if plane.constants[0].recorded:
-        question.missed = missed_copies(plane, question.key, question.station)
-    count_records(plane, question.key, question.gateway, question.station)
-    schedule(plane.pending, state.WRITES, t, query, 0, 0)
+    if model.constants[0].recorded:
+        question.missed = missed_copies(model, question.key, question.station)
+    count_records(model, question.key, question.gateway, question.station)
+    schedule(model.pending, state.WRITES, t, query, 0, 0)
 
 
 @inlined
-def wake(plane: Any, query: int, t: int) -> None:
+def wake(model: Any, query: int, t: int) -> None:
     """Complete a query. Each message that waits for it resumes at `t`, or when it started to wait
     if that is later."""
-    question = plane.queries.row[query]
+    question = model.queries.row[query]
     slot = question.waiters
     for left in range(question.waiting, 0, -1):
-        waiter = plane.messages.row[slot]
-        if plane.constants[0].moves and waiter.kind <= kinds.LOOKUP_ID:
+        waiter = model.messages.row[slot]
+        if model.constants[0].moves and waiter.kind <= kinds.LOOKUP_ID:
             tell(waiter, question)
         woken_ns = max(t, waiter.arrival_ns) if left > 1 else t
-        schedule(plane.pending, state.RESOLVED, woken_ns, slot, question.gateway, question.found)
+        schedule(model.pending, state.RESOLVED, woken_ns, slot, question.gateway, question.found)
         slot = waiter.following
     if is_cached(question.kind):
-        release_query(plane, query)
+        release_query(model, query)
     else:
         question.waiters = -1
         question.waiting = 0

@@ -41,23 +41,23 @@ UNANSWERED, UNCOMMITTED = range(2)
 
 
 @inlined
-def wait_ns(plane: Any, message: Any) -> int:
+def wait_ns(model: Any, message: Any) -> int:
     """Return how long the sender waits for an attempt, counted from its sending."""
-    wait = plane.retry_waits_ns[message.attempt]
-    if plane.constants[0].retry_jitter_ns > 0:
-        bits = mix64(plane.draw[0].retry, message.ident, message.attempt)
-        wait += modulo64(bits, plane.constants[0].retry_jitter_ns)
+    wait = model.retry_waits_ns[message.attempt]
+    if model.constants[0].retry_jitter_ns > 0:
+        bits = mix64(model.draw[0].retry, message.ident, message.attempt)
+        wait += modulo64(bits, model.constants[0].retry_jitter_ns)
     return int(wait)
 
 
 @compiled
-def list_timeouts(plane: Any, boundary_ns: int) -> int:
+def list_timeouts(model: Any, boundary_ns: int) -> int:
     """Mark the attempts whose timers have run out, and list them in the stage EXPIRING.
 
     Return a time before which no further timer runs out.
     """
-    messages = plane.messages
-    shortest_ns = plane.retry_waits_ns[0]
+    messages = model.messages
+    shortest_ns = model.retry_waits_ns[0]
     earliest_ns = boundary_ns + shortest_ns
     for word in range(messages.marks[REACH]):
         taken = messages.taken[word]
@@ -69,82 +69,82 @@ def list_timeouts(plane: Any, boundary_ns: int) -> int:
                 continue
             due_ns = message.sent_ns + shortest_ns
             if due_ns <= boundary_ns:
-                due_ns = message.sent_ns + wait_ns(plane, message)
+                due_ns = message.sent_ns + wait_ns(model, message)
             if due_ns <= boundary_ns:
                 message.sent_ns = state.ABANDONED
-                schedule(plane.pending, state.EXPIRING, due_ns + GRID_NS, slot, 0, UNANSWERED)
+                schedule(model.pending, state.EXPIRING, due_ns + GRID_NS, slot, 0, UNANSWERED)
             else:
                 earliest_ns = min(earliest_ns, due_ns)
     return int(earliest_ns)
 
 
 @compiled
-def list_uncommitted(plane: Any, heads: Any, counts: Any, due_ns: Any) -> None:
+def list_uncommitted(model: Any, heads: Any, counts: Any, due_ns: Any) -> None:
     """List the transactions of some batches in the stage EXPIRING, each batch at its `due_ns`."""
     for batch in range(len(heads)):
         slot = heads[batch]
         for _ in range(counts[batch]):
-            schedule(plane.pending, state.EXPIRING, due_ns[batch], slot, 0, UNCOMMITTED)
-            slot = plane.messages.row[slot].following
+            schedule(model.pending, state.EXPIRING, due_ns[batch], slot, 0, UNCOMMITTED)
+            slot = model.messages.row[slot].following
 
 
 @compiled
-def retry_expired(plane: Any, t0: int) -> None:
+def retry_expired(model: Any, t0: int) -> None:
     """Schedule a further attempt for each timer that has run out by `t0`, if one is allowed."""
-    row = plane.messages.row
-    order = plane.order
-    count = take_by_station(plane.pending, state.EXPIRING, row, t0, t0 + GRID_NS, 1, order)
+    row = model.messages.row
+    order = model.order
+    count = take_by_station(model.pending, state.EXPIRING, row, t0, t0 + GRID_NS, 1, order)
     for key in order.keys[:count]:
         slot = key & SLOT
         t = t0 + (key >> TIME_SHIFT)
         is_resubmission = (key >> NOTE_SHIFT) & NOTES == UNCOMMITTED
         if is_resubmission:
-            closed_ns = t - GRID_NS - plane.constants[0].commit_timeout_ns
-            is_awaited = awaits_commit(plane, slot, closed_ns)
+            closed_ns = t - GRID_NS - model.constants[0].commit_timeout_ns
+            is_awaited = awaits_commit(model, slot, closed_ns)
         else:
-            is_awaited = awaits_answer(plane, slot, t)
-        if is_awaited and pays_for_retry(plane, slot, t):
-            request = share(plane, slot)
+            is_awaited = awaits_answer(model, slot, t)
+        if is_awaited and pays_for_retry(model, slot, t):
+            request = share(model, slot)
             if is_resubmission:
-                plane.shared[request].answered_ns = NEVER
-            retry = copy_row(plane, slot)
-            attach(plane, retry, request)
+                model.shared[request].answered_ns = NEVER
+            retry = copy_row(model, slot)
+            attach(model, retry, request)
             row[retry].attempt = row[request].attempt
             row[retry].reason = kinds.TIMED_OUT
-            schedule_retry(plane, retry, t)
+            schedule_retry(model, retry, t)
 
 
 @inlined
-def awaits_answer(plane: Any, slot: int, t: int) -> bool:
+def awaits_answer(model: Any, slot: int, t: int) -> bool:
     """Return whether an attempt is the latest of a request that has had no answer."""
-    request = request_of(plane, slot)
+    request = request_of(model, slot)
     if request < 0:
         return True
-    is_latest = plane.messages.row[slot].attempt == plane.messages.row[request].attempt
-    return bool(is_latest and not is_answered(plane, request, t))
+    is_latest = model.messages.row[slot].attempt == model.messages.row[request].attempt
+    return bool(is_latest and not is_answered(model, request, t))
 
 
 @inlined
-def awaits_commit(plane: Any, slot: int, closed_ns: int) -> bool:
+def awaits_commit(model: Any, slot: int, closed_ns: int) -> bool:
     """Return whether a transaction is uncommitted, and its sender relies on this batch."""
-    request = request_of(plane, slot)
+    request = request_of(model, slot)
     if request < 0:
         return True
-    shared = plane.shared[request]
+    shared = model.shared[request]
     return bool(shared.answered_ns == closed_ns and not shared.is_uncounted)
 
 
 @inner
-def pays_for_retry(plane: Any, slot: int, t: int) -> bool:
+def pays_for_retry(model: Any, slot: int, t: int) -> bool:
     """Return whether the limit and the sender's budget allow a retry, and charge the budget."""
-    constants = plane.constants[0]
-    request = request_of(plane, slot)
-    latest = plane.messages.row[slot if request < 0 else request]
+    constants = model.constants[0]
+    request = request_of(model, slot)
+    latest = model.messages.row[slot if request < 0 else request]
     if latest.attempt + 1 >= constants.attempts:
         return False
-    if len(plane.budgets) == 0:
+    if len(model.budgets) == 0:
         return True
-    budget = budget_at(plane, latest.source, t)
+    budget = budget_at(model, latest.source, t)
     if budget.spent_ppm + PPM > constants.budget_burst_ppm:
         return False
     budget.spent_ppm += PPM
@@ -152,9 +152,9 @@ def pays_for_retry(plane: Any, slot: int, t: int) -> bool:
 
 
 @inlined
-def budget_at(plane: Any, agent: int, t: int) -> Any:
+def budget_at(model: Any, agent: int, t: int) -> Any:
     """Return an agent's budget, after crediting what it earned before the time step of `t`."""
-    budget = plane.budgets[agent]
+    budget = model.budgets[agent]
     if budget.step != step_mark(t):
         budget.step = step_mark(t)
         budget.spent_ppm = max(0, budget.spent_ppm - budget.earned_ppm)
@@ -163,67 +163,67 @@ def budget_at(plane: Any, agent: int, t: int) -> Any:
 
 
 @inlined
-def earn(plane: Any, agent: int, t: int) -> None:
+def earn(model: Any, agent: int, t: int) -> None:
     """Add what a new request earns to its sender's budget of retries, if there is one."""
-    if len(plane.budgets):
-        constants = plane.constants[0]
-        budget = budget_at(plane, agent, t)
+    if len(model.budgets):
+        constants = model.constants[0]
+        budget = budget_at(model, agent, t)
         earned_ppm = budget.earned_ppm + constants.budget_ratio_ppm
         budget.earned_ppm = min(earned_ppm, constants.budget_burst_ppm)
 
 
 @inner
-def schedule_retry(plane: Any, slot: int, due_ns: int) -> None:
+def schedule_retry(model: Any, slot: int, due_ns: int) -> None:
     """Count a retry under the reason in its row, and make that row the request's next attempt."""
-    message = plane.messages.row[slot]
-    count_message(plane, message, state.RETRIED_COLUMN + message.reason)
+    message = model.messages.row[slot]
+    count_message(model, message, state.RETRIED_COLUMN + message.reason)
     message.attempt += 1
     message.sent_ns = due_ns
-    request = request_of(plane, slot)
+    request = request_of(model, slot)
     if request >= 0:
-        plane.messages.row[request].attempt = message.attempt
-    schedule(plane.pending, state.RETRIES, due_ns, slot, 0, 0)
+        model.messages.row[request].attempt = message.attempt
+    schedule(model.pending, state.RETRIES, due_ns, slot, 0, 0)
 
 
 @noinline
-def settle_pass(plane: Any, t0: int, t1: int) -> None:
+def settle_pass(model: Any, t0: int, t1: int) -> None:
     """Retry or end every attempt that was lost in (t0, t1], in the order of time."""
-    row = plane.messages.row
-    count = take_by_station(plane.pending, state.LOST, row, t0, t1, 1, plane.order)
-    for key in plane.order.keys[:count]:
+    row = model.messages.row
+    count = take_by_station(model.pending, state.LOST, row, t0, t1, 1, model.order)
+    for key in model.order.keys[:count]:
         slot = key & SLOT
         t = t0 + (key >> TIME_SHIFT)
         message = row[slot]
         # A failover has its own backoff, and goes to another gateway next time.
-        is_final = plane.final_reason[message.reason] or fails_over(message.ident, message.kind)
-        is_awaited = message.sent_ns != state.ABANDONED and awaits_answer(plane, slot, t)
-        if is_final or not is_awaited or not pays_for_retry(plane, slot, t):
-            end_attempt(plane, slot, t, message.reason)
+        is_final = model.final_reason[message.reason] or fails_over(message.ident, message.kind)
+        is_awaited = message.sent_ns != state.ABANDONED and awaits_answer(model, slot, t)
+        if is_final or not is_awaited or not pays_for_retry(model, slot, t):
+            end_attempt(model, slot, t, message.reason)
         elif message.sent_ns == NEVER:
-            schedule_retry(plane, slot, t + GRID_NS)
+            schedule_retry(model, slot, t + GRID_NS)
         else:
-            schedule_retry(plane, slot, max(message.sent_ns + wait_ns(plane, message), t + GRID_NS))
+            schedule_retry(model, slot, max(message.sent_ns + wait_ns(model, message), t + GRID_NS))
 
 
 @compiled
-def drop_abandoned(plane: Any, t: int) -> None:
+def drop_abandoned(model: Any, t: int) -> None:
     """Take the attempts whose senders have given up out of all queues of ingress and egress."""
-    for node in range(len(plane.down)):
-        drop_abandoned_at(plane, plane.ingress.state[node], t)
-        drop_abandoned_at(plane, plane.egress.state[node], t)
+    for node in range(len(model.down)):
+        drop_abandoned_at(model, model.ingress.state[node], t)
+        drop_abandoned_at(model, model.egress.state[node], t)
 
 
 @inner
-def drop_abandoned_at(plane: Any, station: Any, t: int) -> None:
+def drop_abandoned_at(model: Any, station: Any, t: int) -> None:
     """Take the abandoned attempts out of one queue. The others keep their order."""
-    row = plane.messages.row
+    row = model.messages.row
     slot = station.head
     kept = 0
     for _ in range(station.waiting):
         following = row[slot].following
         if row[slot].sent_ns == state.ABANDONED:
             station.dropped += 1
-            lose(plane, slot, t, kinds.TIMED_OUT)
+            lose(model, slot, t, kinds.TIMED_OUT)
         else:
             if kept == 0:
                 station.head = slot

@@ -29,26 +29,26 @@ def wrong(agent: Any, t: int) -> None:
 
 
 @inner
-def blame_drop(plane: Any, message: Any, t: int, reason: int) -> None:
+def blame_drop(model: Any, message: Any, t: int, reason: int) -> None:
     """Judge an honest request that is dropped at `t`."""
     if reason == kinds.UNKNOWN_TARGET or reason == kinds.NOT_REGISTERED:
         is_of_target = reason == kinds.UNKNOWN_TARGET
-        agent = plane.people[message.target if is_of_target else message.source]
+        agent = model.people[message.target if is_of_target else message.source]
         if 0 < agent.wronged < step_mark(t) or (is_of_target and t < agent.lease_until_ns):
-            plane.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += 1
-    elif message.kind >= kinds.REGISTRATION and not plane.final_reason[reason]:
-        wrong(plane.people[message.source], t)
+            model.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += 1
+    elif message.kind >= kinds.REGISTRATION and not model.final_reason[reason]:
+        wrong(model.people[message.source], t)
 
 
 @inner
-def is_answered_falsely(plane: Any, lookup: Any, is_found: bool, t: int) -> bool:
+def is_answered_falsely(model: Any, lookup: Any, is_found: bool, t: int) -> bool:
     """Return whether the answer to an agent's lookup denies a record, or names a wrong gateway."""
     if lookup.kind == kinds.LOOKUP_CAPABILITY:
         return not is_found
     if lookup.kind != kinds.LOOKUP_ID:
         return False
     if not is_found:
-        return leased_at(plane, lookup.target, t)
-    contact = plane.contacts[lookup.target]
+        return leased_at(model, lookup.target, t)
+    contact = model.contacts[lookup.target]
     has_left = lookup.home != contact.home and lookup.home != contact.secondary
-    return bool(plane.constants[0].moves and has_left)
+    return bool(model.constants[0].moves and has_left)

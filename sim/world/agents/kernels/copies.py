@@ -273,7 +273,7 @@ def round_trip_ns(links: Any, node: int, other: int) -> int:
 
 
 @cold
-def abandon_children(plane: Any, net: Any, copy: int, now_ns: int) -> None:
+def abandon_children(model: Any, net: Any, copy: int, now_ns: int) -> None:
     """Handle the copies that the receiver of `copy` should have forwarded, and never will.
 
     In a relay tree they are lost. In a region with a relay, the first of them becomes the next
@@ -287,7 +287,7 @@ def abandon_children(plane: Any, net: Any, copy: int, now_ns: int) -> None:
         row.following = NONE
         row.failures = net.copies[copy].failures + 1
         gateway = row.ident >> _GATEWAY_SHIFT
-        wait_ns = round_trip_ns(plane.links, gateway, row.receiver) + net.relay_timeout_ns
+        wait_ns = round_trip_ns(model.links, gateway, row.receiver) + net.relay_timeout_ns
         schedule(net, first, max(row.time_ns + wait_ns, now_ns + 1), SENDS, gateway)
         return
     while first != NONE:
@@ -297,10 +297,10 @@ def abandon_children(plane: Any, net: Any, copy: int, now_ns: int) -> None:
 
 
 @inlined
-def count(plane: Any, net: Any, copy: int, column: int) -> None:
+def count(model: Any, net: Any, copy: int, column: int) -> None:
     """Count a copy in a column of the traffic sums."""
     row = net.copies[copy]
-    region = plane.links.region
+    region = model.links.region
     is_resent = row.failures > 0 or row.asks == FROM_GATEWAY
     kind = RESENT if is_resent else PULLED * int(row.attempt != row.receiver)
     sums = net.traffic[column, kind, region[row.sender], region[row.receiver]]
@@ -309,10 +309,10 @@ def count(plane: Any, net: Any, copy: int, column: int) -> None:
 
 
 @cold
-def drop(plane: Any, net: Any, copy: int, reason: int, now_ns: int) -> None:
+def drop(model: Any, net: Any, copy: int, reason: int, now_ns: int) -> None:
     """Count a sent copy as dropped before it passed its receiver's downlink, and mark it lost."""
-    count(plane, net, copy, state.DROPPED_COLUMN + reason)
-    abandon_children(plane, net, copy, now_ns)
+    count(model, net, copy, state.DROPPED_COLUMN + reason)
+    abandon_children(model, net, copy, now_ns)
     finish(net, copy, NEVER)
 
 
@@ -331,7 +331,7 @@ def work_ns(net: Any, batch: Any, queue: int, node: int) -> int:
 
 
 @inlined
-def start(plane: Any, net: Any, queue: int, node: int, copy: int) -> None:
+def start(model: Any, net: Any, queue: int, node: int, copy: int) -> None:
     """Start to serve a copy as soon as its queue's server is free."""
     server = net.queues[queue, node]
     row = net.copies[copy]
@@ -352,14 +352,14 @@ def start(plane: Any, net: Any, queue: int, node: int, copy: int) -> None:
     server.waited_ns += count * (turn_ns - row.time_ns + service_ns - each_ns)
     if queue == UPLINK:
         row.span_ns = net.spans_ns[node] = service_ns
-    if queue != CPU and plane.constants[0].metered:
+    if queue != CPU and model.constants[0].metered:
         bits = count * batch.size_bytes * 8
         cell = (turn_ns - 1) // GRID_NS
-        book_ahead(plane.use.bits, queue, node, turn_ns, turn_ns + service_ns, bits, cell)
+        book_ahead(model.use.bits, queue, node, turn_ns, turn_ns + service_ns, bits, cell)
 
 
 @inlined
-def passes(plane: Any, net: Any, queue: int, node: int, copy: int) -> bool:
+def passes(model: Any, net: Any, queue: int, node: int, copy: int) -> bool:
     """Add a copy to a queue, and return whether it finishes within the interval.
 
     If so, it finishes at the queue's `free_ns`, but not before it has arrived. Otherwise it
@@ -367,7 +367,7 @@ def passes(plane: Any, net: Any, queue: int, node: int, copy: int) -> bool:
     """
     server = net.queues[queue, node]
     if server.head == NONE:
-        start(plane, net, queue, node, copy)
+        start(model, net, queue, node, copy)
         if server.free_ns <= net.cursor[0].t1:
             return True
         server.head = copy
@@ -389,7 +389,7 @@ def length_of(net: Any, copy: int) -> int:
 
 
 @noinline
-def send(plane: Any, net: Any, node: int, copy: int, now_ns: int) -> None:
+def send(model: Any, net: Any, node: int, copy: int, now_ns: int) -> None:
     """Add a linked list of copies to a node's uplink, in order."""
     block = net.block
     server = net.queues[UPLINK, node]
@@ -400,21 +400,21 @@ def send(plane: Any, net: Any, node: int, copy: int, now_ns: int) -> None:
         net.copies[copy].time_ns = now_ns
         net.copies[copy].together = together
         together = 1 if net.is_in_turn else 0
-        if passes(plane, net, UPLINK, node, copy):
+        if passes(model, net, UPLINK, node, copy):
             block.slot[sent] = copy
             block.time_ns[sent] = server.free_ns
             sent += 1
         if sent == BLOCK or (sent > 0 and following == NONE):
-            put_on_wire(plane, net, node, sent)
+            put_on_wire(model, net, node, sent)
             sent = 0
         copy = following
 
 
 @noinline
-def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
+def put_on_wire(model: Any, net: Any, node: int, sent: int) -> None:
     """Draw loss and delay for the first `sent` copies in `net.block`, as they leave an uplink."""
     block = net.block
-    draws = plane.draw[0]
+    draws = model.draw[0]
     for j in range(sent):
         copy = block.slot[j]
         row = net.copies[copy]
@@ -423,12 +423,12 @@ def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
         block.attempt[j] = row.attempt
         block.to[j] = row.receiver
         net.queues[UPLINK, node].carried_bytes += batch.size_bytes
-        count(plane, net, copy, state.OFFERED_COLUMN)
+        count(model, net, copy, state.OFFERED_COLUMN)
         row.time_ns = block.time_ns[j]
-        if len(plane.links.flow_bps) > 0:
+        if len(model.links.flow_bps) > 0:
             span = (row.time_ns - row.span_ns, row.time_ns)
             ends = (np.int64(node), np.int64(row.receiver))
-            row.time_ns = paced_ns(plane.links, COPIES, ends, batch.size_bytes, span)
+            row.time_ns = paced_ns(model.links, COPIES, ends, batch.size_bytes, span)
             row.span_ns = row.time_ns - span[0]
         if row.child != NONE:
             net.copies[row.child].time_ns = block.time_ns[j]
@@ -436,26 +436,26 @@ def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
             # A gateway checks its own batch only now. If it proposed batches that still wait in its
             # uplink, no voter would have them, and its backlog would stall the whole chain.
             schedule(net, batch.own, block.time_ns[j], RECEIVED, node)
-    arriving = over_links(plane.links, block, node, sent, draws.copy_loss, draws.copy_delay)
+    arriving = over_links(model.links, block, node, sent, draws.copy_loss, draws.copy_delay)
     for j in range(arriving):
         arrives_ns = net.copies[block.slot[j]].time_ns + block.delay[j]
         schedule(net, block.slot[j], arrives_ns, ARRIVES, block.to[j])
     for j in range(arriving, sent):
         reason = kinds.LINK_BLOCKED if block.delay[j] == state.BLOCKED else kinds.LINK_LOSS
-        drop(plane, net, block.slot[j], reason, block.time_ns[j])
+        drop(model, net, block.slot[j], reason, block.time_ns[j])
 
 
 @inlined
-def receive(plane: Any, net: Any, copy: int, end_ns: int) -> None:
+def receive(model: Any, net: Any, copy: int, end_ns: int) -> None:
     """Count a copy whose last byte passes its receiver's downlink at `end_ns`."""
     row = net.copies[copy]
     net.queues[DOWNLINK, row.receiver].carried_bytes += net.batches[row.place].size_bytes
-    count(plane, net, copy, state.DELIVERED_COLUMN)
+    count(model, net, copy, state.DELIVERED_COLUMN)
     schedule(net, copy, end_ns, RECEIVED, row.receiver)
 
 
 @noinline
-def resume(plane: Any, net: Any, queue: int, node: int) -> None:
+def resume(model: Any, net: Any, queue: int, node: int) -> None:
     """Serve the copies left in a queue by earlier intervals, as far as they finish in this one."""
     server = net.queues[queue, node]
     block = net.block
@@ -465,33 +465,33 @@ def resume(plane: Any, net: Any, queue: int, node: int) -> None:
         end_ns = server.free_ns
         server.head = net.copies[copy].following
         if server.head != NONE:
-            start(plane, net, queue, node, server.head)
+            start(model, net, queue, node, server.head)
         if queue == CPU:
             finish(net, copy, end_ns)
         elif queue == DOWNLINK:
-            receive(plane, net, copy, end_ns)
+            receive(model, net, copy, end_ns)
         else:
             block.slot[sent] = copy
             block.time_ns[sent] = end_ns
             sent += 1
             if sent == BLOCK:
-                put_on_wire(plane, net, node, sent)
+                put_on_wire(model, net, node, sent)
                 sent = 0
     if sent > 0:
-        put_on_wire(plane, net, node, sent)
+        put_on_wire(model, net, node, sent)
 
 
 @cold
-def on_timeout(plane: Any, net: Any, copy: int) -> None:
+def on_timeout(model: Any, net: Any, copy: int) -> None:
     """Give up on a region's relay, which is still the `sender` of `copy`, and try the next one.
 
     If the gateway is down or has used all its attempts, the region's remaining copies are lost.
     """
     row = net.copies[copy]
     gateway = row.ident >> _GATEWAY_SHIFT
-    if not plane.down[gateway]:
+    if not model.down[gateway]:
         net.avoid_ns[gateway, row.sender] = row.time_ns + net.relay_avoid_ns
-    if plane.down[gateway] or row.failures >= net.relay_attempts:
+    if model.down[gateway] or row.failures >= net.relay_attempts:
         lose(net, copy)
         return
     row.sender = gateway
@@ -499,77 +499,77 @@ def on_timeout(plane: Any, net: Any, copy: int) -> None:
     while child != NONE:
         net.copies[child].sender = row.receiver
         child = net.copies[child].following
-    send(plane, net, row.sender, copy, row.time_ns)
+    send(model, net, row.sender, copy, row.time_ns)
 
 
 @noinline
-def on_send(plane: Any, net: Any, copy: int) -> None:
+def on_send(model: Any, net: Any, copy: int) -> None:
     """Send the copies of a batch that has just closed, or one for a new relay or for a pull."""
     row = net.copies[copy]
     if row.failures > 0:
-        on_timeout(plane, net, copy)
+        on_timeout(model, net, copy)
     elif row.child != NONE:
         if net.relay_attempts > 0:
-            choose_relays(net, plane.links.region, copy)
+            choose_relays(net, model.links.region, copy)
         if len(net.zone) > 0:
             choose_zone_relays(net, copy)
         child = row.child
         row.child = NONE
-        send(plane, net, row.sender, child, row.time_ns)
-    elif plane.down[row.sender]:
+        send(model, net, row.sender, child, row.time_ns)
+    elif model.down[row.sender]:
         net.queues[UPLINK, row.sender].dropped += 1
         lose(net, copy)
     else:
         row.following = NONE
-        send(plane, net, row.sender, copy, row.time_ns)
+        send(model, net, row.sender, copy, row.time_ns)
 
 
 @inlined
-def on_arrival(plane: Any, net: Any, copy: int) -> None:
+def on_arrival(model: Any, net: Any, copy: int) -> None:
     """Add a copy to its receiver's downlink, or drop it if the receiver is down."""
     node = net.copies[copy].receiver
-    if plane.down[node]:
+    if model.down[node]:
         net.queues[DOWNLINK, node].dropped += 1
-        drop(plane, net, copy, kinds.GATEWAY_DOWN, net.copies[copy].time_ns)
-    elif passes(plane, net, DOWNLINK, node, copy):
+        drop(model, net, copy, kinds.GATEWAY_DOWN, net.copies[copy].time_ns)
+    elif passes(model, net, DOWNLINK, node, copy):
         end_ns = max(net.queues[DOWNLINK, node].free_ns, net.copies[copy].time_ns)
-        receive(plane, net, copy, end_ns)
+        receive(model, net, copy, end_ns)
 
 
 @inlined
-def on_received(plane: Any, net: Any, copy: int) -> None:
+def on_received(model: Any, net: Any, copy: int) -> None:
     """Forward a received batch to the receiver's children, if any, and queue its signature
     check."""
     row = net.copies[copy]
     if row.child != NONE and net.withholds[row.receiver]:
-        abandon_children(plane, net, copy, row.time_ns)
+        abandon_children(model, net, copy, row.time_ns)
     elif row.child != NONE:
         if len(net.zone) > 0:
             choose_zone_relays(net, copy)
         child = row.child
         row.child = NONE
-        send(plane, net, row.receiver, child, row.time_ns)
-    if passes(plane, net, CPU, row.receiver, copy):
+        send(model, net, row.receiver, child, row.time_ns)
+    if passes(model, net, CPU, row.receiver, copy):
         finish(net, copy, net.queues[CPU, row.receiver].free_ns)
 
 
 @noinline
-def run_by_stage(plane: Any, net: Any, t0: int, t1: int) -> None:
+def run_by_stage(model: Any, net: Any, t0: int, t1: int) -> None:
     """Process the interval's events stage by stage, and at each node in time order."""
     keys = net.due.keys
     nodes = len(net.order)
     for i in range(take_by_station(net.pending, SENDS, net.copies, t0, t1, nodes, net.due)):
-        on_send(plane, net, keys[i] & SLOT)
+        on_send(model, net, keys[i] & SLOT)
     for i in range(take_by_station(net.pending, ARRIVES, net.copies, t0, t1, nodes, net.due)):
         ask_near(net.copies, keys, i)
-        on_arrival(plane, net, keys[i] & SLOT)
+        on_arrival(model, net, keys[i] & SLOT)
     for i in range(take_by_station(net.pending, RECEIVED, net.copies, t0, t1, nodes, net.due)):
         ask_near(net.copies, keys, i)
-        on_received(plane, net, keys[i] & SLOT)
+        on_received(model, net, keys[i] & SLOT)
 
 
 @noinline
-def run_by_time(plane: Any, net: Any, t0: int, t1: int) -> None:
+def run_by_time(model: Any, net: Any, t0: int, t1: int) -> None:
     """Process all events of the interval in time order."""
     for stage in range(STAGES):
         for i in range(take_due(net.pending, stage, t0, t1, net.due.keys)):
@@ -578,11 +578,11 @@ def run_by_time(plane: Any, net: Any, t0: int, t1: int) -> None:
     while net.cursor[0].heaped > 0:
         copy = pop(net)
         if net.copies[copy].stage == SENDS:
-            on_send(plane, net, copy)
+            on_send(model, net, copy)
         elif net.copies[copy].stage == ARRIVES:
-            on_arrival(plane, net, copy)
+            on_arrival(model, net, copy)
         else:
-            on_received(plane, net, copy)
+            on_received(model, net, copy)
 
 
 # -- new batches and pulls ------------------------------------------------------------------------
@@ -606,7 +606,7 @@ def shuffle(key: Any, ident: int, root: int, order: Any, drawn: Any) -> None:
 
 
 @noinline
-def launch(plane: Any, net: Any, place: int, closed: Any) -> None:
+def launch(model: Any, net: Any, place: int, closed: Any) -> None:
     """Create a copy of a closed batch for each validator, linked as the batch's relay tree."""
     batch = net.batches[place]
     gateway = closed[GATEWAY]
@@ -620,7 +620,7 @@ def launch(plane: Any, net: Any, place: int, closed: Any) -> None:
     root = 0
     while net.receivers[root] != gateway:
         root += 1
-    shuffle(plane.draw[0].copy_order, batch.ident, root, order, net.drawn)
+    shuffle(model.draw[0].copy_order, batch.ident, root, order, net.drawn)
     for node in range(len(net.order)):
         net.held[place, node] = closed[CLOSED]  # Those that get no copy do not wait for one.
     for i in range(len(order)):
@@ -641,7 +641,7 @@ def launch(plane: Any, net: Any, place: int, closed: Any) -> None:
 
 @compiled
 def want(net: Any, places: Any, validator: int, overdue: int) -> None:
-    """Register a validator's pulls for the batches that it lacks; see `AgentPlane.pull`."""
+    """Register a validator's pulls for the batches that it lacks; see `AgentModel.pull`."""
     cursor = net.cursor[0]
     for place in places:
         if net.held[place, validator] >= (UNDER_WAY if overdue else NEVER):
@@ -665,14 +665,14 @@ def want_from(net: Any, places: Any, receivers: Any, senders: Any, asks: int) ->
 
 
 @inner
-def nearest_holders(plane: Any, net: Any, pull: Any, now_ns: int) -> int:
+def nearest_holders(model: Any, net: Any, pull: Any, now_ns: int) -> int:
     """Write the nearest usable holders of a pulled batch to `net.order`, and return their number.
 
     A usable holder is up and can be reached in both directions. A validator that withholds batches
     is usable only for its own. The nearest are those with the shortest median round trip. A pull
     that names its sender can use no other.
     """
-    links = plane.links
+    links = model.links
     best_ns = NEVER
     found = 0
     place = pull.place
@@ -682,7 +682,7 @@ def nearest_holders(plane: Any, net: Any, pull: Any, now_ns: int) -> int:
     for other in net.receivers:
         if is_named and other != pull.sender:
             continue
-        if net.held[place, other] > now_ns or plane.down[other]:
+        if net.held[place, other] > now_ns or model.down[other]:
             continue
         if net.withholds[other] and other != gateway:
             continue
@@ -698,9 +698,9 @@ def nearest_holders(plane: Any, net: Any, pull: Any, now_ns: int) -> int:
 
 
 @cold
-def request_wanted(plane: Any, net: Any, now_ns: int) -> None:
+def request_wanted(model: Any, net: Any, now_ns: int) -> None:
     """Send all registered pull requests. This is called at a step boundary."""
-    draws = plane.draw[0]
+    draws = model.draw[0]
     cursor = net.cursor[0]
     copy = cursor.wanted
     cursor.wanted = NONE
@@ -709,7 +709,7 @@ def request_wanted(plane: Any, net: Any, now_ns: int) -> None:
         following = row.following
         node = row.receiver
         ident = row.ident
-        holders = 0 if plane.down[node] else nearest_holders(plane, net, row, now_ns)
+        holders = 0 if model.down[node] else nearest_holders(model, net, row, now_ns)
         if holders == 0:
             lose(net, copy)
         else:
@@ -717,12 +717,12 @@ def request_wanted(plane: Any, net: Any, now_ns: int) -> None:
             holder = net.order[scaled64(mix64(draws.pull_holder, ident, attempt), holders)]
             row.sender = holder
             bits = mix64(draws.pull_delay, ident, attempt)
-            schedule(net, copy, now_ns + link_delay(plane.links, node, holder, bits), SENDS, holder)
+            schedule(net, copy, now_ns + link_delay(model.links, node, holder, bits), SENDS, holder)
         copy = following
 
 
 @compiled
-def solve(plane: Any, net: Any, closed: Any, places: Any, t0: int, t1: int) -> None:
+def solve(model: Any, net: Any, closed: Any, places: Any, t0: int, t1: int) -> None:
     """Simulate all copies during the interval (t0, t1].
 
     `closed` lists the batches that gateways close in the interval, and `places` gives the row of
@@ -730,21 +730,21 @@ def solve(plane: Any, net: Any, closed: Any, places: Any, t0: int, t1: int) -> N
     """
     net.cursor[0].t1 = t1
     if t0 % GRID_NS == 0:
-        request_wanted(plane, net, t0)
+        request_wanted(model, net, t0)
     for i in range(len(places)):
-        launch(plane, net, places[i], closed[i])
+        launch(model, net, places[i], closed[i])
     for queue in range(QUEUES):
         for node in range(len(net.order)):
             if net.queues[queue, node].head != NONE:
-                resume(plane, net, queue, node)
+                resume(model, net, queue, node)
     if net.fanout < len(net.order) - 1 or net.relay_attempts > 0:
-        run_by_time(plane, net, t0, t1)
+        run_by_time(model, net, t0, t1)
     else:
-        run_by_stage(plane, net, t0, t1)
+        run_by_stage(model, net, t0, t1)
 
 
 @compiled
-def crash(plane: Any, net: Any, node: int, now_ns: int) -> None:
+def crash(model: Any, net: Any, node: int, now_ns: int) -> None:
     """Drop the copies in the queues of a validator that crashes.
 
     Its own closed batches are durable, so it holds them even if it had not sent or checked them.
@@ -759,7 +759,7 @@ def crash(plane: Any, net: Any, node: int, now_ns: int) -> None:
             if queue == UPLINK and row.is_last:
                 finish(net, net.batches[row.place].own, now_ns)
             if queue == DOWNLINK:
-                drop(plane, net, copy, kinds.CRASH, now_ns)
+                drop(model, net, copy, kinds.CRASH, now_ns)
             elif queue == CPU and row.sender == node:
                 finish(net, copy, now_ns)
             else:

@@ -21,17 +21,17 @@ _AHEAD = 12
 
 
 @compiled
-def list_requests(plane: Any, bundle: Any, askers: Any, first: int, requests: Any) -> None:
+def list_requests(model: Any, bundle: Any, askers: Any, first: int, requests: Any) -> None:
     """Fill `requests` with the lookups for this interval's queries, from number `first` on.
 
     Nothing else is written, so two threads may list different queries at the same time.
     """
-    due = plane.pending.due[state.ROUTING]
-    agents = plane.constants[0].agents
+    due = model.pending.due[state.ROUTING]
+    agents = model.constants[0].agents
     end = first + len(requests)
     for i in range(first, end):
-        prefetch_for_requests(plane, bundle, due, i, end)
-        question = plane.queries.row[due[i].slot]
+        prefetch_for_requests(model, bundle, due, i, end)
+        question = model.queries.row[due[i].slot]
         request = requests[i - first]
         request.t_ns = due[i].time_ns
         request.ident = question.ident
@@ -44,19 +44,19 @@ def list_requests(plane: Any, bundle: Any, askers: Any, first: int, requests: An
             request.home_region = -1
         else:
             request.key = agent_key(bundle, question.key)
-            request.home_region = askers.home_region[plane.contacts[question.key].region]
+            request.home_region = askers.home_region[model.contacts[question.key].region]
 
 
 @inlined
-def prefetch_for_requests(plane: Any, bundle: Any, due: Any, i: int, end: int) -> None:
+def prefetch_for_requests(model: Any, bundle: Any, due: Any, i: int, end: int) -> None:
     """Prefetch in three steps: the rows of later queries, their agents, and those agents' ids."""
-    rows = plane.queries.row
+    rows = model.queries.row
     agents_are_nodes = bundle.constants[0].agents != 0
     if i + 3 * _AHEAD >= end:
         return
     prefetch(rows, due[i + 3 * _AHEAD].slot)
     question = rows[due[i + 2 * _AHEAD].slot]
-    prefetch(plane.contacts, question.key)
+    prefetch(model.contacts, question.key)
     if agents_are_nodes:
         prefetch(bundle.node_of, question.following)
         prefetch(bundle.node_of, question.key)
@@ -66,27 +66,27 @@ def prefetch_for_requests(plane: Any, bundle: Any, due: Any, i: int, end: int) -
 
 
 @compiled
-def send_questions(plane: Any, bundle: Any, results: Any) -> None:
+def send_questions(model: Any, bundle: Any, results: Any) -> None:
     """Count this interval's DHT lookups and send their queries to the hosts found, in order."""
-    due = plane.pending.due[state.ROUTING]
+    due = model.pending.due[state.ROUTING]
     for i in range(len(results)):
         if i + _AHEAD < len(results):
-            prefetch(plane.queries.row, due[i + _AHEAD].slot)
-        send_question(plane, bundle, results[i], due[i].slot, due[i].time_ns)
-    plane.pending.size[state.ROUTING] = 0
+            prefetch(model.queries.row, due[i + _AHEAD].slot)
+        send_question(model, bundle, results[i], due[i].slot, due[i].time_ns)
+    model.pending.size[state.ROUTING] = 0
 
 
 @inlined
-def count_on_links(plane: Any, bundle: Any, found: Any, question: Any, host: int) -> None:
+def count_on_links(model: Any, bundle: Any, found: Any, question: Any, host: int) -> None:
     """Count a lookup's bytes on the links of gateways. One drawn gateway stands for all on its way.
 
     `host` is the gateway that it found, or -1.
     """
-    machines = plane.counts.machines
+    machines = model.counts.machines
     gateway = np.int64(question.gateway)
-    bits = mix64(plane.draw[0].query_loss, question.ident, question.attempt)
+    bits = mix64(model.draw[0].query_loss, question.ident, question.attempt)
     other = np.int64(bundle.node[bundle.node_of[modulo64(bits, len(bundle.node_of))]].host)
-    if plane.down[other]:
+    if model.down[other]:
         other = gateway
     is_iterative = bundle.constants[0].iterative
     requests = np.int64(found.rpcs) if is_iterative else 1
@@ -99,15 +99,15 @@ def count_on_links(plane: Any, bundle: Any, found: Any, question: Any, host: int
 
 
 @inlined
-def send_question(plane: Any, bundle: Any, found: Any, query: int, t: int) -> None:
+def send_question(model: Any, bundle: Any, found: Any, query: int, t: int) -> None:
     """Send a query to the host that its lookup found, or fail it if the lookup or link fails."""
-    question = plane.queries.row[query]
-    links = plane.links
+    question = model.queries.row[query]
+    links = model.links
     gateway = question.gateway
     host = found.host if found.outcome == FOUND else -1
     here = links.region[gateway]
     there = links.region[host] if host >= 0 else here
-    sums = plane.counts.lookups[question.kind, here, there, found.outcome]
+    sums = model.counts.lookups[question.kind, here, there, found.outcome]
     sums[0] += 1
     sums[1] += found.depth
     sums[2] += found.rounds
@@ -116,23 +116,23 @@ def send_question(plane: Any, bundle: Any, found: Any, query: int, t: int) -> No
     sums[5] += found.bytes
     sums[6] += found.crossings
     sums[7] += found.timeouts
-    if plane.constants[0].gateways_route:
-        count_on_links(plane, bundle, found, question, host)
+    if model.constants[0].gateways_route:
+        count_on_links(model, bundle, found, question, host)
     if host < 0:
-        fail(plane, query, t + found.delay_ns)
+        fail(model, query, t + found.delay_ns)
         return
     arrival = t + found.delay_ns
     if host != gateway:
         if (
             lost_on_link(
-                links, gateway, host, plane.draw[0].query_loss, question.ident, question.attempt
+                links, gateway, host, model.draw[0].query_loss, question.ident, question.attempt
             )
             != 0
         ):
-            fail(plane, query, t)
+            fail(model, query, t)
             return
         if bundle.constants[0].iterative and question.kind in (REGISTRATION, RENEWAL, RE_HOME):
             # An iterative write is sent after the lookup ends, whereas a read travels with it.
-            bits = mix64(plane.draw[0].query_delay, question.ident, question.attempt)
+            bits = mix64(model.draw[0].query_delay, question.ident, question.attempt)
             arrival = t + found.back_ns + link_delay(links, gateway, host, bits)
-    schedule(plane.pending, state.ASKING, arrival, query, host, 0)
+    schedule(model.pending, state.ASKING, arrival, query, host, 0)

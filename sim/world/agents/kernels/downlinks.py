@@ -28,25 +28,25 @@ def wire_ns(bps: int, size: int) -> int:
 
 
 @inlined
-def lead_ns(plane: Any, leg: int, batch_row: Any, downlink: Any) -> int:
+def lead_ns(model: Any, leg: int, batch_row: Any, downlink: Any) -> int:
     """Return how long the faster of a batch's two links needs for it, at their present rates."""
-    uplinks = plane.relay_uplink if leg else plane.uplink
+    uplinks = model.relay_uplink if leg else model.uplink
     up_ppm = uplinks.state[batch_row.gateway].factor_ppm
-    up_bps = plane.link_bps[state.UP + 2 * leg, batch_row.gateway]
+    up_bps = model.link_bps[state.UP + 2 * leg, batch_row.gateway]
     down_ns = np.int64(batch_row.work_ns)
-    is_even = up_bps == plane.link_bps[state.DOWN + 2 * leg, batch_row.host]
+    is_even = up_bps == model.link_bps[state.DOWN + 2 * leg, batch_row.host]
     up_ns = down_ns if is_even else wire_ns(up_bps, np.int64(batch_row.size_bytes))
     return int(min(up_ns * up_ppm, down_ns * downlink.factor_ppm) // PPM)
 
 
 @noinline
-def receive(plane: Any, leg: int, node: int, jobs: Any, completions: Any) -> int:
+def receive(model: Any, leg: int, node: int, jobs: Any, completions: Any) -> int:
     """Simulate a downlink over one interval, as `stations.serve` does for other stations."""
-    downlinks = plane.relay_downlink if leg else plane.downlink
+    downlinks = model.relay_downlink if leg else model.downlink
     station = downlinks.state[node]
     free = downlinks.free_ns[node]
-    row = plane.batches.row
-    down = plane.down[node]
+    row = model.batches.row
+    down = model.down[node]
     order_keys(jobs, 0, len(jobs), row)
     n = 0
     for i in range(len(jobs)):
@@ -59,7 +59,7 @@ def receive(plane: Any, leg: int, node: int, jobs: Any, completions: Any) -> int
             n = arrive(station, free, row, jobs[i], down, completions, n)
             continue
         job = row[slot]
-        job.arrival_ns = start_ns = max(free[0], t - lead_ns(plane, leg, job, station))
+        job.arrival_ns = start_ns = max(free[0], t - lead_ns(model, leg, job, station))
         n = begin(station, free, job, slot, start_ns, completions, n)
         job.arrival_ns = t
     if station.waiting > 0:

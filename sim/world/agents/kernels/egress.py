@@ -52,52 +52,52 @@ from sim.world.kernels.slots import list_free, take_listed
 
 
 @noinline
-def arrival_pass(plane: Any, t0: int, t1: int) -> None:
+def arrival_pass(model: Any, t0: int, t1: int) -> None:
     """Take batches over their last downlink, serve them at egress, and deliver or store them.
 
     Egress also serves local messages, directory answers and released messages.
     """
-    constants = plane.constants[0]
-    pending = plane.pending
-    row = plane.messages.row
-    nodes = len(plane.down)
+    constants = model.constants[0]
+    pending = model.pending
+    row = model.messages.row
+    nodes = len(model.down)
     leg = 1 if constants.relays else 0
-    count = take_due(pending, state.LAST_MILE, t0, t1, plane.keys)
+    count = take_due(pending, state.LAST_MILE, t0, t1, model.keys)
     # Rows are prefetched one chunk ahead.
     for low in range(-BLOCK, count, BLOCK):
-        for key in plane.keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
+        for key in model.keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
             prefetch(row, key & SLOT)
-        deliver_all(plane, plane.keys[max(low, 0) : min(low + BLOCK, count)], t0)
-    unpack_carried_over(plane, leg, t0, t1)
-    take_by_station(pending, state.EGRESS, row, t0, t1, nodes, plane.carried)
+        deliver_all(model, model.keys[max(low, 0) : min(low + BLOCK, count)], t0)
+    unpack_carried_over(model, leg, t0, t1)
+    take_by_station(pending, state.EGRESS, row, t0, t1, nodes, model.carried)
     wire = state.WIRE + leg * state.LEG
-    take_by_station(pending, wire, plane.batches.row, t0, t1, nodes, plane.order)
-    unpacked = plane.unpacked
+    take_by_station(pending, wire, model.batches.row, t0, t1, nodes, model.order)
+    unpacked = model.unpacked
     for node in range(nodes):
         first = unpacked.first[node]
-        n = over_downlink(plane, leg, node, t0, t1)
-        unpacked.first[node + 1] = first + unpack_all(plane, node, n, unpacked.keys[first:])
-    take_by_station(pending, state.EGRESSED, row, t0, t1, nodes, plane.carried)
+        n = over_downlink(model, leg, node, t0, t1)
+        unpacked.first[node + 1] = first + unpack_all(model, node, n, unpacked.keys[first:])
+    take_by_station(pending, state.EGRESSED, row, t0, t1, nodes, model.carried)
     for node in range(nodes):
         jobs = unpacked.keys[due_at(unpacked, node)]
-        if plane.holds[kinds.EGRESS_GATE, node] and not plane.down[node]:
-            jobs = jobs[: hold_before_egress(plane, node, jobs, t0)]
-        n = copy_due(plane.carried, node, plane.keys)
+        if model.holds[kinds.EGRESS_GATE, node] and not model.down[node]:
+            jobs = jobs[: hold_before_egress(model, node, jobs, t0)]
+        n = copy_due(model.carried, node, model.keys)
         set_service_times(row, jobs, constants.egress_work_ns, constants.egress_per_kib_ns)
-        station = plane.egress.state[node]
-        free = plane.egress.free_ns[node]
-        down = plane.down[node]
-        ends = completions(plane, plane.keys, state.EGRESSED, node, t0, t1)
+        station = model.egress.state[node]
+        free = model.egress.free_ns[node]
+        down = model.down[node]
+        ends = completions(model, model.keys, state.EGRESSED, node, t0, t1)
         n = serve(station, free, row, jobs, down, ends, n)
-        lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.EGRESS_FULL)
+        lose_refused(model, kinds.GATEWAY_DOWN if down else kinds.EGRESS_FULL)
         for low in range(0, n, BLOCK):
-            ended = plane.keys[low : min(low + BLOCK, n)]
+            ended = model.keys[low : min(low + BLOCK, n)]
             place = unpacked.first[node] + low
-            count = meet_receivers(plane, node, ended, place, t0)
-            if plane.holds[kinds.UPLINK_GATE, node]:
-                count = hold_before_uplink(plane, node, count, t0)
-            last_miles(plane, node, count, t0, t1)
-    store_pass(plane, t0, t1)
+            count = meet_receivers(model, node, ended, place, t0)
+            if model.holds[kinds.UPLINK_GATE, node]:
+                count = hold_before_uplink(model, node, count, t0)
+            last_miles(model, node, count, t0, t1)
+    store_pass(model, t0, t1)
 
 
 @inlined
@@ -107,18 +107,18 @@ def receiver_of(message: Any) -> int:
 
 
 @noinline
-def meet_receivers(plane: Any, node: int, keys: Any, place: int, t0: int) -> int:
+def meet_receivers(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
     """Fill the chunk with the messages leaving egress whose receivers are online; return how many.
 
     Messages whose rows do not say whether the receiver is online are handled last, after the
     receivers' contact rows have been prefetched. `place` is the position for `ask_far`.
     """
-    block = plane.block
-    row = plane.messages.row
-    dated = dated_ns(plane)
+    block = model.block
+    row = model.messages.row
+    dated = dated_ns(model)
     count = others = 0
     for i in range(len(keys)):
-        ask_far(row, plane.unpacked, place + i)
+        ask_far(row, model.unpacked, place + i)
         ask_near(row, keys, i)
         key = keys[i]
         message = row[key & SLOT]
@@ -133,35 +133,35 @@ def meet_receivers(plane: Any, node: int, keys: Any, place: int, t0: int) -> int
     for key in block.aside[:others]:
         message = row[key & SLOT]
         if message.receiver != AWAY or message.created_ns <= dated:
-            prefetch(plane.contacts, receiver_of(message))
+            prefetch(model.contacts, receiver_of(message))
     for key in block.aside[:others]:
         message = row[key & SLOT]
         t = t0 + (key >> TIME_SHIFT)
         message.station = node
         if message.receiver == AWAY and message.created_ns > dated:
-            schedule(plane.pending, state.STORING, t, key & SLOT, 0, 0)
+            schedule(model.pending, state.STORING, t, key & SLOT, 0, 0)
         else:
             block.key[count] = key
-            block.access[count] = access_now(plane, key & SLOT, t)
+            block.access[count] = access_now(model, key & SLOT, t)
             enter(block, count, message)
             count += block.access[count] >= 0
     return count
 
 
 @noinline
-def last_miles(plane: Any, node: int, count: int, t0: int, t1: int) -> None:
+def last_miles(model: Any, node: int, count: int, t0: int, t1: int) -> None:
     """Send the chunk's messages from the gateway `node` over their receivers' access links."""
-    block = plane.block
-    events = plane.pending.due[state.LAST_MILE]
-    plane.counts.machines[node, TO_USERS_BYTES] += bytes_in(plane.messages.row, block.key[:count])
-    sent = over_last_miles(plane, count, plane.draw[0].last_loss, plane.draw[0].last_delay)
+    block = model.block
+    events = model.pending.due[state.LAST_MILE]
+    model.counts.machines[node, TO_USERS_BYTES] += bytes_in(model.messages.row, block.key[:count])
+    sent = over_last_miles(model, count, model.draw[0].last_loss, model.draw[0].last_delay)
     for key in block.key[sent:count]:
-        lose(plane, key & SLOT, t0 + (key >> TIME_SHIFT), kinds.ACCESS_LOSS)
-    for j in range(sent if has_detours(plane) else 0):
-        receiver = plane.contacts[receiver_of(plane.messages.row[block.key[j] & SLOT])]
-        block.delay[j] += plane.registry.detour_ns[receiver.region, node]
+        lose(model, key & SLOT, t0 + (key >> TIME_SHIFT), kinds.ACCESS_LOSS)
+    for j in range(sent if has_detours(model) else 0):
+        receiver = model.contacts[receiver_of(model.messages.row[block.key[j] & SLOT])]
+        block.delay[j] += model.registry.detour_ns[receiver.region, node]
     arrived = 0
-    later = plane.pending.size[state.LAST_MILE]
+    later = model.pending.size[state.LAST_MILE]
     for j in range(sent):
         key = block.key[j]
         delay = block.delay[j]
@@ -170,56 +170,56 @@ def last_miles(plane: Any, node: int, count: int, t0: int, t1: int) -> None:
         block.key[arrived] = (min(t, t1) - t0) << TIME_SHIFT | key & SLOT
         arrived = arrived + (t <= t1)
         later = later + (t > t1)
-    plane.pending.size[state.LAST_MILE] = later
-    deliver_all(plane, block.key[:arrived], t0)
+    model.pending.size[state.LAST_MILE] = later
+    deliver_all(model, block.key[:arrived], t0)
 
 
 @noinline
-def access_now(plane: Any, slot: int, t: int) -> int:
+def access_now(model: Any, slot: int, t: int) -> int:
     """Return the receiver's access class. If it is absent, store or lose the message; return -1."""
-    message = plane.messages.row[slot]
+    message = model.messages.row[slot]
     index = receiver_of(message)
-    agent = plane.contacts[index]
-    moves = plane.constants[0].moves and message.kind == MESSAGE
+    agent = model.contacts[index]
+    moves = model.constants[0].moves and message.kind == MESSAGE
     if moves and message.station != agent.home and message.station != agent.secondary:
-        lose(plane, slot, t, kinds.MOVED)
-    elif online_at(plane, index, t):
+        lose(model, slot, t, kinds.MOVED)
+    elif online_at(model, index, t):
         return int(agent.access)
     elif message.kind == MESSAGE:
-        schedule(plane.pending, state.STORING, t, slot, 0, 0)
+        schedule(model.pending, state.STORING, t, slot, 0, 0)
     else:
-        lose(plane, slot, t, kinds.REQUESTER_OFFLINE)
+        lose(model, slot, t, kinds.REQUESTER_OFFLINE)
     return -1
 
 
 @noinline
-def store_pass(plane: Any, t0: int, t1: int) -> None:
+def store_pass(model: Any, t0: int, t1: int) -> None:
     """Store the messages whose receivers were offline, and deliver those of shared requests.
 
     Both happen in the order of time, so that the first attempt of a request decides its outcome.
     """
-    keys = plane.order.keys
-    row = plane.messages.row
-    places = plane.block.slot
-    for event in plane.pending.due[state.STORING, : plane.pending.size[state.STORING]]:
+    keys = model.order.keys
+    row = model.messages.row
+    places = model.block.slot
+    for event in model.pending.due[state.STORING, : model.pending.size[state.STORING]]:
         prefetch(row, event.slot)
-    count = take_by_station(plane.pending, state.STORING, row, t0, t1, 1, plane.order)
+    count = take_by_station(model.pending, state.STORING, row, t0, t1, 1, model.order)
     for low in range(-BLOCK, count, BLOCK):
         for key in keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
-            prefetch(plane.people, max(row[key & SLOT].target, 0))
+            prefetch(model.people, max(row[key & SLOT].target, 0))
         ended = keys[max(low, 0) : min(low + BLOCK, count)]
-        list_free(plane.shelf, len(ended), places)
+        list_free(model.shelf, len(ended), places)
         stored = 0
         for i in range(len(ended)):
             slot = ended[i] & SLOT
             t = t0 + (ended[i] >> TIME_SHIFT)
-            request = request_of(plane, slot)
-            if request >= 0 and plane.shared[request].is_uncounted:
-                count_duplicate(plane.counts, row[slot])
-                end_attempt(plane, slot, t, kinds.DELIVERED)
+            request = request_of(model, slot)
+            if request >= 0 and model.shared[request].is_uncounted:
+                count_duplicate(model.counts, row[slot])
+                end_attempt(model, slot, t, kinds.DELIVERED)
             elif (ended[i] >> NOTE_SHIFT) & NOTES == state.HAS_ARRIVED:
-                conclude(plane, slot, t)
-                deliver_all(plane, ended[i : i + 1], t0)
+                conclude(model, slot, t)
+                deliver_all(model, ended[i : i + 1], t0)
             else:
-                stored += store(plane, slot, t, places[stored])
-        take_listed(plane.shelf, places[max(stored - 1, 0)], stored)
+                stored += store(model, slot, t, places[stored])
+        take_listed(model.shelf, places[max(stored - 1, 0)], stored)

@@ -26,59 +26,59 @@ from sim.world.kernels.shared import compiled, inner
 
 
 @compiled
-def crash(plane: Any, node: int, now_ns: int) -> None:
+def crash(model: Any, node: int, now_ns: int) -> None:
     """Crash a node at `now_ns`: lose everything located there, and retry or drop those messages."""
-    pending = plane.pending
-    rows = plane.messages.row
-    plane.down[node] = 1
-    plane.ingress.state[node].dropped += take_located(
+    pending = model.pending
+    rows = model.messages.row
+    model.down[node] = 1
+    model.ingress.state[node].dropped += take_located(
         pending, state.INGRESSED, node, now_ns, state.LOST
     )
-    plane.egress.state[node].dropped += take_located(
+    model.egress.state[node].dropped += take_located(
         pending, state.EGRESSED, node, now_ns, state.LOST
     )
     take_located(pending, state.RESOLVED, node, now_ns, state.LOST)
     empty_station(
-        plane.ingress.state[node], plane.ingress.free_ns[node], rows, now_ns, pending, state.LOST
+        model.ingress.state[node], model.ingress.free_ns[node], rows, now_ns, pending, state.LOST
     )
     empty_station(
-        plane.egress.state[node], plane.egress.free_ns[node], rows, now_ns, pending, state.LOST
+        model.egress.state[node], model.egress.free_ns[node], rows, now_ns, pending, state.LOST
     )
-    if plane.constants[0].relays:
-        plane.relay.state[node].dropped += take_located(
+    if model.constants[0].relays:
+        model.relay.state[node].dropped += take_located(
             pending, state.RELAYED, node, now_ns, state.LOST
         )
         empty_station(
-            plane.relay.state[node], plane.relay.free_ns[node], rows, now_ns, pending, state.LOST
+            model.relay.state[node], model.relay.free_ns[node], rows, now_ns, pending, state.LOST
         )
     for i in range(pending.size[state.LOST]):
         rows[pending.due[state.LOST, i].slot].reason = CRASH
-    crash_batches(plane, 0, node, now_ns)
-    if plane.constants[0].relays:
-        crash_batches(plane, 1, node, now_ns)
-    crash_shard(plane, node, now_ns)
-    crash_resolve(plane, node, now_ns, CRASH)
-    crash_records(plane, node, now_ns)
-    settle_pass(plane, now_ns - 1, now_ns)
+    crash_batches(model, 0, node, now_ns)
+    if model.constants[0].relays:
+        crash_batches(model, 1, node, now_ns)
+    crash_shard(model, node, now_ns)
+    crash_resolve(model, node, now_ns, CRASH)
+    crash_records(model, node, now_ns)
+    settle_pass(model, now_ns - 1, now_ns)
 
 
 @compiled
-def forget(plane: Any, agents: Any, due_ns: Any, size: int) -> None:
+def forget(model: Any, agents: Any, due_ns: Any, size: int) -> None:
     """Cancel the registrations of disconnected agents. Each registers again at its `due_ns`."""
     for i in range(len(agents)):
         agent = agents[i]
         due = due_ns[i]
-        row = plane.people[agent]
+        row = model.people[agent]
         row.lease_until_ns = 0
-        doubt_lease(plane.contacts[agent])
+        doubt_lease(model.contacts[agent])
         ident = RECONNECT_ID_BIT | (agent << ID_INDEX_BITS) | row.toggles
-        slot = new_message(plane, ident, REGISTRATION, agent, -1, size, due)
-        schedule(plane.pending, state.RETURNS, due, slot, 0, 0)
+        slot = new_message(model, ident, REGISTRATION, agent, -1, size, due)
+        schedule(model.pending, state.RETURNS, due, slot, 0, 0)
 
 
 @compiled
 def register_elsewhere(
-    plane: Any, agents: Any, gateways: Any, turns: Any, due_ns: Any, requests: Any, size: int
+    model: Any, agents: Any, gateways: Any, turns: Any, due_ns: Any, requests: Any, size: int
 ) -> None:
     """Schedule the registration of each of `agents` at its entry of `gateways`, at its `due_ns`.
 
@@ -91,26 +91,26 @@ def register_elsewhere(
         due = due_ns[i]
         step = (due - 1) // GRID_NS % (1 << ID_INDEX_BITS)
         ident = FAILOVER_ID_BIT | (agent << ID_INDEX_BITS) | step
-        slot = new_message(plane, ident, REGISTRATION, agent, -1, size, due)
-        message = plane.messages.row[slot]
+        slot = new_message(model, ident, REGISTRATION, agent, -1, size, due)
+        message = model.messages.row[slot]
         message.home = gateways[i]
         message.attempt = turns[i]
         if requests[i] < 0:
             message.reason = TIMED_OUT
-            requests[i] = share(plane, slot)
-            plane.shared[requests[i]].is_uncounted = 1
-            plane.shared[requests[i]].attempts += 1
+            requests[i] = share(model, slot)
+            model.shared[requests[i]].is_uncounted = 1
+            model.shared[requests[i]].attempts += 1
         else:
-            message.reason = plane.messages.row[requests[i]].reason
-            attach(plane, slot, requests[i])
-        schedule(plane.pending, state.RETURNS, due, slot, 0, 0)
+            message.reason = model.messages.row[requests[i]].reason
+            attach(model, slot, requests[i])
+        schedule(model.pending, state.RETURNS, due, slot, 0, 0)
 
 
 @compiled
-def end_searches(plane: Any, requests: Any, now_ns: int) -> None:
+def end_searches(model: Any, requests: Any, now_ns: int) -> None:
     """End searches for a gateway. One that has had no answer, and can get none, is withdrawn."""
     for request in requests:
-        let_go(plane, request, now_ns)
+        let_go(model, request, now_ns)
 
 
 @inner
@@ -130,13 +130,13 @@ def take_located(pending: Any, stage: int, node: int, now_ns: int, gone: int) ->
 
 
 @inner
-def crash_batches(plane: Any, leg: int, node: int, now_ns: int) -> None:
+def crash_batches(model: Any, leg: int, node: int, now_ns: int) -> None:
     """Lose one hop's (`leg`) message batches that are open at a node or on its links."""
-    pending = plane.pending
-    rows = plane.batches.row
+    pending = model.pending
+    rows = model.batches.row
     take_located(pending, state.OPEN + leg * state.LEG, node, now_ns, state.UNLINKED)
-    uplink = plane.relay_uplink if leg else plane.uplink
-    downlink = plane.relay_downlink if leg else plane.downlink
+    uplink = model.relay_uplink if leg else model.uplink
+    downlink = model.relay_downlink if leg else model.downlink
     up = uplink.state[node]
     down = downlink.state[node]
     up.dropped += take_located(
@@ -148,19 +148,19 @@ def crash_batches(plane: Any, leg: int, node: int, now_ns: int) -> None:
     empty_station(up, uplink.free_ns[node], rows, now_ns, pending, state.UNLINKED)
     empty_station(down, downlink.free_ns[node], rows, now_ns, pending, state.UNLINKED)
     for i in range(pending.size[state.UNLINKED]):
-        lose_batch(plane, pending.due[state.UNLINKED, i].slot, now_ns, CRASH)
+        lose_batch(model, pending.due[state.UNLINKED, i].slot, now_ns, CRASH)
     pending.size[state.UNLINKED] = 0
 
 
 @inner
-def crash_shard(plane: Any, node: int, now_ns: int) -> None:
+def crash_shard(model: Any, node: int, now_ns: int) -> None:
     """Fail the queries that are queued, in service or awaiting a quorum at a crashed host."""
-    pending = plane.pending
-    rows = plane.queries.row
-    station = plane.shard.state[node]
+    pending = model.pending
+    rows = model.queries.row
+    station = model.shard.state[node]
     station.dropped += take_located(pending, state.SHARDED, node, now_ns, state.UNASKED)
     take_located(pending, state.CONFIRMING, node, now_ns, state.UNASKED)
-    empty_station(station, plane.shard.free_ns[node], rows, now_ns, pending, state.UNASKED)
+    empty_station(station, model.shard.free_ns[node], rows, now_ns, pending, state.UNASKED)
     for i in range(pending.size[state.UNASKED]):
-        fail(plane, pending.due[state.UNASKED, i].slot, now_ns)
+        fail(model, pending.due[state.UNASKED, i].slot, now_ns)
     pending.size[state.UNASKED] = 0

@@ -75,53 +75,53 @@ from sim.world.kernels.slots import give_back, list_free, take_listed
 
 
 @noinline
-def offer_pass(plane: Any, cell: Any, t0: int, t1: int) -> None:
+def offer_pass(model: Any, cell: Any, t0: int, t1: int) -> None:
     """Create and send the messages for this interval's arrivals whose senders are online."""
-    block = plane.block
+    block = model.block
     first = t0 // GRID_NS << kinds.ID_INDEX_BITS
     for low in range(0, len(cell.time_ns), BLOCK):
-        count = list_offered(plane, cell, low, t0, t1)
-        list_free(plane.messages, count, block.slot)
-        write_offered(plane, cell, count, first)
-        for j in range(count if len(plane.first_flooded) else 0):
-            count_flooded(plane, plane.messages.row[block.slot[j]], state.OFFERED_COLUMN)
-        for j in range(count if len(plane.budgets) else 0):
-            earn(plane, cell.source[block.key[j]], t1)
-        take_listed(plane.messages, block.slot[max(count - 1, 0)], count)
-        send_all(plane, count)
+        count = list_offered(model, cell, low, t0, t1)
+        list_free(model.messages, count, block.slot)
+        write_offered(model, cell, count, first)
+        for j in range(count if len(model.first_flooded) else 0):
+            count_flooded(model, model.messages.row[block.slot[j]], state.OFFERED_COLUMN)
+        for j in range(count if len(model.budgets) else 0):
+            earn(model, cell.source[block.key[j]], t1)
+        take_listed(model.messages, block.slot[max(count - 1, 0)], count)
+        send_all(model, count)
 
 
 @noinline
-def list_offered(plane: Any, cell: Any, low: int, t0: int, t1: int) -> int:
+def list_offered(model: Any, cell: Any, low: int, t0: int, t1: int) -> int:
     """Select from `BLOCK` arrivals those in (t0, t1] with an online sender; return their number.
 
     Their indices in `cell` become the chunk's keys.
     """
-    block = plane.block
+    block = model.block
     count = 0
     whole = t1 - t0 == GRID_NS
     for i in range(low, min(low + BLOCK, len(cell.time_ns))):
-        ask_for_contact(plane, cell.source, i)
+        ask_for_contact(model, cell.source, i)
         block.key[count] = i
         if whole or t0 < cell.time_ns[i] <= t1:
-            count += online_at(plane, cell.source[i], cell.time_ns[i])
+            count += online_at(model, cell.source[i], cell.time_ns[i])
     return count
 
 
 @noinline
-def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
+def write_offered(model: Any, cell: Any, count: int, first: int) -> None:
     """Fill in and count the message rows of the chunk's arrivals. Ids start at `first`."""
-    block = plane.block
-    contacts = plane.contacts
-    offered = plane.counts.traffic[state.OFFERED_COLUMN]
+    block = model.block
+    contacts = model.contacts
+    offered = model.counts.traffic[state.OFFERED_COLUMN]
     for j in range(padded(count)):
         block.ident[j] = first + block.key[j]
         block.attempt[j] = 0
     for j in range(count):
         i = block.key[j]
-        message = plane.messages.row[block.slot[j]]
-        ask_for_contact(plane, cell.target, i)
-        prefetch_near(plane.messages.row, block.slot[j + NEAR])
+        message = model.messages.row[block.slot[j]]
+        ask_for_contact(model, cell.target, i)
+        prefetch_near(model.messages.row, block.slot[j + NEAR])
         kind = cell.kind[i]
         size = cell.size_bytes[i]
         t = cell.time_ns[i]
@@ -131,7 +131,7 @@ def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
         write_message(message, block.ident[j], kind, source, target, size, t)
         sender = contacts[source]
         other = contacts[addressee(kind, source, target)]
-        sums = offered[flow_of(plane.counts, kind, sender.region, other.region)]
+        sums = offered[flow_of(model.counts, kind, sender.region, other.region)]
         sums.messages += 1
         sums.size_bytes += size
         write_ends(message, sender, other, choose(kind == MESSAGE, other.known, sender.known))
@@ -139,10 +139,10 @@ def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
 
 
 @inlined
-def ask_for_contact(plane: Any, agents: Any, i: int) -> None:
+def ask_for_contact(model: Any, agents: Any, i: int) -> None:
     """In a loop over `agents`, prefetch later contact rows, first into L2 and then into L1."""
-    prefetch(plane.contacts, agents[min(i + BLOCK, len(agents) - 1)])
-    prefetch_near(plane.contacts, agents[min(i + 3 * NEAR, len(agents) - 1)])
+    prefetch(model.contacts, agents[min(i + BLOCK, len(agents) - 1)])
+    prefetch_near(model.contacts, agents[min(i + 3 * NEAR, len(agents) - 1)])
 
 
 @inlined
@@ -154,34 +154,34 @@ def enter_sender(block: Any, j: int, sender: Any, attempt: int) -> None:
 
 
 @noinline
-def send(plane: Any, slot: int, t: int) -> None:
+def send(model: Any, slot: int, t: int) -> None:
     """Start an attempt of one message."""
-    block = plane.block
-    message = plane.messages.row[slot]
+    block = model.block
+    message = model.messages.row[slot]
     block.slot[0] = slot
     block.time_ns[0] = message.sent_ns = t
     enter(block, 0, message)
-    enter_sender(block, 0, plane.contacts[message.source], message.attempt)
+    enter_sender(block, 0, model.contacts[message.source], message.attempt)
     if fails_over(message.ident, message.kind):
         block.to[0] = message.home
-    send_all(plane, 1)
+    send_all(model, 1)
 
 
 @noinline
-def send_all(plane: Any, count: int) -> None:
+def send_all(model: Any, count: int) -> None:
     """Send the chunk's messages over the access links to their gateways."""
-    block = plane.block
-    pending = plane.pending
-    draws = plane.draw[0]
-    sent = over_last_miles(plane, count, draws.access_loss, draws.access_delay)
+    block = model.block
+    pending = model.pending
+    draws = model.draw[0]
+    sent = over_last_miles(model, count, draws.access_loss, draws.access_delay)
     for j in range(sent, count):
-        lose(plane, block.slot[j], block.time_ns[j], kinds.ACCESS_LOSS)
-    for j in range(sent if has_detours(plane) else 0):
-        region = plane.messages.row[block.slot[j]].source_region
-        block.delay[j] += plane.registry.detour_ns[region, block.to[j]]
+        lose(model, block.slot[j], block.time_ns[j], kinds.ACCESS_LOSS)
+    for j in range(sent if has_detours(model) else 0):
+        region = model.messages.row[block.slot[j]].source_region
+        block.delay[j] += model.registry.detour_ns[region, block.to[j]]
     events = pending.due[state.ADMISSION][pending.size[state.ADMISSION] :]
     schedule_all(pending, state.ADMISSION, block, sent, 0)
-    horizon_ns = plane.horizon_ns[0]
+    horizon_ns = model.horizon_ns[0]
     doubts = 0
     for j in range(sent):
         late = block.time_ns[j] + block.delay[j] > horizon_ns
@@ -189,201 +189,201 @@ def send_all(plane: Any, count: int) -> None:
         doubts += block.aside[j]
     for j in range(sent if doubts else 0):
         if block.aside[j]:
-            message = plane.messages.row[block.slot[j]]
-            run_out = events[j].time_ns >= plane.people[message.source].lease_until_ns
+            message = model.messages.row[block.slot[j]]
+            run_out = events[j].time_ns >= model.people[message.source].lease_until_ns
             if run_out and message.kind != kinds.REGISTRATION:
                 events[j].note = state.NOT_ENTITLED
 
 
 @noinline
-def again_pass(plane: Any, t0: int, t1: int) -> None:
+def again_pass(model: Any, t0: int, t1: int) -> None:
     """Send this interval's requests of returning agents, closed-loop transactions and retries."""
-    keys = plane.keys
-    count = take_due(plane.pending, state.RETURNS, t0, t1, keys)
+    keys = model.keys
+    count = take_due(model.pending, state.RETURNS, t0, t1, keys)
     for i in range(count):
         slot = keys[i] & SLOT
         t = t0 + (keys[i] >> TIME_SHIFT)
-        is_online = online_at(plane, plane.messages.row[slot].source, t)
-        if request_of(plane, slot) >= 0:
-            search_on(plane, slot, t, is_online)
+        is_online = online_at(model, model.messages.row[slot].source, t)
+        if request_of(model, slot) >= 0:
+            search_on(model, slot, t, is_online)
         elif is_online:
-            offer(plane, slot, t)
+            offer(model, slot, t)
         else:
-            give_back(plane.messages, slot)
-    count = take_due(plane.thinkers, 0, t0, t1, keys)
+            give_back(model.messages, slot)
+    count = take_due(model.thinkers, 0, t0, t1, keys)
     for i in range(count):
         agent = keys[i] & SLOT
         t = t0 + (keys[i] >> TIME_SHIFT)
-        if online_at(plane, agent, t):
-            ident = kinds.LOOP_ID_BIT | (agent << 24) | (int(plane.people[agent].sequence) - 1)
-            size = plane.constants[0].loop_bytes
-            offer(plane, new_message(plane, ident, kinds.TRANSACTION, agent, -1, size, t), t)
+        if online_at(model, agent, t):
+            ident = kinds.LOOP_ID_BIT | (agent << 24) | (int(model.people[agent].sequence) - 1)
+            size = model.constants[0].loop_bytes
+            offer(model, new_message(model, ident, kinds.TRANSACTION, agent, -1, size, t), t)
         else:
-            think(plane, agent, t)
-    count = take_due(plane.pending, state.RETRIES, t0, t1, keys)
+            think(model, agent, t)
+    count = take_due(model.pending, state.RETRIES, t0, t1, keys)
     for i in range(count):
         slot = keys[i] & SLOT
         t = t0 + (keys[i] >> TIME_SHIFT)
-        request = request_of(plane, slot)
-        if request >= 0 and is_answered(plane, request, t):
-            lose(plane, slot, t, kinds.TIMED_OUT)
-        elif online_at(plane, plane.messages.row[slot].source, t):
-            send(plane, slot, t)
+        request = request_of(model, slot)
+        if request >= 0 and is_answered(model, request, t):
+            lose(model, slot, t, kinds.TIMED_OUT)
+        elif online_at(model, model.messages.row[slot].source, t):
+            send(model, slot, t)
         else:
-            lose(plane, slot, t, kinds.SENDER_OFFLINE)
+            lose(model, slot, t, kinds.SENDER_OFFLINE)
 
 
 @noinline
-def offer(plane: Any, slot: int, t: int) -> None:
+def offer(model: Any, slot: int, t: int) -> None:
     """Count a new request, and send it."""
-    message = plane.messages.row[slot]
-    count_message(plane, message, state.OFFERED_COLUMN)
-    earn(plane, message.source, t)
-    send(plane, slot, t)
+    message = model.messages.row[slot]
+    count_message(model, message, state.OFFERED_COLUMN)
+    earn(model, message.source, t)
+    send(model, slot, t)
 
 
 @noinline
-def search_on(plane: Any, slot: int, t: int, is_online: bool) -> None:
+def search_on(model: Any, slot: int, t: int, is_online: bool) -> None:
     """Send a registration of a failover. The first is a new request, and the others are retries."""
     if not is_online:
-        end_attempt(plane, slot, t, 0)
+        end_attempt(model, slot, t, 0)
         return
-    message = plane.messages.row[slot]
-    request = request_of(plane, slot)
-    shared = plane.shared[request]
+    message = model.messages.row[slot]
+    request = request_of(model, slot)
+    shared = model.shared[request]
     if shared.is_uncounted and shared.answered_ns == kinds.NEVER:
         shared.is_uncounted = 0
-        plane.messages.row[request].created_ns = t
-        count_message(plane, message, state.OFFERED_COLUMN)
+        model.messages.row[request].created_ns = t
+        count_message(model, message, state.OFFERED_COLUMN)
     else:
-        message.created_ns = plane.messages.row[request].created_ns
-        count_message(plane, message, state.RETRIED_COLUMN + message.reason)
-    send(plane, slot, t)
+        message.created_ns = model.messages.row[request].created_ns
+        count_message(model, message, state.RETRIED_COLUMN + message.reason)
+    send(model, slot, t)
 
 
 @noinline
-def gateway_pass(plane: Any, t0: int, t1: int) -> None:
+def gateway_pass(model: Any, t0: int, t1: int) -> None:
     """Admit, serve and route the requests that arrive at gateways.
 
     Gateways are processed one after another. Up to this point they are independent, except for the
     global limit on registrations, which is applied afterwards.
     """
-    pending = plane.pending
-    row = plane.messages.row
-    keys = plane.keys
-    constants = plane.constants[0]
-    nodes = len(plane.down)
-    take_by_station(pending, state.ADMISSION, row, t0, t1, nodes, plane.order)
-    take_by_station(pending, state.INGRESSED, row, t0, t1, nodes, plane.carried)
+    pending = model.pending
+    row = model.messages.row
+    keys = model.keys
+    constants = model.constants[0]
+    nodes = len(model.down)
+    take_by_station(pending, state.ADMISSION, row, t0, t1, nodes, model.order)
+    take_by_station(pending, state.INGRESSED, row, t0, t1, nodes, model.carried)
     for node in range(nodes):
-        n = copy_due(plane.carried, node, keys)
-        jobs = plane.order.keys[due_at(plane.order, node)]
-        if not plane.down[node]:
-            plane.counts.machines[node, FROM_USERS_BYTES] += bytes_in(row, jobs)
-        jobs = jobs[: admit(plane, node, jobs, t0)]
+        n = copy_due(model.carried, node, keys)
+        jobs = model.order.keys[due_at(model.order, node)]
+        if not model.down[node]:
+            model.counts.machines[node, FROM_USERS_BYTES] += bytes_in(row, jobs)
+        jobs = jobs[: admit(model, node, jobs, t0)]
         set_service_times(row, jobs, constants.ingress_work_ns, constants.ingress_per_kib_ns)
-        ends = completions(plane, keys, state.INGRESSED, node, t0, t1)
-        n = serve(plane.ingress.state[node], plane.ingress.free_ns[node], row, jobs, 0, ends, n)
-        lose_refused(plane, kinds.INGRESS_FULL)
+        ends = completions(model, keys, state.INGRESSED, node, t0, t1)
+        n = serve(model.ingress.state[node], model.ingress.free_ns[node], row, jobs, 0, ends, n)
+        lose_refused(model, kinds.INGRESS_FULL)
         order_keys(keys, 0, n, row)
         for low in range(0, n, BLOCK):
             ended = keys[low : min(low + BLOCK, n)]
-            place = plane.order.first[node] + low
-            ask_all(plane, node, route(plane, node, ended, place, t0), t0)
+            place = model.order.first[node] + low
+            ask_all(model, node, route(model, node, ended, place, t0), t0)
     if constants.limits:
-        limit_pass(plane, t0, t1)
+        limit_pass(model, t0, t1)
 
 
 @noinline
-def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
+def admit(model: Any, node: int, jobs: Any, t0: int) -> int:
     """Move the admitted arrivals to the front of `jobs`, and return their number.
 
     The others are lost, or held until their machine has time for them.
     """
-    constants = plane.constants[0]
-    credit_ns = plane.credit_ns[node]
-    down = plane.down[node]
+    constants = model.constants[0]
+    credit_ns = model.credit_ns[node]
+    down = model.down[node]
     step_ns = constants.admission_step_ns
     slack_ns = constants.admission_slack_ns
     count = 0
     notes = 0
-    has_quotas = len(plane.over_quota) > 0
+    has_quotas = len(model.over_quota) > 0
     for i in range(len(jobs)):
         notes |= jobs[i]
     tokens = (slack_ns - max(credit_ns - t0, GRID_NS)) // max(1, step_ns)
-    link_holds = plane.holds[kinds.DOWNLINK_GATE, node]
-    cores_hold = plane.holds[kinds.INGRESS_GATE, node]
+    link_holds = model.holds[kinds.DOWNLINK_GATE, node]
+    cores_hold = model.holds[kinds.INGRESS_GATE, node]
     is_open = not (down or has_quotas or link_holds or cores_hold)
     if is_open and (notes >> NOTE_SHIFT) & NOTES == 0 and len(jobs) <= tokens:
         # No request can be refused, so the token bucket reduces to a maximum, which vectorises.
         credit_ns += len(jobs) * step_ns
         for i in range(len(jobs)):
             credit_ns = max(credit_ns, t0 + (jobs[i] >> TIME_SHIFT) + (len(jobs) - i) * step_ns)
-        plane.credit_ns[node] = credit_ns
+        model.credit_ns[node] = credit_ns
         return len(jobs)
     for key in jobs:
         t = t0 + (key >> TIME_SHIFT)
         note = (key >> NOTE_SHIFT) & NOTES
-        message = plane.messages.row[key & SLOT]
+        message = model.messages.row[key & SLOT]
         reason = 0
         if down:
             reason = kinds.GATEWAY_DOWN
         elif note == state.HAS_CORE:
             # It was counted and admitted before it waited.
-            plane.counts.machines[node, FROM_USERS_BYTES] -= message.size_bytes
+            model.counts.machines[node, FROM_USERS_BYTES] -= message.size_bytes
             jobs[count] = key
             count += 1
         elif note == state.NOT_ENTITLED:
             reason = kinds.NOT_REGISTERED
-        elif has_quotas and note == 0 and not is_paid(plane, node, message, t):
+        elif has_quotas and note == 0 and not is_paid(model, node, message, t):
             reason = kinds.RATE_LIMITED
         elif link_holds and note == 0:
-            plane.counts.machines[node, FROM_USERS_BYTES] -= message.size_bytes
-            hold(plane, kinds.DOWNLINK_GATE, node, key, t0)
+            model.counts.machines[node, FROM_USERS_BYTES] -= message.size_bytes
+            hold(model, kinds.DOWNLINK_GATE, node, key, t0)
         elif credit_ns - t > slack_ns:
             reason = kinds.RATE_LIMITED
         else:
             credit_ns = max(credit_ns, t) + step_ns
             if cores_hold:
-                hold(plane, kinds.INGRESS_GATE, node, key, t0)
+                hold(model, kinds.INGRESS_GATE, node, key, t0)
             else:
                 jobs[count] = key
                 count += 1
         if reason:
-            plane.ingress.state[node].dropped += 1
-            lose(plane, key & SLOT, t, reason)
-    plane.credit_ns[node] = credit_ns
+            model.ingress.state[node].dropped += 1
+            lose(model, key & SLOT, t, reason)
+    model.credit_ns[node] = credit_ns
     return count
 
 
 @noinline
-def is_paid(plane: Any, node: int, message: Any, t: int) -> bool:
+def is_paid(model: Any, node: int, message: Any, t: int) -> bool:
     """Charge a request to its sender's quota, and then a transaction to the gateway's budget.
 
     If either refuses it, that happens by its header, so no more than one window of it is sent.
     """
-    is_admitted = plane.quota_ns.shape[1] == 0 or pay(plane, node, message, t)
-    if is_admitted and len(plane.budget_bps) > 0 and message.kind == kinds.TRANSACTION:
-        is_admitted = spend_budget(plane, node, message, t)
+    is_admitted = model.quota_ns.shape[1] == 0 or pay(model, node, message, t)
+    if is_admitted and len(model.budget_bps) > 0 and message.kind == kinds.TRANSACTION:
+        is_admitted = spend_budget(model, node, message, t)
     if not is_admitted:
         unread = max(0, np.int64(message.size_bytes) - kinds.WINDOW_BYTES)
-        plane.counts.machines[node, FROM_USERS_BYTES] -= unread
+        model.counts.machines[node, FROM_USERS_BYTES] -= unread
     return is_admitted
 
 
 @noinline
-def spend_budget(plane: Any, node: int, message: Any, t: int) -> bool:
+def spend_budget(model: Any, node: int, message: Any, t: int) -> bool:
     """Take a transaction from a gateway's budget; False if the part that it may use is spent.
 
     Every attempt uses up its sender's share, so an agent that keeps trying never has any.
     """
-    constants = plane.constants[0]
-    full_ns = plane.budget_ns[node]
+    constants = model.constants[0]
+    full_ns = model.budget_ns[node]
     whole = len(full_ns) - 1
     bucket = int(np.int64(message.source) % whole)
     size_bytes = max(np.int64(message.size_bytes), constants.least_size_bytes)
-    cost_ns = wire_ns(plane.budget_bps[node], size_bytes)
-    saved_ns = wire_ns(plane.budget_bps[node], constants.saved_bytes)
+    cost_ns = wire_ns(model.budget_bps[node], size_bytes)
+    saved_ns = wire_ns(model.budget_bps[node], constants.saved_bytes)
     most_ns = min(saved_ns, kinds.LONGEST_COST_NS) * constants.agents_per_gateway
     owed_ns = max(0, full_ns[bucket] - t)
     owed_ns += min(cost_ns, kinds.LONGEST_COST_NS) * constants.agents_per_gateway
@@ -393,7 +393,7 @@ def spend_budget(plane: Any, node: int, message: Any, t: int) -> bool:
     reserve_ns = constants.gateway_burst_ns - constants.gateway_spare_ns
     allowed_ns = constants.gateway_spare_ns + reserve_ns * left // kinds.SHARE_STEPS
     if owed_ns > most_ns and spent_ns + cost_ns > allowed_ns:
-        plane.over_quota[message.source] += 1
+        model.over_quota[message.source] += 1
         return False
     if spent_ns > allowed_ns:
         return False
@@ -402,10 +402,10 @@ def spend_budget(plane: Any, node: int, message: Any, t: int) -> bool:
 
 
 @noinline
-def pay(plane: Any, node: int, message: Any, t: int) -> bool:
+def pay(model: Any, node: int, message: Any, t: int) -> bool:
     """Take a request's tokens from its sender's bucket or the spare; False if both lack them."""
-    constants = plane.constants[0]
-    full_ns = plane.quota_ns[node]
+    constants = model.constants[0]
+    full_ns = model.quota_ns[node]
     tokens = (np.int64(message.size_bytes) + constants.token_bytes - 1) // constants.token_bytes
     cost_ns = max(1, tokens) * constants.token_ns
     if message.kind == kinds.TRANSACTION:
@@ -417,64 +417,64 @@ def pay(plane: Any, node: int, message: Any, t: int) -> bool:
         bucket = spare
         until_ns = max(full_ns[spare], t) + cost_ns // constants.quota_spare
     if until_ns - t > constants.quota_burst_ns:
-        plane.over_quota[message.source] += 1
+        model.over_quota[message.source] += 1
         return False
     full_ns[bucket] = until_ns
     return True
 
 
 @noinline
-def route(plane: Any, node: int, keys: Any, place: int, t0: int) -> int:
+def route(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
     """Route requests that leave ingress to a transaction batch, to egress or to the directory.
 
     Those that need the directory are put into the chunk, and their number is returned. `place` is
     the position for `ask_far`.
     """
-    constants = plane.constants[0]
-    dated = dated_ns(plane)
-    moved_ns = plane.registry.moved_ns[0]
+    constants = model.constants[0]
+    dated = dated_ns(model)
+    moved_ns = model.registry.moved_ns[0]
     moves = constants.moves
     count = 0
-    if plane.registry.deserted[0]:
-        move_senders(plane, node, keys, t0)
+    if model.registry.deserted[0]:
+        move_senders(model, node, keys, t0)
     for i in range(len(keys)):
-        ask_far(plane.messages.row, plane.order, place + i)
-        ask_near(plane.messages.row, keys, i)
+        ask_far(model.messages.row, model.order, place + i)
+        ask_near(model.messages.row, keys, i)
         key = keys[i]
         slot = key & SLOT
         t = t0 + (key >> TIME_SHIFT)
-        message = plane.messages.row[slot]
+        message = model.messages.row[slot]
         if message.kind == MESSAGE:
             if moves and (message.attempt > 0 or message.created_ns <= moved_ns):
-                receiver = plane.contacts[message.target]
+                receiver = model.contacts[message.target]
                 message.home = receiver.home
                 message.secondary = receiver.secondary
             if gateway_of(message) == node:
                 known = message.receiver != UNKNOWN and message.created_ns > dated
-                if known or leased_at(plane, message.target, t):
-                    schedule(plane.pending, state.EGRESS, t, slot, node, 0)
+                if known or leased_at(model, message.target, t):
+                    schedule(model.pending, state.EGRESS, t, slot, node, 0)
                 else:
-                    lose(plane, slot, t, kinds.UNKNOWN_TARGET)
+                    lose(model, slot, t, kinds.UNKNOWN_TARGET)
                 continue
         elif message.kind == kinds.TRANSACTION:
-            schedule(plane.pending, state.TRANSACTIONS, t, slot, node, 0)
+            schedule(model.pending, state.TRANSACTIONS, t, slot, node, 0)
             continue
         elif message.kind == kinds.REGISTRATION and constants.limits:
             message.station = node
-            schedule(plane.pending, state.LIMITING, t, slot, 0, 0)
+            schedule(model.pending, state.LIMITING, t, slot, 0, 0)
             continue
-        enter_asker(plane, count, key)
+        enter_asker(model, count, key)
         count += 1
     return count
 
 
 @noinline
-def limit_pass(plane: Any, t0: int, t1: int) -> None:
+def limit_pass(model: Any, t0: int, t1: int) -> None:
     """Apply the limits on registrations in global time order, since one limit is shared by all."""
-    order = plane.order
-    count = take_by_station(plane.pending, state.LIMITING, plane.messages.row, t0, t1, 1, order)
+    order = model.order
+    count = take_by_station(model.pending, state.LIMITING, model.messages.row, t0, t1, 1, order)
     for key in order.keys[:count]:
-        node = np.int64(plane.messages.row[key & SLOT].station)
-        if not limited(plane, key & SLOT, node, t0 + (key >> TIME_SHIFT)):
-            enter_asker(plane, 0, key)
-            ask_all(plane, node, 1, t0)
+        node = np.int64(model.messages.row[key & SLOT].station)
+        if not limited(model, key & SLOT, node, t0 + (key >> TIME_SHIFT)):
+            enter_asker(model, 0, key)
+            ask_all(model, node, 1, t0)

@@ -62,18 +62,18 @@ def book_through(use: Any, way: int, node: int, batch_row: Any, end: int, t0: in
 
 
 @inner
-def book_line(plane: Any, way: int, stage: int, node: int, now_ns: int) -> None:
+def book_line(model: Any, way: int, stage: int, node: int, now_ns: int) -> None:
     """Book the bits that a stage's unfinished transmissions have sent so far in the current step.
 
     If `node` is -1, this covers all nodes.
     """
-    use = plane.use
-    pending = plane.pending
+    use = model.use
+    pending = model.pending
     cell = (now_ns - 1) // GRID_NS
     for i in range(pending.size[stage]):
         entry = pending.due[stage, i]
         at = entry.station
-        batch_row = plane.batches.row[entry.slot]
+        batch_row = model.batches.row[entry.slot]
         if node < 0 or at == node:
             start = max(batch_row.arrival_ns, use.through_ns[way + 2 * batch_row.leg, at])
             bits = np.int64(batch_row.size_bytes) * 8
@@ -82,10 +82,10 @@ def book_line(plane: Any, way: int, stage: int, node: int, now_ns: int) -> None:
 
 
 @compiled
-def book_running(plane: Any, node: int, now_ns: int) -> None:
+def book_running(model: Any, node: int, now_ns: int) -> None:
     """Book the unfinished transmissions on all uplinks and downlinks; see `book_line`."""
-    book_line(plane, state.UP, state.UPLINKED, node, now_ns)
-    book_line(plane, state.DOWN, state.DOWNLINKED, node, now_ns)
-    if plane.constants[0].relays:
-        book_line(plane, state.UP, state.UPLINKED + state.LEG, node, now_ns)
-        book_line(plane, state.DOWN, state.DOWNLINKED + state.LEG, node, now_ns)
+    book_line(model, state.UP, state.UPLINKED, node, now_ns)
+    book_line(model, state.DOWN, state.DOWNLINKED, node, now_ns)
+    if model.constants[0].relays:
+        book_line(model, state.UP, state.UPLINKED + state.LEG, node, now_ns)
+        book_line(model, state.DOWN, state.DOWNLINKED + state.LEG, node, now_ns)

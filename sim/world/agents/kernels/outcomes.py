@@ -54,29 +54,29 @@ def flow_of(counts: Any, kind: int, source: int, target: int) -> int:
 
 
 @inner
-def count_message(plane: Any, message: Any, column: int) -> None:
+def count_message(model: Any, message: Any, column: int) -> None:
     """Add a message to one column of the current second's traffic sums."""
-    flow = flow_of(plane.counts, message.kind, message.source_region, message.target_region)
-    sums = plane.counts.traffic[column, flow]
+    flow = flow_of(model.counts, message.kind, message.source_region, message.target_region)
+    sums = model.counts.traffic[column, flow]
     sums.messages += 1
     sums.size_bytes += message.size_bytes
-    count_flooded(plane, message, column)
+    count_flooded(model, message, column)
 
 
 @inlined
-def is_flooded(plane: Any, ident: int) -> bool:
+def is_flooded(model: Any, ident: int) -> bool:
     """Return whether an id is that of a flood's request. Only open-loop ids name a time step."""
     step = ident >> ID_INDEX_BITS
     index = ident & ((1 << ID_INDEX_BITS) - 1)
-    return bool(step < len(plane.first_flooded) and index >= plane.first_flooded[step])
+    return bool(step < len(model.first_flooded) and index >= model.first_flooded[step])
 
 
 @inlined
-def count_flooded(plane: Any, message: Any, column: int) -> None:
+def count_flooded(model: Any, message: Any, column: int) -> None:
     """Add a message to one column of the attackers' traffic sums, if it belongs to a flood."""
-    if is_flooded(plane, message.ident):
-        flow = flow_of(plane.counts, message.kind, message.source_region, message.target_region)
-        sums = plane.counts.attack_traffic[column, flow]
+    if is_flooded(model, message.ident):
+        flow = flow_of(model.counts, message.kind, message.source_region, message.target_region)
+        sums = model.counts.attack_traffic[column, flow]
         sums.messages += 1
         sums.size_bytes += message.size_bytes
 
@@ -118,81 +118,81 @@ def count_waiting(histogram: Any) -> None:
 
 
 @noinline
-def deliver_all(plane: Any, keys: Any, t0: int) -> None:
+def deliver_all(model: Any, keys: Any, t0: int) -> None:
     """Count messages as delivered at the times in their keys, relative to `t0`; free their rows.
 
     Only the first attempt of a shared request counts, so those are left to `store_pass`, which
     takes them in the order of time.
     """
-    count = 0 if len(plane.shared) else len(keys)
+    count = 0 if len(model.shared) else len(keys)
     for key in keys[count:]:
-        if plane.shared[key & SLOT].request:
+        if model.shared[key & SLOT].request:
             t = t0 + (key >> TIME_SHIFT)
-            schedule(plane.pending, state.STORING, t, key & SLOT, 0, state.HAS_ARRIVED)
+            schedule(model.pending, state.STORING, t, key & SLOT, 0, state.HAS_ARRIVED)
         else:
             keys[count] = key
             count += 1
-    count_delivered(plane, plane.messages.row, keys[:count], t0)
-    give_back_all(plane.messages, keys[:count])
+    count_delivered(model, model.messages.row, keys[:count], t0)
+    give_back_all(model.messages, keys[:count])
 
 
 @holds_gil
-def free_committed(plane: Any, slots: Any, counted: int, t: int) -> None:
+def free_committed(model: Any, slots: Any, counted: int, t: int) -> None:
     """Free the transactions committed at `t`. Those after the first `counted` were duplicates."""
-    for slot in slots[: counted if len(plane.shared) else 0]:
-        conclude(plane, slot, t)
-    give_back_all(plane.messages, slots[:counted])
+    for slot in slots[: counted if len(model.shared) else 0]:
+        conclude(model, slot, t)
+    give_back_all(model.messages, slots[:counted])
     for slot in slots[counted:]:
-        end_attempt(plane, slot, t, kinds.DELIVERED)
+        end_attempt(model, slot, t, kinds.DELIVERED)
 
 
 @inner
-def conclude(plane: Any, slot: int, t: int) -> None:
+def conclude(model: Any, slot: int, t: int) -> None:
     """Let an attempt decide the outcome of its request, whose other attempts become duplicates."""
-    request = request_of(plane, slot)
+    request = request_of(model, slot)
     if request >= 0:
-        answer(plane, request, t)
-        plane.shared[request].is_uncounted = 1
-        detach(plane, slot)
-        let_go(plane, request, t)
+        answer(model, request, t)
+        model.shared[request].is_uncounted = 1
+        detach(model, slot)
+        let_go(model, request, t)
 
 
 @inlined
-def detach(plane: Any, slot: int) -> None:
+def detach(model: Any, slot: int) -> None:
     """Make a row an ordinary one again."""
-    plane.shared[slot].request = 0
-    plane.shared[slot].is_uncounted = 0
+    model.shared[slot].request = 0
+    model.shared[slot].is_uncounted = 0
 
 
 @noinline
-def end_attempt(plane: Any, slot: int, t: int, reason: int) -> None:
+def end_attempt(model: Any, slot: int, t: int, reason: int) -> None:
     """Free an attempt that is not retried. With its last attempt, a request is dropped."""
-    request = request_of(plane, slot)
+    request = request_of(model, slot)
     if request < 0:
-        drop(plane, slot, t, reason)
+        drop(model, slot, t, reason)
         return
     if reason:
-        plane.messages.row[request].reason = reason
-    detach(plane, slot)
-    give_back(plane.messages, slot)
-    let_go(plane, request, t)
+        model.messages.row[request].reason = reason
+    detach(model, slot)
+    give_back(model.messages, slot)
+    let_go(model, request, t)
 
 
 @noinline
-def let_go(plane: Any, request: int, t: int) -> None:
+def let_go(model: Any, request: int, t: int) -> None:
     """Note that a shared request has one attempt fewer, and end it if none is left."""
-    shared = plane.shared[request]
+    shared = model.shared[request]
     shared.attempts -= 1
     if shared.attempts > 0:
         return
-    message = plane.messages.row[request]
+    message = model.messages.row[request]
     if shared.is_uncounted:
-        give_back(plane.messages, request)
+        give_back(model.messages, request)
     elif fails_over(message.ident, message.kind):
         # An agent never gives a search up. It ends one when it needs no other gateway any more.
-        drop(plane, request, t, kinds.WITHDRAWN)
+        drop(model, request, t, kinds.WITHDRAWN)
     else:
-        drop(plane, request, t, message.reason)
+        drop(model, request, t, message.reason)
     shared.is_uncounted = 0
 
 
@@ -203,9 +203,9 @@ def count_duplicate(counts: Any, message: Any) -> None:
 
 
 @noinline
-def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
+def count_delivered(model: Any, row: Any, keys: Any, t0: int) -> None:
     """Count messages as delivered, without modifying or freeing their rows."""
-    block = plane.block
+    block = model.block
     for low in range(0, len(keys), BLOCK):
         count = min(BLOCK, len(keys) - low)
         idents = 0
@@ -220,13 +220,13 @@ def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
             block.kind[j] = message.kind
             block.size_bytes[j] = message.size_bytes
         for j in range(padded(count)):
-            block.flow[j] = flow_of(plane.counts, block.kind[j], block.here[j], block.there[j])
-        count_flows(plane.counts.traffic[state.DELIVERED_COLUMN], block, count)
-        count_latencies(plane.counts.latency, block, count)
-        if len(plane.first_flooded):
-            count_flooded_delivered(plane, count)
-        sample = plane.draw[0].sample
-        ppm = plane.constants[0].sample_ppm
+            block.flow[j] = flow_of(model.counts, block.kind[j], block.here[j], block.there[j])
+        count_flows(model.counts.traffic[state.DELIVERED_COLUMN], block, count)
+        count_latencies(model.counts.latency, block, count)
+        if len(model.first_flooded):
+            count_flooded_delivered(model, count)
+        sample = model.draw[0].sample
+        ppm = model.constants[0].sample_ppm
         least = PPM
         for j in range(count):
             idents |= block.ident[j]
@@ -238,44 +238,44 @@ def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
             for j in range(count):
                 if block.loss[j] < ppm or block.ident[j] & kinds.LOOP_ID_BIT:
                     key = keys[low + j]
-                    ended(plane, row[key & SLOT], t0 + (key >> TIME_SHIFT), kinds.DELIVERED)
+                    ended(model, row[key & SLOT], t0 + (key >> TIME_SHIFT), kinds.DELIVERED)
 
 
 @noinline
-def count_flooded_delivered(plane: Any, count: int) -> None:
+def count_flooded_delivered(model: Any, count: int) -> None:
     """Count the floods' messages among the chunk's delivered ones in the attackers' sums.
 
     This overwrites the chunk's flows, sizes and times, and keeps its ids.
     """
-    block = plane.block
+    block = model.block
     flooded = 0
     for j in range(count):
         block.flow[flooded] = block.flow[j]
         block.size_bytes[flooded] = block.size_bytes[j]
         block.time_ns[flooded] = block.time_ns[j]
         block.since_ns[flooded] = block.since_ns[j]
-        flooded += is_flooded(plane, block.ident[j])
-    count_flows(plane.counts.attack_traffic[state.DELIVERED_COLUMN], block, flooded)
-    count_latencies(plane.counts.attack_latency, block, flooded)
+        flooded += is_flooded(model, block.ident[j])
+    count_flows(model.counts.attack_traffic[state.DELIVERED_COLUMN], block, flooded)
+    count_latencies(model.counts.attack_latency, block, flooded)
 
 
 @noinline
-def drop(plane: Any, slot: int, t: int, reason: int) -> None:
+def drop(model: Any, slot: int, t: int, reason: int) -> None:
     """Count a message as dropped, and free its row."""
-    message = plane.messages.row[slot]
-    count_message(plane, message, state.DROPPED_COLUMN + reason)
-    if not is_flooded(plane, message.ident):
-        blame_drop(plane, message, t, reason)
-    ended(plane, message, t, reason)
-    give_back(plane.messages, slot)
+    message = model.messages.row[slot]
+    count_message(model, message, state.DROPPED_COLUMN + reason)
+    if not is_flooded(model, message.ident):
+        blame_drop(model, message, t, reason)
+    ended(model, message, t, reason)
+    give_back(model.messages, slot)
 
 
 @noinline
-def ended(plane: Any, message: Any, t: int, outcome: int) -> None:
+def ended(model: Any, message: Any, t: int, outcome: int) -> None:
     """Record a finished message if it is sampled, and start a closed-loop agent's think time."""
-    counts = plane.counts
-    ppm = plane.constants[0].sample_ppm
-    if ppm > 0 and scaled64(mix64(plane.draw[0].sample, message.ident, 0), PPM) < ppm:
+    counts = model.counts
+    ppm = model.constants[0].sample_ppm
+    if ppm > 0 and scaled64(mix64(model.draw[0].sample, message.ident, 0), PPM) < ppm:
         sample = counts.samples[counts.sampled[0]]
         counts.sampled[0] += 1
         sample[0] = message.ident
@@ -290,14 +290,14 @@ def ended(plane: Any, message: Any, t: int, outcome: int) -> None:
         sample[9] = message.attempt + 1
         sample[10] = message.size_bytes
     if message.ident & kinds.LOOP_ID_BIT:
-        think(plane, message.source, t)
+        think(model, message.source, t)
 
 
 @cold
-def think(plane: Any, agent: int, t: int) -> None:
+def think(model: Any, agent: int, t: int) -> None:
     """Schedule the next transaction of a closed-loop agent that begins to think at `t`."""
-    row = plane.people[agent]
+    row = model.people[agent]
     number = int(row.sequence)
     row.sequence = number + 1
-    wait = interpolate64(plane.think_table, mix64(plane.draw[0].think, agent, number)) * 1000
-    schedule(plane.thinkers, 0, t + max(GRID_NS, wait), agent, 0, 0)
+    wait = interpolate64(model.think_table, mix64(model.draw[0].think, agent, number)) * 1000
+    schedule(model.thinkers, 0, t + max(GRID_NS, wait), agent, 0, 0)

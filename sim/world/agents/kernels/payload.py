@@ -24,24 +24,24 @@ GATEWAY, FIRST, LAST, SIZE, COUNT, CLOSED, HEAD = COLUMNS = range(7)
 
 
 @inner
-def collect(plane: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
+def collect(model: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
     """Add this interval's transactions to their gateways' batches; return how many batches closed.
 
     The events of `TRANSACTIONS` are in service order, gateway by gateway. `closed` has the shape
     [2, room, column]. `closed[0]` receives the batches, ordered by time and then by gateway, and
     `closed[1]` is scratch space.
     """
-    events = plane.pending.due[state.TRANSACTIONS]
-    kind = plane.kinds[TRANSACTION]
+    events = model.pending.due[state.TRANSACTIONS]
+    kind = model.kinds[TRANSACTION]
     loose = closed[1]
     count = 0
     i = 0
     for node in range(len(batches.items)):
-        while i < plane.pending.size[state.TRANSACTIONS] and events[i].station == node:
+        while i < model.pending.size[state.TRANSACTIONS] and events[i].station == node:
             slot = events[i].slot
             t = events[i].time_ns
             i = i + 1
-            message = plane.messages.row[slot]
+            message = model.messages.row[slot]
             count = close_aged(batches, node, t - 1, loose, count)
             if batches.items[node] == 0:
                 batches.opened_ns[node] = t
@@ -55,27 +55,27 @@ def collect(plane: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
             if batches.items[node] >= batches.most or batches.size[node] >= batches.most_bytes:
                 count = close(batches, node, t, loose, count)
         count = close_aged(batches, node, t1, loose, count)
-    plane.pending.size[state.TRANSACTIONS] = 0
+    model.pending.size[state.TRANSACTIONS] = 0
     for i in range(count):
-        acknowledge(plane, loose[i])
-        plane.keys[i] = (loose[i, CLOSED] - t0) << TIME_SHIFT | i
-    order_keys(plane.keys, 0, count, None)
+        acknowledge(model, loose[i])
+        model.keys[i] = (loose[i, CLOSED] - t0) << TIME_SHIFT | i
+    order_keys(model.keys, 0, count, None)
     for i in range(count):
         for column in range(loose.shape[1]):
-            closed[0, i, column] = loose[plane.keys[i] & SLOT, column]
+            closed[0, i, column] = loose[model.keys[i] & SLOT, column]
     return count
 
 
 @inner
-def acknowledge(plane: Any, batch: Any) -> None:
+def acknowledge(model: Any, batch: Any) -> None:
     """Stop the timers of a closed batch's transactions, which their gateway now keeps safe."""
     slot = batch[HEAD]
     for _ in range(batch[COUNT]):
-        plane.messages.row[slot].sent_ns = NEVER
-        request = request_of(plane, slot)
+        model.messages.row[slot].sent_ns = NEVER
+        request = request_of(model, slot)
         if request >= 0:
-            answer(plane, request, batch[CLOSED])
-        slot = plane.messages.row[slot].following
+            answer(model, request, batch[CLOSED])
+        slot = model.messages.row[slot].following
 
 
 @inlined
@@ -186,12 +186,12 @@ def keep(column: Any, stays: Any) -> None:
 
 
 @compiled
-def lose_open(plane: Any, batches: Any, node: int, now_ns: int) -> None:
+def lose_open(model: Any, batches: Any, node: int, now_ns: int) -> None:
     """Lose the transactions in a crashed gateway's open batch."""
     slot = batches.head[node]
     for _ in range(batches.items[node]):
-        following = plane.messages.row[slot].following
-        lose(plane, slot, now_ns, CRASH)
+        following = model.messages.row[slot].following
+        lose(model, slot, now_ns, CRASH)
         slot = following
     batches.items[node] = 0
 

@@ -24,19 +24,19 @@ from sim.world.registry.kernels.reads import coordinator_of, quorum_wait
 
 
 @inlined
-def row_of(plane: Any, agent: int) -> int:
+def row_of(model: Any, agent: int) -> int:
     """Return the shard of a key: a row of `registry.hosts`."""
-    return int(scaled64(mix64(plane.draw[0].shard, agent, 0), len(plane.registry.hosts)))
+    return int(scaled64(mix64(model.draw[0].shard, agent, 0), len(model.registry.hosts)))
 
 
 @inlined
-def coordinator(plane: Any, shard: int, gateway: int, attempt: int) -> int:
+def coordinator(model: Any, shard: int, gateway: int, attempt: int) -> int:
     """Return the host that a gateway asks for a key of a shard."""
-    registry = plane.registry
+    registry = model.registry
     if registry.hosts.shape[1] == 1:
         return int(registry.hosts[shard, 0])
-    median = plane.links.median_ns
-    region = plane.links.region
+    median = model.links.median_ns
+    region = model.links.region
     here = region[gateway]
     if attempt == 0 and registry.nearest[here, shard] >= 0:
         return int(registry.nearest[here, shard])
@@ -47,13 +47,13 @@ def coordinator(plane: Any, shard: int, gateway: int, attempt: int) -> int:
 
 
 @inner
-def others_of(plane: Any, key: int, node: int) -> int:
+def others_of(model: Any, key: int, node: int) -> int:
     """Return a bitmap of the replicas that hold a key besides `node`.
 
     They are the first (replicas - 1) hosts of the key's shard that are outside the node's region.
     """
-    hosts = plane.registry.hosts[row_of(plane, key)]
-    region = plane.links.region
+    hosts = model.registry.hosts[row_of(model, key)]
+    region = model.links.region
     places = 0
     left = len(hosts) - 1
     for rank in range(len(hosts)):
@@ -70,25 +70,25 @@ def blocked(links: Any, source: int, target: int) -> bool:
 
 
 @inner
-def wait_for_quorum(plane: Any, query: int) -> int:
+def wait_for_quorum(model: Any, query: int) -> int:
     """Return how long a coordinator waits for its quorum, or -1 if no quorum is reachable.
 
     The round trip to each replica is left in `registry.trips`, with -1 for one that does not
     answer.
     """
-    registry = plane.registry
-    links = plane.links
-    question = plane.queries.row[query]
+    registry = model.registry
+    links = model.links
+    question = model.queries.row[query]
     replicas = registry.hosts.shape[1]
     node = question.station
-    hosts = registry.hosts[row_of(plane, question.key)]
+    hosts = registry.hosts[row_of(model, question.key)]
     trips = registry.trips
-    places = others_of(plane, question.key, node)
-    key = plane.draw[0].replica_trip
+    places = others_of(model, question.key, node)
+    key = model.draw[0].replica_trip
     for rank in range(replicas):
         trips[rank] = trips[replicas + rank] = -1
         host = hosts[rank]
-        if (places >> rank) & 1 == 0 or plane.down[host]:
+        if (places >> rank) & 1 == 0 or model.down[host]:
             continue
         if blocked(links, node, host) or blocked(links, host, node):
             continue
@@ -96,92 +96,92 @@ def wait_for_quorum(plane: Any, query: int) -> int:
         place = np.int64(question.attempt) << 8 | rank << 1
         there = link_delay(links, node, host, mix64(key, question.ident, place))
         back = link_delay(links, host, node, mix64(key, question.ident, place + 1))
-        trips[rank] = trips[replicas + rank] = there + back + plane.constants[0].query_work_ns
+        trips[rank] = trips[replicas + rank] = there + back + model.constants[0].query_work_ns
     return int(quorum_wait(trips[replicas:], replicas, replicas // 2))
 
 
 @inner
-def confirming(plane: Any, wait: int) -> int:
+def confirming(model: Any, wait: int) -> int:
     """Return a bitmap of the replicas that answered the last `wait_for_quorum` within `wait`."""
     places = 0
-    for rank in range(plane.registry.hosts.shape[1]):
-        if 0 <= plane.registry.trips[rank] <= wait:
+    for rank in range(model.registry.hosts.shape[1]):
+        if 0 <= model.registry.trips[rank] <= wait:
             places |= 1 << rank
     return places
 
 
 @inner
-def has_newest(plane: Any, agent: int, node: int, t: int) -> bool:
+def has_newest(model: Any, agent: int, node: int, t: int) -> bool:
     """Return whether a node has the newest version of a record at `t`."""
-    record = plane.registry.records[agent]
-    links = plane.links
+    record = model.registry.records[agent]
+    links = model.links
     if record.coordinator == state.EVERYONE or record.coordinator == node:
         return True
     if record.missed or record.confirmed:
-        hosts = plane.registry.hosts[row_of(plane, agent)]
+        hosts = model.registry.hosts[row_of(model, agent)]
         for rank in range(len(hosts)):
             if hosts[rank] == node and (record.confirmed >> rank) & 1:
                 return True
             if hosts[rank] == node and (record.missed >> rank) & 1:
                 return False
-    bits = mix64(plane.draw[0].replica_copy, agent, (record.version << 16) | node)
+    bits = mix64(model.draw[0].replica_copy, agent, (record.version << 16) | node)
     here = links.region[record.coordinator]
     there = links.region[node]
     wire = jittered64(links.median_ns[here, there], links.spread_ns[here, there], links.shape, bits)
-    return bool(t >= record.written_ns + plane.constants[0].replication_lag_ns + wire)
+    return bool(t >= record.written_ns + model.constants[0].replication_lag_ns + wire)
 
 
 @inlined
-def vouches(plane: Any, agent: int, node: int, t: int) -> bool:
+def vouches(model: Any, agent: int, node: int, t: int) -> bool:
     """Return whether a node has the newest version of a record at `t` and answers truthfully."""
-    settled = plane.contacts[agent].marks & WRITTEN == 0
-    return plane.registry.lies[node] == 0 and (settled or has_newest(plane, agent, node, t))
+    settled = model.contacts[agent].marks & WRITTEN == 0
+    return model.registry.lies[node] == 0 and (settled or has_newest(model, agent, node, t))
 
 
 @inlined
-def denies(plane: Any, question: Any, wait: int) -> bool:
+def denies(model: Any, question: Any, wait: int) -> bool:
     """Return whether the coordinator denies an entry, and no honest replica contradicts it."""
-    registry = plane.registry
+    registry = model.registry
     if registry.lies[question.station] != DENY:
         return False
-    hosts = registry.hosts[row_of(plane, question.key)]
-    for rank in range(len(hosts) if plane.constants[0].quorum_reads else 0):
+    hosts = registry.hosts[row_of(model, question.key)]
+    for rank in range(len(hosts) if model.constants[0].quorum_reads else 0):
         if 0 <= registry.trips[rank] <= wait and registry.lies[hosts[rank]] != DENY:
             return False
     return True
 
 
 @inner
-def read(plane: Any, query: int, t: int, wait: int) -> None:
+def read(model: Any, query: int, t: int, wait: int) -> None:
     """Answer a read with the newest version that any of the replicas consulted shows at `t`."""
-    question = plane.queries.row[query]
-    constants = plane.constants[0]
-    lies = plane.registry.lies
+    question = model.queries.row[query]
+    constants = model.constants[0]
+    lies = model.registry.lies
     is_by_id = question.kind != LOOKUP_CAPABILITY
     if not (is_by_id and constants.recorded):
-        exists = not is_by_id or leased_at(plane, question.key, t)
-        is_denied = exists and denies(plane, question, wait)
-        plane.counts.registry[question.station, STALE, 0] += is_denied
+        exists = not is_by_id or leased_at(model, question.key, t)
+        is_denied = exists and denies(model, question, wait)
+        model.counts.registry[question.station, STALE, 0] += is_denied
         question.found = exists and not is_denied
         return
-    agent = plane.contacts[question.key]
-    newest = vouches(plane, question.key, question.station, t)
+    agent = model.contacts[question.key]
+    newest = vouches(model, question.key, question.station, t)
     if constants.quorum_reads and not newest:
-        hosts = plane.registry.hosts[row_of(plane, question.key)]
+        hosts = model.registry.hosts[row_of(model, question.key)]
         for rank in range(len(hosts)):
-            if 0 <= plane.registry.trips[rank] <= wait and vouches(
-                plane, question.key, hosts[rank], t
+            if 0 <= model.registry.trips[rank] <= wait and vouches(
+                model, question.key, hosts[rank], t
             ):
                 newest = True
-    if lies[question.station] == STALE_LIE and plane.registry.records[question.key].version == 0:
+    if lies[question.station] == STALE_LIE and model.registry.records[question.key].version == 0:
         newest = True  # There is no older version to show.
     if newest:
-        question.found = leased_at(plane, question.key, t)
+        question.found = leased_at(model, question.key, t)
         question.home = agent.home
         question.secondary = agent.secondary
         return
-    record = plane.registry.records[question.key]
-    plane.counts.registry[question.station, STALE, 0] += 1
+    record = model.registry.records[question.key]
+    model.counts.registry[question.station, STALE, 0] += 1
     question.stale = 1
     question.found = lies[question.station] != DENY and t < record.before_lease_ns
     question.home = record.before_home
@@ -189,41 +189,41 @@ def read(plane: Any, query: int, t: int, wait: int) -> None:
 
 
 @inner
-def missed_copies(plane: Any, key: int, node: int) -> int:
+def missed_copies(model: Any, key: int, node: int) -> int:
     """Return a bitmap of the key's other replicas to which the link from `node` is blocked."""
     missed = 0
-    places = others_of(plane, key, node)
-    hosts = plane.registry.hosts[row_of(plane, key)]
+    places = others_of(model, key, node)
+    hosts = model.registry.hosts[row_of(model, key)]
     for rank in range(len(hosts)):
-        if (places >> rank) & 1 and blocked(plane.links, node, hosts[rank]):
+        if (places >> rank) & 1 and blocked(model.links, node, hosts[rank]):
             missed |= 1 << rank
     return missed
 
 
 @inner
-def count_record(plane: Any, source: int, target: int) -> None:
+def count_record(model: Any, source: int, target: int) -> None:
     """Count a record that one node sends to another."""
-    links = plane.links
-    size = plane.constants[0].record_bytes
-    plane.counts.records[links.region[source], links.region[target], 0] += source != target
-    count_unqueued(plane, source, target, size, not blocked(links, source, target))
+    links = model.links
+    size = model.constants[0].record_bytes
+    model.counts.records[links.region[source], links.region[target], 0] += source != target
+    count_unqueued(model, source, target, size, not blocked(links, source, target))
 
 
 @inner
-def count_records(plane: Any, key: int, gateway: int, node: int) -> None:
+def count_records(model: Any, key: int, gateway: int, node: int) -> None:
     """Count the transfers of a written record: from its gateway to `node`, then to each replica."""
-    places = others_of(plane, key, node)
-    hosts = plane.registry.hosts[row_of(plane, key)]
-    count_record(plane, gateway, node)
+    places = others_of(model, key, node)
+    hosts = model.registry.hosts[row_of(model, key)]
+    count_record(model, gateway, node)
     for rank in range(len(hosts)):
         if (places >> rank) & 1:
-            count_record(plane, node, hosts[rank])
+            count_record(model, node, hosts[rank])
 
 
 @inner
-def successor(plane: Any, region: int, gateway: int, left: int) -> int:
+def successor(model: Any, region: int, gateway: int, left: int) -> int:
     """Return the new secondary of an agent that moves, as `population.Neighbours.after` does."""
-    registry = plane.registry
+    registry = model.registry
     order = registry.near[region]
     own = registry.own[region]
     place = -1
@@ -247,39 +247,39 @@ def successor(plane: Any, region: int, gateway: int, left: int) -> int:
 
 
 @inner
-def move(plane: Any, agent: int, gateway: int, boundary_ns: int) -> None:
+def move(model: Any, agent: int, gateway: int, boundary_ns: int) -> None:
     """Make the gateway at which an agent has registered its home, unless that fails it too."""
-    registry = plane.registry
-    contact = plane.contacts[agent]
+    registry = model.registry
+    contact = model.contacts[agent]
     if registry.failing[gateway]:
         return
     registry.moved_ns[0] = boundary_ns
     first = registry.first_gateways
     if len(first) and gateway == first[agent, 0]:
         contact.secondary = first[agent, 1]
-        plane.counts.registry[gateway, FAILED_BACK, 0] += 1
+        model.counts.registry[gateway, FAILED_BACK, 0] += 1
     else:
-        contact.secondary = successor(plane, plane.links.region[gateway], gateway, contact.home)
-        plane.counts.registry[gateway, FAILED_OVER, 0] += 1
+        contact.secondary = successor(model, model.links.region[gateway], gateway, contact.home)
+        model.counts.registry[gateway, FAILED_OVER, 0] += 1
     contact.home = gateway
 
 
 @compiled
-def publish_pass(plane: Any, boundary_ns: int) -> None:
+def publish_pass(model: Any, boundary_ns: int) -> None:
     """Apply, in time order, the writes acknowledged in the time step that ends now."""
-    constants = plane.constants[0]
-    order = plane.order
-    row = plane.queries.row
+    constants = model.constants[0]
+    order = model.order
+    row = model.queries.row
     start_ns = boundary_ns - GRID_NS
-    count = take_by_station(plane.pending, state.WRITES, row, start_ns, boundary_ns, 1, order)
+    count = take_by_station(model.pending, state.WRITES, row, start_ns, boundary_ns, 1, order)
     for i in range(count):
         query = order.keys[i] & SLOT
         t = start_ns + (order.keys[i] >> TIME_SHIFT)
         question = row[query]
-        agent = plane.people[question.key]
-        contact = plane.contacts[question.key]
+        agent = model.people[question.key]
+        contact = model.contacts[question.key]
         if constants.recorded:
-            record = plane.registry.records[question.key]
+            record = model.registry.records[question.key]
             record.before_lease_ns = agent.lease_until_ns
             record.before_home = contact.home
             record.before_secondary = contact.secondary
@@ -290,169 +290,169 @@ def publish_pass(plane: Any, boundary_ns: int) -> None:
             record.coordinator = question.station
             contact.marks |= WRITTEN
         if question.kind == RE_HOME:
-            plane.registry.moved_ns[0] = boundary_ns
+            model.registry.moved_ns[0] = boundary_ns
             left = contact.home
             contact.home = question.gateway
-            contact.secondary = successor(plane, contact.region, question.gateway, left)
-            plane.registry.records[question.key].moving_until_ns = 0
-            plane.counts.registry[question.gateway, RE_HOMED, 0] += 1
+            contact.secondary = successor(model, contact.region, question.gateway, left)
+            model.registry.records[question.key].moving_until_ns = 0
+            model.counts.registry[question.gateway, RE_HOMED, 0] += 1
         else:
             agent.lease_until_ns = t + constants.lease_ns if constants.lease_ns > 0 else NEVER
             agent.wronged = 0
         if fails_over(question.ident, question.kind):
-            move(plane, question.key, question.gateway, boundary_ns)
+            move(model, question.key, question.gateway, boundary_ns)
         if question.live == state.UNPUBLISHED:
             question.live = 0
-            give_back(plane.queries, query)
+            give_back(model.queries, query)
 
 
 @inner
-def alone(plane: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int) -> bool:
+def alone(model: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int) -> bool:
     """Return whether a write exists only at `node`, because of replication lag or blocked links."""
-    others = others_of(plane, key, node)
-    waits = time_ns + plane.constants[0].replication_lag_ns > now_ns
+    others = others_of(model, key, node)
+    waits = time_ns + model.constants[0].replication_lag_ns > now_ns
     return bool(others != 0 and (waits or (missed & others) == others))
 
 
 @inner
-def drop_write(plane: Any, query: int) -> None:
+def drop_write(model: Any, query: int) -> None:
     """Discard an acknowledged write that has not yet taken effect."""
-    question = plane.queries.row[query]
+    question = model.queries.row[query]
     if question.kind == RE_HOME:
-        plane.registry.records[question.key].moving_until_ns = 0
+        model.registry.records[question.key].moving_until_ns = 0
     if question.live == state.UNPUBLISHED:
         question.live = 0
-        give_back(plane.queries, query)
+        give_back(model.queries, query)
 
 
 @inner
-def roll_back(plane: Any, key: int, now_ns: int) -> None:
+def roll_back(model: Any, key: int, now_ns: int) -> None:
     """Roll an agent's record back to its previous version on all replicas."""
-    record = plane.registry.records[key]
-    contact = plane.contacts[key]
+    record = model.registry.records[key]
+    contact = model.contacts[key]
     record.coordinator = state.EVERYONE
     record.missed = 0
-    if record.before_lease_ns < plane.people[key].lease_until_ns:
-        wrong(plane.people[key], now_ns)
-    plane.people[key].lease_until_ns = record.before_lease_ns
+    if record.before_lease_ns < model.people[key].lease_until_ns:
+        wrong(model.people[key], now_ns)
+    model.people[key].lease_until_ns = record.before_lease_ns
     doubt_lease(contact)
-    plane.registry.moved_ns[0] = now_ns
+    model.registry.moved_ns[0] = now_ns
     contact.home = record.before_home
     contact.secondary = record.before_secondary
 
 
 @inner
-def crash_records(plane: Any, node: int, now_ns: int) -> None:
+def crash_records(model: Any, node: int, now_ns: int) -> None:
     """Lose the writes that a crashing node has not sent to any other replica."""
-    if plane.registry.hosts.shape[1] == 1:
+    if model.registry.hosts.shape[1] == 1:
         return
-    pending = plane.pending
+    pending = model.pending
     lost = 0
     due = pending.due[state.WRITES]
     kept = 0
     for i in range(pending.size[state.WRITES]):
         query = due[i].slot
         t = due[i].time_ns
-        question = plane.queries.row[query]
+        question = model.queries.row[query]
         if question.station == node and alone(
-            plane, question.key, node, t, question.missed, now_ns
+            model, question.key, node, t, question.missed, now_ns
         ):
             lost += 1
-            drop_write(plane, query)
+            drop_write(model, query)
         else:
             copy_entry(due, i, kept)
             kept += 1
     pending.size[state.WRITES] = kept
-    for key in range(len(plane.registry.records)):
-        record = plane.registry.records[key]
+    for key in range(len(model.registry.records)):
+        record = model.registry.records[key]
         if record.coordinator == node and alone(
-            plane, key, node, record.written_ns, record.missed, now_ns
+            model, key, node, record.written_ns, record.missed, now_ns
         ):
-            roll_back(plane, key, now_ns)
+            roll_back(model, key, now_ns)
             lost += 1
-    plane.counts.registry[node, LOST_WRITE, 0] += lost
+    model.counts.registry[node, LOST_WRITE, 0] += lost
 
 
 @compiled
-def lose_shards(plane: Any, struck: Any, nodes: Any, now_ns: int) -> None:
+def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
     """Lose replicas of shards, and with them the writes that no other host was sent.
 
     `struck[shard]` is 2 if all its replicas are lost, 1 if some are, and 0 if none is.
     `nodes[node]` says whether that node lost its replicas.
     """
-    due = plane.pending.due[state.WRITES]
+    due = model.pending.due[state.WRITES]
     kept = 0
-    for i in range(plane.pending.size[state.WRITES]):
+    for i in range(model.pending.size[state.WRITES]):
         query = due[i].slot
         t = due[i].time_ns
-        question = plane.queries.row[query]
-        loss = struck[row_of(plane, question.key)]
+        question = model.queries.row[query]
+        loss = struck[row_of(model, question.key)]
         only_here = loss == 1 and nodes[question.station] != 0
         if loss == 2 or (
-            only_here and alone(plane, question.key, question.station, t, question.missed, now_ns)
+            only_here and alone(model, question.key, question.station, t, question.missed, now_ns)
         ):
-            plane.counts.registry[question.station, LOST_WRITE, 0] += 1
-            drop_write(plane, query)
+            model.counts.registry[question.station, LOST_WRITE, 0] += 1
+            drop_write(model, query)
         else:
             copy_entry(due, i, kept)
             kept += 1
-    plane.pending.size[state.WRITES] = kept
-    for key in range(len(plane.people)):
-        shard = row_of(plane, key)
+    model.pending.size[state.WRITES] = kept
+    for key in range(len(model.people)):
+        shard = row_of(model, key)
         if struck[shard] == 2:
-            lose_record(plane, key, plane.registry.hosts[shard, 0], now_ns)
+            lose_record(model, key, model.registry.hosts[shard, 0], now_ns)
         elif struck[shard] == 1:
-            record = plane.registry.records[key]
+            record = model.registry.records[key]
             node = record.coordinator
             only_here = node != state.EVERYONE and nodes[node] != 0
-            if only_here and alone(plane, key, node, record.written_ns, record.missed, now_ns):
-                roll_back(plane, key, now_ns)
-                plane.counts.registry[node, LOST_WRITE, 0] += 1
+            if only_here and alone(model, key, node, record.written_ns, record.missed, now_ns):
+                roll_back(model, key, now_ns)
+                model.counts.registry[node, LOST_WRITE, 0] += 1
 
 
 @inner
-def lose_record(plane: Any, key: int, node: int, now_ns: int) -> None:
+def lose_record(model: Any, key: int, node: int, now_ns: int) -> None:
     """Lose all versions of a record. If the agent was registered, count a lost write at `node`."""
-    agent = plane.people[key]
+    agent = model.people[key]
     if agent.lease_until_ns > now_ns:
-        plane.counts.registry[node, LOST_WRITE, 0] += 1
+        model.counts.registry[node, LOST_WRITE, 0] += 1
         wrong(agent, now_ns)
     agent.lease_until_ns = 0
-    doubt_lease(plane.contacts[key])
-    if plane.constants[0].recorded:
-        plane.registry.records[key].coordinator = state.EVERYONE
-        plane.registry.records[key].missed = 0
+    doubt_lease(model.contacts[key])
+    if model.constants[0].recorded:
+        model.registry.records[key].coordinator = state.EVERYONE
+        model.registry.records[key].missed = 0
 
 
 @compiled
-def send_missed(plane: Any) -> None:
+def send_missed(model: Any) -> None:
     """Replicate the writes that a blocked link held back, if that link is open again."""
-    due = plane.pending.due[state.WRITES]
-    for i in range(plane.pending.size[state.WRITES]):
-        question = plane.queries.row[due[i].slot]
+    due = model.pending.due[state.WRITES]
+    for i in range(model.pending.size[state.WRITES]):
+        question = model.queries.row[due[i].slot]
         if question.missed:
-            question.missed = still_missed(plane, question.key, question.station, question.missed)
-    for key in range(len(plane.registry.records)):
-        record = plane.registry.records[key]
+            question.missed = still_missed(model, question.key, question.station, question.missed)
+    for key in range(len(model.registry.records)):
+        record = model.registry.records[key]
         if record.missed:
-            record.missed = still_missed(plane, key, record.coordinator, record.missed)
+            record.missed = still_missed(model, key, record.coordinator, record.missed)
 
 
 @inner
-def still_missed(plane: Any, key: int, node: int, missed: int) -> int:
+def still_missed(model: Any, key: int, node: int, missed: int) -> int:
     """Return those replicas in `missed` to which the link is still blocked."""
-    hosts = plane.registry.hosts[row_of(plane, key)]
+    hosts = model.registry.hosts[row_of(model, key)]
     left = 0
     for rank in range(len(hosts)):
-        if (missed >> rank) & 1 and hosts[rank] >= 0 and blocked(plane.links, node, hosts[rank]):
+        if (missed >> rank) & 1 and hosts[rank] >= 0 and blocked(model.links, node, hosts[rank]):
             left |= 1 << rank
     return left
 
 
 @compiled
-def forget_missed(plane: Any, changed: Any) -> None:
+def forget_missed(model: Any, changed: Any) -> None:
     """Mark all replicas as up to date for the shards whose hosts have changed."""
-    for key in range(len(plane.registry.records)):
-        if changed[row_of(plane, key)]:
-            plane.registry.records[key].missed = 0
-            plane.registry.records[key].coordinator = state.EVERYONE
+    for key in range(len(model.registry.records)):
+        if changed[row_of(model, key)]:
+            model.registry.records[key].missed = 0
+            model.registry.records[key].coordinator = state.EVERYONE

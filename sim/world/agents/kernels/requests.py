@@ -22,22 +22,22 @@ from sim.world.kernels.slots import take_free
 
 
 @inlined
-def online_at(plane: Any, agent: int, t: int) -> bool:
+def online_at(model: Any, agent: int, t: int) -> bool:
     """Return whether an agent is online at `t`.
 
     An agent's session changes at most once per interval, and before other events of that instant.
     """
-    marks = plane.contacts[agent].marks
+    marks = model.contacts[agent].marks
     if marks & UNSURE:
-        session = plane.people[agent].session
+        session = model.people[agent].session
         return (session & 1 == 1) != (session >> 1 <= t)
     return (marks & ONLINE) != 0
 
 
 @inlined
-def leased_at(plane: Any, agent: int, t: int) -> bool:
+def leased_at(model: Any, agent: int, t: int) -> bool:
     """Return whether an agent's lease lasts beyond `t`, a time within the current interval."""
-    return (plane.contacts[agent].marks & LEASED) != 0 or t < plane.people[agent].lease_until_ns
+    return (model.contacts[agent].marks & LEASED) != 0 or t < model.people[agent].lease_until_ns
 
 
 @inlined
@@ -64,83 +64,83 @@ def fails_over(ident: int, kind: int) -> bool:
 
 
 @inlined
-def has_detours(plane: Any) -> bool:
+def has_detours(model: Any) -> bool:
     """Return whether an agent may be using a gateway far from its region, after a failover."""
-    return bool(plane.constants[0].failover != 0 and plane.registry.troubled[0] != 0)
+    return bool(model.constants[0].failover != 0 and model.registry.troubled[0] != 0)
 
 
 @inlined
-def dated_ns(plane: Any) -> int:
+def dated_ns(model: Any) -> int:
     """Return the creation time up to which a message's cached `receiver` field may be outdated."""
-    return max(plane.marked_ns[0], plane.registry.moved_ns[0])
+    return max(model.marked_ns[0], model.registry.moved_ns[0])
 
 
 @cold
-def lose(plane: Any, slot: int, t: int, reason: int) -> None:
+def lose(model: Any, slot: int, t: int, reason: int) -> None:
     """Fail the current attempt of a message. `settle_pass` later retries or drops it."""
-    plane.messages.row[slot].reason = reason
-    schedule(plane.pending, state.LOST, t, slot, 0, 0)
+    model.messages.row[slot].reason = reason
+    schedule(model.pending, state.LOST, t, slot, 0, 0)
 
 
 @inlined
-def request_of(plane: Any, slot: int) -> int:
+def request_of(model: Any, slot: int) -> int:
     """Return the slot of the shared request of which `slot` is an attempt, or -1."""
-    return int(plane.shared[slot].request) - 1 if len(plane.shared) else -1
+    return int(model.shared[slot].request) - 1 if len(model.shared) else -1
 
 
 @inlined
-def is_answered(plane: Any, request: int, t: int) -> bool:
+def is_answered(model: Any, request: int, t: int) -> bool:
     """Return whether a shared request had been answered when the time step of `t` began."""
-    return bool(plane.shared[request].answered_ns <= (t - 1) // kinds.GRID_NS * kinds.GRID_NS)
+    return bool(model.shared[request].answered_ns <= (t - 1) // kinds.GRID_NS * kinds.GRID_NS)
 
 
 @inlined
-def answer(plane: Any, request: int, t: int) -> None:
+def answer(model: Any, request: int, t: int) -> None:
     """Note that the sender of a shared request has had an answer at `t`."""
-    plane.shared[request].answered_ns = min(plane.shared[request].answered_ns, t)
+    model.shared[request].answered_ns = min(model.shared[request].answered_ns, t)
 
 
 @noinline
-def copy_row(plane: Any, slot: int) -> int:
+def copy_row(model: Any, slot: int) -> int:
     """Allocate a copy of a message's row, and return its slot."""
-    copy = take_free(plane.messages)
-    plane.messages.row[copy] = plane.messages.row[slot]
+    copy = take_free(model.messages)
+    model.messages.row[copy] = model.messages.row[slot]
     return int(copy)
 
 
 @inlined
-def attach(plane: Any, slot: int, request: int) -> None:
+def attach(model: Any, slot: int, request: int) -> None:
     """Make a row an attempt of a shared request."""
-    plane.shared[slot].request = request + 1
-    plane.shared[slot].is_uncounted = 1
-    plane.shared[request].attempts += 1
+    model.shared[slot].request = request + 1
+    model.shared[slot].is_uncounted = 1
+    model.shared[request].attempts += 1
 
 
 @noinline
-def share(plane: Any, slot: int) -> int:
+def share(model: Any, slot: int) -> int:
     """Return the slot of an attempt's request, which gets a row of its own if it has none."""
-    request = request_of(plane, slot)
+    request = request_of(model, slot)
     if request < 0:
-        request = copy_row(plane, slot)
-        plane.messages.row[request].sent_ns = kinds.NEVER
-        plane.shared[request].answered_ns = kinds.NEVER
-        attach(plane, slot, request)
+        request = copy_row(model, slot)
+        model.messages.row[request].sent_ns = kinds.NEVER
+        model.shared[request].answered_ns = kinds.NEVER
+        attach(model, slot, request)
     return request
 
 
 @inlined
-def completions(plane: Any, keys: Any, stage: int, node: int, t0: int, t1: int) -> Completions:
+def completions(model: Any, keys: Any, stage: int, node: int, t0: int, t1: int) -> Completions:
     """Return where a queue reports finished jobs: in `keys` up to `t1`, at `stage` after it."""
-    return Completions(keys, plane.block.slot, plane.pending, stage, state.REFUSED, node, t0, t1)
+    return Completions(keys, model.block.slot, model.pending, stage, state.REFUSED, node, t0, t1)
 
 
 @noinline
-def lose_refused(plane: Any, reason: int) -> None:
+def lose_refused(model: Any, reason: int) -> None:
     """Fail the current attempt of each message that a queue has refused."""
-    pending = plane.pending
+    pending = model.pending
     for i in range(pending.size[state.REFUSED]):
         event = pending.due[state.REFUSED, i]
-        lose(plane, event.slot, event.time_ns, reason)
+        lose(model, event.slot, event.time_ns, reason)
     pending.size[state.REFUSED] = 0
 
 
@@ -155,14 +155,14 @@ def bytes_in(row: Any, keys: Any) -> int:
 
 @noinline
 def new_message(
-    plane: Any, ident: int, kind: int, source: int, target: int, size: int, t: int
+    model: Any, ident: int, kind: int, source: int, target: int, size: int, t: int
 ) -> int:
     """Allocate and fill a row for a message created at `t`, and return its slot."""
-    slot = take_free(plane.messages)
-    sender = plane.contacts[source]
-    other = plane.contacts[addressee(kind, source, target)]
-    write_message(plane.messages.row[slot], ident, kind, source, target, size, t)
-    write_ends(plane.messages.row[slot], sender, other, UNKNOWN)
+    slot = take_free(model.messages)
+    sender = model.contacts[source]
+    other = model.contacts[addressee(kind, source, target)]
+    write_message(model.messages.row[slot], ident, kind, source, target, size, t)
+    write_ends(model.messages.row[slot], sender, other, UNKNOWN)
     return int(slot)
 
 
@@ -237,13 +237,13 @@ def list_unsure(contacts: Any, agents: Any) -> None:
 
 
 @cold
-def hold(plane: Any, gate: int, node: int, key: int, t0: int) -> None:
+def hold(model: Any, gate: int, node: int, key: int, t0: int) -> None:
     """Hold the message of `key` at a gate."""
-    schedule(plane.pending, state.HELD, t0 + (key >> TIME_SHIFT), key & SLOT, node, gate)
+    schedule(model.pending, state.HELD, t0 + (key >> TIME_SHIFT), key & SLOT, node, gate)
 
 
 @cold
-def hold_before_egress(plane: Any, node: int, jobs: Any, t0: int) -> int:
+def hold_before_egress(model: Any, node: int, jobs: Any, t0: int) -> int:
     """Hold the new arrivals at egress. Move the others to the front, and return their number."""
     count = 0
     for key in jobs:
@@ -251,14 +251,14 @@ def hold_before_egress(plane: Any, node: int, jobs: Any, t0: int) -> int:
             jobs[count] = key
             count += 1
         else:
-            hold(plane, kinds.EGRESS_GATE, node, key, t0)
+            hold(model, kinds.EGRESS_GATE, node, key, t0)
     return count
 
 
 @cold
-def hold_before_uplink(plane: Any, node: int, count: int, t0: int) -> int:
+def hold_before_uplink(model: Any, node: int, count: int, t0: int) -> int:
     """Hold the chunk's messages that have not waited yet, and return how many others remain."""
-    block = plane.block
+    block = model.block
     kept = 0
     for j in range(count):
         if (block.key[j] >> NOTE_SHIFT) & state.HAS_LINK:
@@ -268,5 +268,5 @@ def hold_before_uplink(plane: Any, node: int, count: int, t0: int) -> int:
             block.attempt[kept] = block.attempt[j]
             kept += 1
         else:
-            hold(plane, kinds.UPLINK_GATE, node, block.key[j], t0)
+            hold(model, kinds.UPLINK_GATE, node, block.key[j], t0)
     return kept

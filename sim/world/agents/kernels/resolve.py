@@ -50,13 +50,13 @@ from sim.world.registry.kernels.reads import admit_registration
 
 
 @inlined
-def enter_asker(plane: Any, j: int, key: int) -> None:
+def enter_asker(model: Any, j: int, key: int) -> None:
     """Store the message of event `key` as entry `j` of the chunk, for `ask_all`."""
-    block = plane.block
-    message = plane.messages.row[key & SLOT]
+    block = model.block
+    message = model.messages.row[key & SLOT]
     asks = np.int64(message.target)
     if message.kind > kinds.LOOKUP_ID:
-        asks = asks + plane.constants[0].agents if is_cached(message.kind) else message.source
+        asks = asks + model.constants[0].agents if is_cached(message.kind) else message.source
     block.key[j] = key
     block.asks[j] = asks
 
@@ -68,42 +68,42 @@ def is_cached(kind: int) -> bool:
 
 
 @noinline
-def ask_all(plane: Any, gateway: int, count: int, t0: int) -> None:
+def ask_all(model: Any, gateway: int, count: int, t0: int) -> None:
     """Answer the chunk's messages from the cache, join them to pending queries, or send new
     ones."""
-    block = plane.block
-    cache_key = plane.draw[0].cache
-    first = plane.cache_first[gateway]
-    slots = plane.constants[0].cache_slots
+    block = model.block
+    cache_key = model.draw[0].cache
+    first = model.cache_first[gateway]
+    slots = model.constants[0].cache_slots
     for j in range(padded(count)):
         block.entry[j] = first + scaled64(mix64(cache_key, block.asks[j], 0), slots)
     for j in range(count):
-        prefetch(plane.cache, block.entry[j])
-    list_free(plane.queries, count, block.slot)
-    asked = ask_block(plane, gateway, count, t0)
-    take_listed(plane.queries, block.slot[max(asked - 1, 0)], asked)
-    send_queries(plane, gateway, asked)
+        prefetch(model.cache, block.entry[j])
+    list_free(model.queries, count, block.slot)
+    asked = ask_block(model, gateway, count, t0)
+    take_listed(model.queries, block.slot[max(asked - 1, 0)], asked)
+    send_queries(model, gateway, asked)
 
 
 @noinline
-def ask_block(plane: Any, gateway: int, count: int, t0: int) -> int:
+def ask_block(model: Any, gateway: int, count: int, t0: int) -> int:
     """Check the chunk's cache entries and refill it with the new queries; return their number."""
-    block = plane.block
-    caches = plane.constants[0].cache_slots > 0
+    block = model.block
+    caches = model.constants[0].cache_slots > 0
     asked = 0
     for j in range(count):
-        prefetch_near(plane.cache, block.entry[j + NEAR])
-        prefetch_near(plane.queries.row, block.slot[j + NEAR])
-        ask_near(plane.messages.row, block.key, j)
+        prefetch_near(model.cache, block.entry[j + NEAR])
+        prefetch_near(model.queries.row, block.slot[j + NEAR])
+        ask_near(model.messages.row, block.key, j)
         slot = block.key[j] & SLOT
         t = t0 + (block.key[j] >> TIME_SHIFT)
         key = block.asks[j]
-        message = plane.messages.row[slot]
+        message = model.messages.row[slot]
         entry = block.entry[j]
         query = block.slot[asked]
         if caches and is_cached(message.kind):
-            known = plane.cache[entry]
-            if known.key == key and joins(plane, slot, gateway, t, entry):
+            known = model.cache[entry]
+            if known.key == key and joins(model, slot, gateway, t, entry):
                 continue
             known.home = message.home
             known.secondary = message.secondary
@@ -115,14 +115,14 @@ def ask_block(plane: Any, gateway: int, count: int, t0: int) -> int:
         else:
             entry = -1
         raise_query(
-            plane, asked, message.ident, message.kind, message, gateway, t, key, entry, slot
+            model, asked, message.ident, message.kind, message, gateway, t, key, entry, slot
         )
         asked += 1
     return asked
 
 
 @cold
-def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
+def joins(model: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
     """Answer a message from its key's cache entry, or let it wait for that entry's query.
 
     Returns False if the message needs a new query. Most entries are never read again and lie far
@@ -130,9 +130,9 @@ def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
     kept until the answer arrives. If a pending entry's query is gone, its answer was the expected
     one.
     """
-    message = plane.messages.row[slot]
-    known = plane.cache[entry]
-    constants = plane.constants[0]
+    message = model.messages.row[slot]
+    known = model.cache[entry]
+    constants = model.constants[0]
     # A message whose last attempt suggests that the receiver has moved bypasses the cache.
     is_unreachable = message.reason in (kinds.GATEWAY_DOWN, kinds.LINK_BLOCKED)
     suspect = constants.failover != 0 and is_unreachable
@@ -141,15 +141,15 @@ def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
     if known.state == state.PENDING:
         if t >= known.known_ns:
             return False
-        question = plane.queries.row[known.query]
+        question = model.queries.row[known.query]
         if question.entry == entry and question.live == 1:
-            wait_for(plane, message, known.query, slot, t)
+            wait_for(model, message, known.query, slot, t)
             return True
         known.state = state.FOUND
         known.known_ns = question.arrival_ns if question.entry == entry else known.asked_ns
     if constants.moves:
         tell(message, known)
-    schedule(plane.pending, state.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
+    schedule(model.pending, state.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
     return True
 
 
@@ -163,43 +163,43 @@ def tell(message: Any, answer: Any) -> None:
 
 
 @noinline
-def send_queries(plane: Any, gateway: int, count: int) -> None:
+def send_queries(model: Any, gateway: int, count: int) -> None:
     """Send the chunk's queries to their coordinators, or pass them to the DHT for routing."""
-    block = plane.block
-    draws = plane.draw[0]
-    if plane.constants[0].dht:
+    block = model.block
+    draws = model.draw[0]
+    if model.constants[0].dht:
         for j in range(count):
-            schedule(plane.pending, state.ROUTING, block.time_ns[j], block.slot[j], gateway, 0)
+            schedule(model.pending, state.ROUTING, block.time_ns[j], block.slot[j], gateway, 0)
         return
     shard_key = draws.shard
-    shards = len(plane.registry.hosts)
+    shards = len(model.registry.hosts)
     for j in range(padded(count)):
         block.to[j] = scaled64(mix64(shard_key, block.asks[j], 0), shards)
     for j in range(count):
-        block.to[j] = coordinator(plane, block.to[j], gateway, block.attempt[j])
-    for j in range(count if plane.registry.troubled[0] else 0):
+        block.to[j] = coordinator(model, block.to[j], gateway, block.attempt[j])
+    for j in range(count if model.registry.troubled[0] else 0):
         # If a failover finds no host for its record, the new gateway keeps the record itself.
-        if fails_over(block.ident[j], block.kind[j]) and plane.registry.known_down[block.to[j]]:
+        if fails_over(block.ident[j], block.kind[j]) and model.registry.known_down[block.to[j]]:
             block.to[j] = gateway
-    count_questions(plane, gateway, count)
-    sent = over_links(plane.links, block, gateway, count, draws.query_loss, draws.query_delay)
+    count_questions(model, gateway, count)
+    sent = over_links(model.links, block, gateway, count, draws.query_loss, draws.query_delay)
     for j in range(count):
-        count_unqueued(plane, gateway, block.to[j], plane.constants[0].query_bytes, j < sent)
-    schedule_all(plane.pending, state.ASKING, block, sent, 0)
+        count_unqueued(model, gateway, block.to[j], model.constants[0].query_bytes, j < sent)
+    schedule_all(model.pending, state.ASKING, block, sent, 0)
     for j in range(sent, count):
-        fail(plane, block.slot[j], block.time_ns[j])
+        fail(model, block.slot[j], block.time_ns[j])
 
 
 @inlined
-def count_questions(plane: Any, gateway: int, count: int) -> None:
+def count_questions(model: Any, gateway: int, count: int) -> None:
     """Count the chunk's one-hop queries by the regions of their coordinators."""
-    block = plane.block
-    region = plane.links.region
-    asked = plane.counts.asked
+    block = model.block
+    region = model.links.region
+    asked = model.counts.asked
     here = region[gateway]
     own = 0
     for j in range(count):
-        block.flow[j] = flow_of(plane.counts, block.kind[j], here, 0)
+        block.flow[j] = flow_of(model.counts, block.kind[j], here, 0)
         own += block.to[j] == gateway
     for j in range(count):
         asked[block.flow[j] + region[block.to[j]]].questions += 1
@@ -209,61 +209,61 @@ def count_questions(plane: Any, gateway: int, count: int) -> None:
 
 
 @noinline
-def move_senders(plane: Any, gateway: int, keys: Any, t0: int) -> None:
+def move_senders(model: Any, gateway: int, keys: Any, t0: int) -> None:
     """Create a write that makes `gateway` the home of each sender whose own gateway is down."""
     for key in keys:
-        prefetch(plane.contacts, plane.messages.row[key & SLOT].source)
-        prefetch(plane.contacts, max(plane.messages.row[key & SLOT].target, 0))
+        prefetch(model.contacts, model.messages.row[key & SLOT].source)
+        prefetch(model.contacts, max(model.messages.row[key & SLOT].target, 0))
     for key in keys:
-        message = plane.messages.row[key & SLOT]
+        message = model.messages.row[key & SLOT]
         t = t0 + (key >> TIME_SHIFT)
-        if moves(plane, message.source, gateway, t):
-            plane.registry.records[message.source].moving_until_ns = NEVER
-            plane.block.slot[0] = take_free(plane.queries)
+        if moves(model, message.source, gateway, t):
+            model.registry.records[message.source].moving_until_ns = NEVER
+            model.block.slot[0] = take_free(model.queries)
             ident = message.ident | kinds.RE_HOME_ID_BIT
-            raise_query(plane, 0, ident, kinds.RE_HOME, message, gateway, t, message.source, -1, -1)
-            send_queries(plane, gateway, 1)
+            raise_query(model, 0, ident, kinds.RE_HOME, message, gateway, t, message.source, -1, -1)
+            send_queries(model, gateway, 1)
 
 
 @inlined
-def moves(plane: Any, agent: int, gateway: int, t: int) -> bool:
+def moves(model: Any, agent: int, gateway: int, t: int) -> bool:
     """Return whether an agent whose request reached `gateway` at `t` makes that gateway its
     home."""
-    contact = plane.contacts[agent]
-    registry = plane.registry
+    contact = model.contacts[agent]
+    registry = model.registry
     if not registry.known_down[contact.home] or t < registry.records[agent].moving_until_ns:
         return False
     return bool(
-        gateway == contact.secondary and gateway != contact.home and leased_at(plane, agent, t)
+        gateway == contact.secondary and gateway != contact.home and leased_at(model, agent, t)
     )
 
 
 @inner
-def limited(plane: Any, slot: int, gateway: int, t: int) -> bool:
+def limited(model: Any, slot: int, gateway: int, t: int) -> bool:
     """Apply the limits to a registration, and return whether it was refused."""
-    registry = plane.registry
+    registry = model.registry
     verdict = admit_registration(
         registry.gateway_due_ns, registry.registry_due_ns, registry.steps, gateway, t
     )
     if verdict == 0:
         return False
-    plane.counts.registry[gateway, LIMITED, 0] += 1
-    lose(plane, slot, t, kinds.GATEWAY_REGISTRATIONS if verdict == 1 else kinds.ALL_REGISTRATIONS)
+    model.counts.registry[gateway, LIMITED, 0] += 1
+    lose(model, slot, t, kinds.GATEWAY_REGISTRATIONS if verdict == 1 else kinds.ALL_REGISTRATIONS)
     return True
 
 
 @inlined
 def raise_query(
-    plane: Any, j: int, ident: int, kind: int, leader: Any, gateway: int, t: int, key: int,
+    model: Any, j: int, ident: int, kind: int, leader: Any, gateway: int, t: int, key: int,
     entry: int, waiter: int,
 ) -> None:  # fmt: skip
     """Create a query for the message `leader` as entry `j` of the chunk, in row `block.slot[j]`.
 
     `waiter` is the slot of the message that waits for the answer, or -1.
     """
-    block = plane.block
+    block = model.block
     attempt = leader.attempt
-    question = plane.queries.row[block.slot[j]]
+    question = model.queries.row[block.slot[j]]
     block.ident[j] = question.ident = ident
     block.attempt[j] = question.attempt = attempt
     block.kind[j] = question.kind = kind
@@ -282,9 +282,9 @@ def raise_query(
 
 
 @inlined
-def wait_for(plane: Any, message: Any, query: int, slot: int, t: int) -> None:
+def wait_for(model: Any, message: Any, query: int, slot: int, t: int) -> None:
     """Add a message to those that a query will wake."""
-    question = plane.queries.row[query]
+    question = model.queries.row[query]
     message.arrival_ns = t
     message.following = question.waiters
     question.waiters = slot
@@ -292,62 +292,62 @@ def wait_for(plane: Any, message: Any, query: int, slot: int, t: int) -> None:
 
 
 @inlined
-def owns_entry(plane: Any, query: int) -> bool:
+def owns_entry(model: Any, query: int) -> bool:
     """Return whether the query's cache entry has not been taken over by another query."""
-    entry = plane.queries.row[query].entry
-    return bool(entry >= 0 and plane.cache[entry].query == query)
+    entry = model.queries.row[query].entry
+    return bool(entry >= 0 and model.cache[entry].query == query)
 
 
 @cold
-def fail(plane: Any, query: int, t: int) -> None:
+def fail(model: Any, query: int, t: int) -> None:
     """Record that a query is lost at `t`, and schedule the time at which its gateway notices."""
-    question = plane.queries.row[query]
-    notice = max(question.asked_ns + plane.constants[0].lookup_timeout_ns, t + GRID_NS)
-    if owns_entry(plane, query):
-        plane.cache[question.entry].known_ns = notice
+    question = model.queries.row[query]
+    notice = max(question.asked_ns + model.constants[0].lookup_timeout_ns, t + GRID_NS)
+    if owns_entry(model, query):
+        model.cache[question.entry].known_ns = notice
     if question.kind == kinds.RE_HOME:
-        plane.registry.records[question.key].moving_until_ns = notice
-    schedule(plane.pending, state.FAILING, notice, query, 0, 0)
+        model.registry.records[question.key].moving_until_ns = notice
+    schedule(model.pending, state.FAILING, notice, query, 0, 0)
 
 
 @inlined
-def release_query(plane: Any, query: int) -> None:
+def release_query(model: Any, query: int) -> None:
     """Free a query's row."""
-    plane.queries.row[query].live = 0
-    give_back(plane.queries, query)
+    model.queries.row[query].live = 0
+    give_back(model.queries, query)
 
 
 @inner
-def fail_pass(plane: Any, t0: int, t1: int) -> None:
+def fail_pass(model: Any, t0: int, t1: int) -> None:
     """Lose the messages whose lookup is noticed to have failed in (t0, t1]."""
-    count = take_due(plane.pending, state.FAILING, t0, t1, plane.keys)
+    count = take_due(model.pending, state.FAILING, t0, t1, model.keys)
     for i in range(count):
-        query = plane.keys[i] & SLOT
-        lose_waiters(plane, query, t0 + (plane.keys[i] >> TIME_SHIFT), kinds.LOOKUP_FAILED)
-        release_query(plane, query)
+        query = model.keys[i] & SLOT
+        lose_waiters(model, query, t0 + (model.keys[i] >> TIME_SHIFT), kinds.LOOKUP_FAILED)
+        release_query(model, query)
 
 
 @inner
-def lose_waiters(plane: Any, query: int, t: int, reason: int) -> None:
+def lose_waiters(model: Any, query: int, t: int, reason: int) -> None:
     """Lose all messages that wait for a query."""
-    question = plane.queries.row[query]
+    question = model.queries.row[query]
     slot = question.waiters
     for _ in range(question.waiting):
-        following = plane.messages.row[slot].following
-        lose(plane, slot, t, reason)
+        following = model.messages.row[slot].following
+        lose(model, slot, t, reason)
         slot = following
     question.waiters = -1
     question.waiting = 0
 
 
 @inner
-def crash_resolve(plane: Any, node: int, now_ns: int, reason: int) -> None:
+def crash_resolve(model: Any, node: int, now_ns: int, reason: int) -> None:
     """Lose the messages that wait for answers at a crashed gateway, and empty its cache."""
-    for query in range(len(plane.queries.row)):
-        if plane.queries.row[query].live and plane.queries.row[query].gateway == node:
-            lose_waiters(plane, query, now_ns, reason)
-    first = plane.cache_first[node]
+    for query in range(len(model.queries.row)):
+        if model.queries.row[query].live and model.queries.row[query].gateway == node:
+            lose_waiters(model, query, now_ns, reason)
+    first = model.cache_first[node]
     if first >= 0:
-        for entry in range(first, first + plane.constants[0].cache_slots):
-            plane.cache[entry].key = -1
-            plane.cache[entry].query = -1
+        for entry in range(first, first + model.constants[0].cache_slots):
+            model.cache[entry].key = -1
+            model.cache[entry].query = -1

@@ -19,18 +19,18 @@ from sim.world.kernels.slots import give_back
 
 
 @inlined
-def store(plane: Any, slot: int, t: int, place: int) -> bool:
+def store(model: Any, slot: int, t: int, place: int) -> bool:
     """Store a message in the free row `place`. Return False if its receiver's store is full."""
-    message = plane.messages.row[slot]
-    agent = plane.people[message.target]
-    if agent.stored >= plane.constants[0].store_limit:
-        lose(plane, slot, t, kinds.STORE_FULL)
+    message = model.messages.row[slot]
+    agent = model.people[message.target]
+    if agent.stored >= model.constants[0].store_limit:
+        lose(model, slot, t, kinds.STORE_FULL)
         return False
-    conclude(plane, slot, t)
+    conclude(model, slot, t)
     agent.stored += 1
-    plane.counts.kept[MESSAGE] += 1
-    count_message(plane, message, state.STORED_COLUMN)
-    kept = plane.shelf.row[place]
+    model.counts.kept[MESSAGE] += 1
+    count_message(model, message, state.STORED_COLUMN)
+    kept = model.shelf.row[place]
     kept.ident = message.ident
     kept.stored_ns = t
     kept.in_cell_ns = message.created_ns - (message.ident >> ID_INDEX_BITS) * GRID_NS
@@ -41,66 +41,66 @@ def store(plane: Any, slot: int, t: int, place: int) -> bool:
     kept.attempt = message.attempt
     kept.following = agent.stored_head
     agent.stored_head = place
-    give_back(plane.messages, slot)
+    give_back(model.messages, slot)
     return True
 
 
 @inner
-def take_out(plane: Any, place: int) -> int:
+def take_out(model: Any, place: int) -> int:
     """Move a stored message back to the table of messages in flight, and return its slot."""
-    kept = plane.shelf.row[place]
+    kept = model.shelf.row[place]
     created_ns = (kept.ident >> ID_INDEX_BITS) * GRID_NS + kept.in_cell_ns
     slot = new_message(
-        plane, kept.ident, MESSAGE, kept.source, kept.target, kept.size_bytes, created_ns
+        model, kept.ident, MESSAGE, kept.source, kept.target, kept.size_bytes, created_ns
     )
-    message = plane.messages.row[slot]
+    message = model.messages.row[slot]
     message.sent_ns = kinds.NEVER
     message.station = kept.station
     message.attempt = kept.attempt
-    plane.people[kept.target].stored -= 1
-    plane.counts.kept[MESSAGE] -= 1
-    give_back(plane.shelf, place)
+    model.people[kept.target].stored -= 1
+    model.counts.kept[MESSAGE] -= 1
+    give_back(model.shelf, place)
     return slot
 
 
 @inner
-def release(plane: Any, index: int, t: int) -> None:
+def release(model: Any, index: int, t: int) -> None:
     """Release the stored messages of an agent that came back at `t`, and drop the expired ones."""
-    constants = plane.constants[0]
-    place = plane.people[index].stored_head
-    for _ in range(plane.people[index].stored):
-        kept = plane.shelf.row[place]
+    constants = model.constants[0]
+    place = model.people[index].stored_head
+    for _ in range(model.people[index].stored):
+        kept = model.shelf.row[place]
         expired = 0 < constants.store_ttl_ns < t - kept.stored_ns
-        slot = take_out(plane, place)
+        slot = take_out(model, place)
         place = kept.following
         if expired:
-            lose(plane, slot, t, kinds.EXPIRED)
+            lose(model, slot, t, kinds.EXPIRED)
         else:
-            message = plane.messages.row[slot]
+            message = model.messages.row[slot]
             due = t + constants.release_delay_ns
-            count_message(plane, message, state.RELEASED_COLUMN)
+            count_message(model, message, state.RELEASED_COLUMN)
             is_late = due - message.created_ns > constants.deadline_ns
-            if is_late and not is_flooded(plane, message.ident):
-                plane.counts.blame[MESSAGE, message.source_region, HELD_TOO_LONG] += 1
-            schedule(plane.pending, state.EGRESS, due, slot, kept.station, 0)
+            if is_late and not is_flooded(model, message.ident):
+                model.counts.blame[MESSAGE, message.source_region, HELD_TOO_LONG] += 1
+            schedule(model.pending, state.EGRESS, due, slot, kept.station, 0)
 
 
 @compiled
-def expire(plane: Any, places: Any, t: int) -> None:
+def expire(model: Any, places: Any, t: int) -> None:
     """Drop the stored messages in the rows `places` as expired."""
     for i in range(len(places)):
-        ask_ahead(plane.shelf.row, places, i, len(places))
-        soon = plane.shelf.row[places[min(i + AHEAD // 2, len(places) - 1)]]
-        prefetch(plane.contacts, soon.source)
-        prefetch(plane.contacts, soon.target)
-        prefetch(plane.people, soon.target)
-        drop(plane, take_out(plane, places[i]), t, kinds.EXPIRED)
+        ask_ahead(model.shelf.row, places, i, len(places))
+        soon = model.shelf.row[places[min(i + AHEAD // 2, len(places) - 1)]]
+        prefetch(model.contacts, soon.source)
+        prefetch(model.contacts, soon.target)
+        prefetch(model.people, soon.target)
+        drop(model, take_out(model, places[i]), t, kinds.EXPIRED)
 
 
 @holds_gil
-def bring_near(plane: Any, end_ns: int) -> None:
+def bring_near(model: Any, end_ns: int) -> None:
     """Move the session changes that are due by `end_ns` from the list LATER to the list SOON."""
-    sessions = plane.sessions
+    sessions = model.sessions
     kept = 0
     later = sessions.due[state.LATER]
     for i in range(sessions.size[state.LATER]):

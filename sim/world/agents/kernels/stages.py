@@ -28,85 +28,85 @@ from sim.world.kernels.slots import rewind
 
 
 @compiled
-def submit(plane: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: int) -> int:
+def submit(model: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: int) -> int:
     """Run the first stages of (t0, t1], and return how many transaction batches closed.
 
     These stages cover what agents send, up to directory queries and transaction batches, which is
     all that the validators wait for. The next four kernels run the rest; they are separate so that
     several processes can compile them at once.
     """
-    rewind(plane.messages)
-    rewind(plane.queries)
-    rewind(plane.batches)
+    rewind(model.messages)
+    rewind(model.queries)
+    rewind(model.batches)
     if t0 % SECOND_NS == 0:
-        rewind(plane.shelf)
-    offer_pass(plane, cell, t0, t1)
-    again_pass(plane, t0, t1)
-    gateway_pass(plane, t0, t1)
-    return int(collect(plane, open_batches, closed, t0, t1))
+        rewind(model.shelf)
+    offer_pass(model, cell, t0, t1)
+    again_pass(model, t0, t1)
+    gateway_pass(model, t0, t1)
+    return int(collect(model, open_batches, closed, t0, t1))
 
 
 @compiled
-def answer_queries(plane: Any, t0: int, t1: int) -> None:
+def answer_queries(model: Any, t0: int, t1: int) -> None:
     """Run the stages in which the directory's queries are answered or fail."""
-    shard_pass(plane, t0, t1)
-    fail_pass(plane, t0, t1)
+    shard_pass(model, t0, t1)
+    fail_pass(model, t0, t1)
 
 
 @compiled
-def carry(plane: Any, t0: int, t1: int) -> None:
+def carry(model: Any, t0: int, t1: int) -> None:
     """Run the stages that batch messages and send them to other gateways."""
-    locate_pass(plane, t0, t1)
+    locate_pass(model, t0, t1)
 
 
 @compiled
-def carry_on(plane: Any, t0: int, t1: int) -> None:
+def carry_on(model: Any, t0: int, t1: int) -> None:
     """Run the stages of relays. Only a model that has relays needs this kernel."""
-    entry_pass(plane, t0, t1)
-    relay_pass(plane, t0, t1)
+    entry_pass(model, t0, t1)
+    relay_pass(model, t0, t1)
 
 
 @compiled
-def deliver(plane: Any, t0: int, t1: int) -> None:
+def deliver(model: Any, t0: int, t1: int) -> None:
     """Run the last stages: delivery, sessions and retries."""
-    arrival_pass(plane, t0, t1)
-    session_pass(plane, t0, t1)
-    settle_pass(plane, t0, t1)
+    arrival_pass(model, t0, t1)
+    session_pass(model, t0, t1)
+    settle_pass(model, t0, t1)
 
 
 @inner
-def session_pass(plane: Any, t0: int, t1: int) -> None:
+def session_pass(model: Any, t0: int, t1: int) -> None:
     """Start and end the sessions that change by `t1`, and handle the agents that return."""
-    count = take_due(plane.sessions, state.SOON, t0, t1, plane.keys)
+    count = take_due(model.sessions, state.SOON, t0, t1, model.keys)
     for i in range(count):
-        index = plane.keys[i] & SLOT
-        t = t0 + (plane.keys[i] >> TIME_SHIFT)
-        agent = plane.people[index]
+        index = model.keys[i] & SLOT
+        t = t0 + (model.keys[i] >> TIME_SHIFT)
+        agent = model.people[index]
         online = 1 - (agent.session & 1)
         number = int(agent.toggles)
         agent.toggles = number + 1
-        plane.online[plane.contacts[index].region] += 2 * online - 1
-        if plane.session_tables.shape[1] == 1:
+        model.online[model.contacts[index].region] += 2 * online - 1
+        if model.session_tables.shape[1] == 1:
             until = ALWAYS_NS
         else:
-            bits = mix64(plane.draw[0].session, index, number)
-            until = t + max(GRID_NS, interpolate64(plane.session_tables[online], bits) * 1000)
+            bits = mix64(model.draw[0].session, index, number)
+            until = t + max(GRID_NS, interpolate64(model.session_tables[online], bits) * 1000)
         agent.session = (until << 1) | online
-        if until <= plane.horizon_ns[0]:
+        if until <= model.horizon_ns[0]:
             soon = (until - 1) // SECOND_NS <= t0 // SECOND_NS
-            schedule(plane.sessions, state.SOON if soon else state.LATER, until, index, 0, 0)
+            schedule(model.sessions, state.SOON if soon else state.LATER, until, index, 0, 0)
         if online:
-            returned(plane, index, t, number + 1)
+            returned(model, index, t, number + 1)
 
 
 @inner
-def returned(plane: Any, index: int, t: int, number: int) -> None:
+def returned(model: Any, index: int, t: int, number: int) -> None:
     """Release what is stored for an agent that came back at `t`, and renew its lease."""
-    constants = plane.constants[0]
-    release(plane, index, t)
+    constants = model.constants[0]
+    release(model, index, t)
     if constants.renew_within_ns > 0:
-        bits = mix64(plane.draw[0].return_, index, number)
+        bits = mix64(model.draw[0].return_, index, number)
         due = t + GRID_NS + modulo64(bits, constants.renew_within_ns)
         ident = kinds.RETURN_ID_BIT | (index << 24) | number
-        slot = new_message(plane, ident, kinds.RENEWAL, index, -1, constants.renew_bytes, due)
-        schedule(plane.pending, state.RETURNS, due, slot, 0, 0)
+        slot = new_message(model, ident, kinds.RENEWAL, index, -1, constants.renew_bytes, due)
+        schedule(model.pending, state.RETURNS, due, slot, 0, 0)

@@ -98,11 +98,11 @@ def take_latencies(histogram: Any, places: Any, second: int, regions: int, rows:
 
 
 @compiled
-def count_connected(plane: Any) -> None:
+def count_connected(model: Any) -> None:
     """Count the online agents of each gateway. An agent whose home is down uses its secondary."""
-    connected = plane.counts.machines[:, CONNECTED]
-    contacts = plane.contacts
-    down = plane.down
+    connected = model.counts.machines[:, CONNECTED]
+    contacts = model.contacts
+    down = model.down
     # Neighbours mostly share their gateway, so a register sums each run of them.
     current = online = 0
     for agent in range(len(contacts)):
@@ -113,7 +113,7 @@ def count_connected(plane: Any) -> None:
             current = int(gateway)
             online = 0
         if contact.marks & UNSURE:
-            online += plane.people[agent].session & 1
+            online += model.people[agent].session & 1
         else:
             online += int(contact.marks & ONLINE)
     connected[current] += online
@@ -140,14 +140,14 @@ def list_failed(
 
 
 @compiled
-def count_running(plane: Any, sums: Any, in_flight: Any) -> None:
+def count_running(model: Any, sums: Any, in_flight: Any) -> None:
     """Add the current second's counts to `sums[kind, column]`, and count messages in flight.
 
     A request is in flight if it has a row, has been offered, and has had no outcome.
     """
-    traffic = plane.counts.traffic
-    messages = plane.messages
-    pending = plane.pending
+    traffic = model.counts.traffic
+    messages = model.messages
+    pending = model.pending
     ways = traffic.shape[1] // len(sums)
     for column in range(len(traffic)):
         for kind in range(len(sums)):
@@ -159,14 +159,14 @@ def count_running(plane: Any, sums: Any, in_flight: Any) -> None:
         taken = messages.taken[word]
         while taken:
             slot = word * WORD + trailing_zeros(taken)
-            in_flight[messages.row[slot].kind] += is_counted(plane, slot)
+            in_flight[messages.row[slot].kind] += is_counted(model, slot)
             taken &= taken - np.uint64(1)
     for i in range(pending.size[RETURNS]):
         slot = pending.due[RETURNS, i].slot
-        in_flight[messages.row[slot].kind] -= is_counted(plane, slot)
+        in_flight[messages.row[slot].kind] -= is_counted(model, slot)
 
 
 @inlined
-def is_counted(plane: Any, slot: int) -> bool:
+def is_counted(model: Any, slot: int) -> bool:
     """Return whether a row of the table of messages stands for a request in flight."""
-    return len(plane.shared) == 0 or not plane.shared[slot].is_uncounted
+    return len(model.shared) == 0 or not model.shared[slot].is_uncounted

@@ -68,19 +68,19 @@ def wire_bytes(size: int, signature_bytes: int, ratio_ppm: int) -> int:
 
 
 @noinline
-def entry_of(plane: Any, gateway: int, host: int, attempt: int) -> int:
+def entry_of(model: Any, gateway: int, host: int, attempt: int) -> int:
     """Return the gateway at which a message from `gateway` enters the region of `host`.
 
     Each sending gateway has one keyed choice in each region. Each retry moves on by one gateway,
     and gateways that are known to be down are skipped.
     """
-    region = plane.links.region
+    region = model.links.region
     if region[gateway] == region[host]:
         return host
-    registry = plane.registry
+    registry = model.registry
     near = registry.near[region[host]]
     own = registry.own[region[host]]
-    first = scaled64(mix64(plane.draw[0].entry, gateway, region[host]), own) + attempt
+    first = scaled64(mix64(model.draw[0].entry, gateway, region[host]), own) + attempt
     for turn in range(own):
         entry = near[(first + turn) % own]
         if not registry.known_down[entry]:
@@ -89,27 +89,27 @@ def entry_of(plane: Any, gateway: int, host: int, attempt: int) -> int:
 
 
 @noinline
-def locate_pass(plane: Any, t0: int, t1: int) -> None:
+def locate_pass(model: Any, t0: int, t1: int) -> None:
     """Forward resolved requests: to their own gateway's egress, or in a batch over the uplink."""
-    nodes = len(plane.down)
+    nodes = len(model.down)
     first = 0
-    take_by_station(plane.pending, state.RESOLVED, plane.messages.row, t0, t1, nodes, plane.order)
-    size = resume(plane, 0, t0, t1)
+    take_by_station(model.pending, state.RESOLVED, model.messages.row, t0, t1, nodes, model.order)
+    size = resume(model, 0, t0, t1)
     for node in range(nodes):
-        old = take_open(plane, node, first, size)
+        old = take_open(model, node, first, size)
         first += old
         list_free(
-            plane.batches, plane.order.first[node + 1] - plane.order.first[node], plane.opened[old:]
+            model.batches, model.order.first[node + 1] - model.order.first[node], model.opened[old:]
         )
-        send_off(plane, 0, node, old, locate(plane, node, old, t0), t0, t1)
+        send_off(model, 0, node, old, locate(model, node, old, t0), t0, t1)
 
 
 @noinline
-def locate(plane: Any, node: int, n: int, t0: int) -> int:
+def locate(model: Any, node: int, n: int, t0: int) -> int:
     """Put one gateway's resolved messages into batches; see `put_in_batches` for `n`."""
-    block = plane.block
-    row = plane.messages.row
-    order = plane.order
+    block = model.block
+    row = model.messages.row
+    order = model.order
     for low in range(order.first[node], order.first[node + 1], BLOCK):
         keys = order.keys[low : min(low + BLOCK, order.first[node + 1])]
         count = 0
@@ -125,41 +125,41 @@ def locate(plane: Any, node: int, n: int, t0: int) -> int:
                 block.size_bytes[count] = message.size_bytes
                 count += 1
             else:
-                finish_locally(plane, node, key, t0)
-        if plane.constants[0].relays:
+                finish_locally(model, node, key, t0)
+        if model.constants[0].relays:
             for j in range(count):
-                block.to[j] = entry_of(plane, node, block.to[j], row[block.key[j] & SLOT].attempt)
-        n = put_in_batches(plane, count, t0, n)
+                block.to[j] = entry_of(model, node, block.to[j], row[block.key[j] & SLOT].attempt)
+        n = put_in_batches(model, count, t0, n)
     return n
 
 
 @cold
-def finish_locally(plane: Any, node: int, key: int, t0: int) -> None:
+def finish_locally(model: Any, node: int, key: int, t0: int) -> None:
     """Handle a resolved request that needs no batch: a directory answer, or a failed message."""
     slot = key & SLOT
     t = t0 + (key >> TIME_SHIFT)
     is_found = (key >> NOTE_SHIFT) & NOTES != 0
-    if is_answered_falsely(plane, plane.messages.row[slot], is_found, t):
-        lose(plane, slot, t, kinds.FALSE_ANSWER)
-    elif plane.messages.row[slot].kind != MESSAGE:
-        schedule(plane.pending, state.EGRESS, t, slot, node, 0)
+    if is_answered_falsely(model, model.messages.row[slot], is_found, t):
+        lose(model, slot, t, kinds.FALSE_ANSWER)
+    elif model.messages.row[slot].kind != MESSAGE:
+        schedule(model.pending, state.EGRESS, t, slot, node, 0)
     elif not is_found:
-        lose(plane, slot, t, kinds.UNKNOWN_TARGET)
+        lose(model, slot, t, kinds.UNKNOWN_TARGET)
     else:
         # The answer is stale: it names this gateway, which knows that the agent has moved.
-        lose(plane, slot, t, kinds.MOVED)
+        lose(model, slot, t, kinds.MOVED)
 
 
 @noinline
-def put_in_batches(plane: Any, count: int, t0: int, n: int) -> int:
+def put_in_batches(model: Any, count: int, t0: int, n: int) -> int:
     """Add the chunk's messages to the current gateway's batches, opening and closing as needed.
 
-    `plane.opened` lists `n` batches followed by free slots, and the new number of batches is
+    `model.opened` lists `n` batches followed by free slots, and the new number of batches is
     returned. About every second message opens a batch, so that decision is made without a branch.
     """
-    block = plane.block
-    constants = plane.constants[0]
-    kind = plane.kinds[MESSAGE]
+    block = model.block
+    constants = model.constants[0]
+    kind = model.kinds[MESSAGE]
     signature_bytes = kind.signature_bytes
     ratio_ppm = kind.ratio_ppm
     age_ns = constants.batch_age_ns
@@ -171,10 +171,10 @@ def put_in_batches(plane: Any, count: int, t0: int, n: int) -> int:
         t = block.time_ns[j]
         host = block.to[j]
         slot = block.key[j] & SLOT
-        prefetch_near(plane.batches.row, peek(plane.opened, n + NEAR))
-        filling = plane.filling[host]
+        prefetch_near(model.batches.row, peek(model.opened, n + NEAR))
+        filling = model.filling[host]
         fresh = filling.closes_ns < t
-        batch = choose(fresh, plane.opened[n], filling.batch)
+        batch = choose(fresh, model.opened[n], filling.batch)
         place = choose(fresh, 0, filling.count)
         closes_ns = choose(fresh, t + age_ns, filling.closes_ns)
         size = choose(fresh, header_bytes, filling.size_bytes) + block.size_bytes[j]
@@ -182,7 +182,7 @@ def put_in_batches(plane: Any, count: int, t0: int, n: int) -> int:
         filling.batch = batch
         filling.count = place + 1
         filling.size_bytes = size
-        batch_row = plane.batches.row[batch]
+        batch_row = model.batches.row[batch]
         n = n + fresh
         batch_row.arrival_ns = closes_ns
         batch_row.host = host
@@ -194,40 +194,40 @@ def put_in_batches(plane: Any, count: int, t0: int, n: int) -> int:
         if place < state.MEMBERS:
             batch_row.members[place] = slot
         else:
-            plane.messages.row[slot].following = batch_row.others
+            model.messages.row[slot].following = batch_row.others
             batch_row.others = slot
     return n
 
 
 @noinline
-def resume(plane: Any, leg: int, t0: int, t1: int) -> int:
+def resume(model: Any, leg: int, t0: int, t1: int) -> int:
     """Send the message batches of one hop (`leg`) that were on an uplink as the interval began.
 
     The batches that are still open are moved to `order.places`, and their number is returned. They
     are ordered by gateway and then by age, as `send_off` left them.
     """
-    pending = plane.pending
-    keys = plane.keys
+    pending = model.pending
+    keys = model.keys
     stage = state.OPEN + leg * state.LEG
     for i in range(take_due(pending, state.UPLINKED + leg * state.LEG, t0, t1, keys)):
-        depart_all(plane, leg, plane.batches.row[keys[i] & SLOT].gateway, keys[i : i + 1], t0)
+        depart_all(model, leg, model.batches.row[keys[i] & SLOT].gateway, keys[i : i + 1], t0)
     size = pending.size[stage]
     for i in range(size):
-        plane.order.places[i] = pending.due[stage, i].slot
+        model.order.places[i] = pending.due[stage, i].slot
     pending.size[stage] = 0
     return int(size)
 
 
 @noinline
-def take_open(plane: Any, node: int, first: int, size: int) -> int:
+def take_open(model: Any, node: int, first: int, size: int) -> int:
     """Copy a gateway's open batches from the list of `resume` to `opened`; return how many."""
-    row = plane.batches.row
-    places = plane.order.places
+    row = model.batches.row
+    places = model.order.places
     n = 0
     while first + n < size and row[places[first + n]].gateway == node:
         prefetch(row, places[min(first + n + 2 * AHEAD, size - 1)])
-        batch = plane.opened[n] = places[first + n]
-        filling = plane.filling[row[batch].host]
+        batch = model.opened[n] = places[first + n]
+        filling = model.filling[row[batch].host]
         filling.closes_ns = row[batch].arrival_ns
         filling.batch = batch
         filling.count = row[batch].count
@@ -237,23 +237,23 @@ def take_open(plane: Any, node: int, first: int, size: int) -> int:
 
 
 @noinline
-def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int) -> None:
+def send_off(model: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int) -> None:
     """Close a gateway's batches that are full or old enough, and send them over its uplink.
 
     The candidates are the first `n` entries of `opened`, of which the first `old` were opened in
     earlier intervals.
     """
-    pending = plane.pending
-    row = plane.batches.row
-    keys = plane.opened
-    bps = plane.link_bps[state.UP + 2 * leg, node]
+    pending = model.pending
+    row = model.batches.row
+    keys = model.opened
+    bps = model.link_bps[state.UP + 2 * leg, node]
     # A division costs as much as the rest of the loop, and most rates divide NS_BITS evenly.
     whole = NS_BITS // bps if NS_BITS % bps == 0 else 0
     closed = 0
-    take_listed(plane.batches, keys[max(n - 1, 0)], n - old)
+    take_listed(model.batches, keys[max(n - 1, 0)], n - old)
     for batch in keys[old:n]:
         batch_row = row[batch]
-        message = plane.messages.row[batch_row.members[0]]
+        message = model.messages.row[batch_row.members[0]]
         batch_row.ident = message.ident
         batch_row.attempt = message.attempt
         batch_row.gateway = node
@@ -261,7 +261,7 @@ def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
     for batch in keys[:n]:
         batch_row = row[batch]
         t = batch_row.arrival_ns
-        plane.filling[batch_row.host].closes_ns = 0
+        model.filling[batch_row.host].closes_ns = 0
         if t > t1:
             schedule(pending, state.OPEN + leg * state.LEG, t, batch, node, 0)
         else:
@@ -270,29 +270,29 @@ def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
             keys[closed] = ((t - t0) << TIME_SHIFT) | batch
             closed += 1
     order_keys(keys, 0, closed, row)
-    uplink = plane.relay_uplink if leg else plane.uplink
+    uplink = model.relay_uplink if leg else model.uplink
     stage = state.UPLINKED + leg * state.LEG
-    ends = completions(plane, plane.keys, stage, node, t0, t1)
-    down = plane.down[node]
+    ends = completions(model, model.keys, stage, node, t0, t1)
+    down = model.down[node]
     n = serve(uplink.state[node], uplink.free_ns[node], row, keys[:closed], down, ends, 0)
-    lose_refused_batches(plane, kinds.GATEWAY_DOWN if down else kinds.UPLINK_FULL)
-    depart_all(plane, leg, node, plane.keys[:n], t0)
+    lose_refused_batches(model, kinds.GATEWAY_DOWN if down else kinds.UPLINK_FULL)
+    depart_all(model, leg, node, model.keys[:n], t0)
 
 
 @noinline
-def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
+def depart_all(model: Any, leg: int, node: int, keys: Any, t0: int) -> None:
     """Draw loss and delay for batches that have left a gateway's uplink, and schedule arrivals."""
-    row = plane.batches.row
-    block = plane.block
-    constants = plane.constants[0]
-    draws = plane.draw[0]
-    up_bps = plane.link_bps[state.UP + 2 * leg, node]
-    down_bps = plane.link_bps[state.DOWN + 2 * leg]
-    counts = plane.counts.batches[leg, plane.links.region[node]]
-    region = plane.links.region
-    is_paced = len(plane.links.flow_bps) > 0
+    row = model.batches.row
+    block = model.block
+    constants = model.constants[0]
+    draws = model.draw[0]
+    up_bps = model.link_bps[state.UP + 2 * leg, node]
+    down_bps = model.link_bps[state.DOWN + 2 * leg]
+    counts = model.counts.batches[leg, model.links.region[node]]
+    region = model.links.region
+    is_paced = len(model.links.flow_bps) > 0
     for key in keys[: len(keys) if constants.metered else 0]:
-        book_through(plane.use, state.UP, node, row[key & SLOT], t0 + (key >> TIME_SHIFT), t0)
+        book_through(model.use, state.UP, node, row[key & SLOT], t0 + (key >> TIME_SHIFT), t0)
     for low in range(0, len(keys), BLOCK):
         count = min(BLOCK, len(keys) - low)
         sent_bytes = np.int64(0)
@@ -301,7 +301,7 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
             block.slot[j] = key & SLOT
             block.time_ns[j] = t0 + (key >> TIME_SHIFT)
         if is_paced:
-            pace(plane, leg, node, count)
+            pace(model, leg, node, count)
         for j in range(count):
             batch_row = row[block.slot[j]]
             enter(block, j, batch_row)
@@ -314,107 +314,107 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
             bps = down_bps[batch_row.host]
             if bps != up_bps:
                 batch_row.work_ns = wire_ns(bps, np.int64(batch_row.size_bytes))
-        plane.counts.sent_bytes[node] += sent_bytes
-        plane.counts.machines[node, SENT_BYTES] += sent_bytes
+        model.counts.sent_bytes[node] += sent_bytes
+        model.counts.machines[node, SENT_BYTES] += sent_bytes
         loss = draws.relay_loss if leg else draws.transit_loss
         jitter = draws.relay_delay if leg else draws.transit_delay
-        sent = over_links(plane.links, block, node, count, loss, jitter)
+        sent = over_links(model.links, block, node, count, loss, jitter)
         for j in range(sent if is_paced else 0):
             block.delay[j] += row[block.slot[j]].arrival_ns - block.time_ns[j]
-        schedule_all(plane.pending, state.WIRE + leg * state.LEG, block, sent, 0)
+        schedule_all(model.pending, state.WIRE + leg * state.LEG, block, sent, 0)
         for j in range(sent, count):
             reason = kinds.LINK_BLOCKED if block.delay[j] == state.BLOCKED else kinds.LINK_LOSS
-            lose_batch(plane, block.slot[j], block.time_ns[j], reason)
+            lose_batch(model, block.slot[j], block.time_ns[j], reason)
 
 
 @cold
-def pace(plane: Any, leg: int, node: int, count: int) -> None:
+def pace(model: Any, leg: int, node: int, count: int) -> None:
     """Set `arrival_ns` of the chunk's batches to the time at which each has passed its flow."""
-    block = plane.block
+    block = model.block
     for j in range(count):
-        batch_row = plane.batches.row[block.slot[j]]
+        batch_row = model.batches.row[block.slot[j]]
         span = (block.time_ns[j] - batch_row.work_ns, block.time_ns[j])
         ends = (node, np.int64(batch_row.host))
         size = np.int64(batch_row.size_bytes)
-        batch_row.arrival_ns = paced_ns(plane.links, leg, ends, size, span)
+        batch_row.arrival_ns = paced_ns(model.links, leg, ends, size, span)
 
 
 @noinline
-def over_downlink(plane: Any, leg: int, node: int, t0: int, t1: int) -> int:
-    """Pass the batches of messages that `plane.order` lists through the downlink of `node`.
+def over_downlink(model: Any, leg: int, node: int, t0: int, t1: int) -> int:
+    """Pass the batches of messages that `model.order` lists through the downlink of `node`.
 
     `leg` is 0 for a batch's first hop between gateways, and 1 if an entry gateway forwarded it.
 
-    The event keys of the batches that finish by `t1` are written to `plane.opened` in time order.
+    The event keys of the batches that finish by `t1` are written to `model.opened` in time order.
     Return their number.
     """
-    row = plane.batches.row
-    down = plane.down[node]
+    row = model.batches.row
+    down = model.down[node]
     stage = state.DOWNLINKED + leg * state.LEG
-    jobs = plane.order.keys[due_at(plane.order, node)]
+    jobs = model.order.keys[due_at(model.order, node)]
     for key in jobs[:NEAR]:
         prefetch_near(row, key & SLOT)
-    ends = completions(plane, plane.opened, stage, node, t0, t1)
-    n = receive(plane, leg, node, jobs, ends)
-    lose_refused_batches(plane, kinds.GATEWAY_DOWN if down else kinds.DOWNLINK_FULL)
-    if plane.constants[0].metered:
+    ends = completions(model, model.opened, stage, node, t0, t1)
+    n = receive(model, leg, node, jobs, ends)
+    lose_refused_batches(model, kinds.GATEWAY_DOWN if down else kinds.DOWNLINK_FULL)
+    if model.constants[0].metered:
         for j in range(n):
-            t = t0 + (plane.opened[j] >> TIME_SHIFT)
-            book_through(plane.use, state.DOWN, node, row[plane.opened[j] & SLOT], t, t0)
+            t = t0 + (model.opened[j] >> TIME_SHIFT)
+            book_through(model.use, state.DOWN, node, row[model.opened[j] & SLOT], t, t0)
     return int(n)
 
 
 @noinline
-def unpack_carried_over(plane: Any, leg: int, t0: int, t1: int) -> None:
+def unpack_carried_over(model: Any, leg: int, t0: int, t1: int) -> None:
     """Unpack the batches that were on a downlink when the interval began and finish in it."""
-    n = take_due(plane.pending, state.DOWNLINKED + leg * state.LEG, t0, t1, plane.keys)
+    n = take_due(model.pending, state.DOWNLINKED + leg * state.LEG, t0, t1, model.keys)
     for j in range(n):
-        batch = plane.keys[j] & SLOT
-        t = t0 + (plane.keys[j] >> TIME_SHIFT)
-        if plane.constants[0].metered:
-            batch_row = plane.batches.row[batch]
-            book_through(plane.use, state.DOWN, batch_row.host, batch_row, t, t0)
-        unpack(plane, batch, t)
+        batch = model.keys[j] & SLOT
+        t = t0 + (model.keys[j] >> TIME_SHIFT)
+        if model.constants[0].metered:
+            batch_row = model.batches.row[batch]
+            book_through(model.use, state.DOWN, batch_row.host, batch_row, t, t0)
+        unpack(model, batch, t)
 
 
 @noinline
-def entry_pass(plane: Any, t0: int, t1: int) -> None:
+def entry_pass(model: Any, t0: int, t1: int) -> None:
     """Take message batches over the entry gateways' downlinks (the first hop), and unpack them."""
-    nodes = len(plane.down)
-    take_by_station(plane.pending, state.WIRE, plane.batches.row, t0, t1, nodes, plane.order)
-    unpack_carried_over(plane, 0, t0, t1)
+    nodes = len(model.down)
+    take_by_station(model.pending, state.WIRE, model.batches.row, t0, t1, nodes, model.order)
+    unpack_carried_over(model, 0, t0, t1)
     for node in range(nodes):
-        n = over_downlink(plane, 0, node, t0, t1)
+        n = over_downlink(model, 0, node, t0, t1)
         for j in range(n):
-            ask_far(plane.batches.row, plane.order, plane.order.first[node] + j)
-            unpack(plane, plane.opened[j] & SLOT, t0 + (plane.opened[j] >> TIME_SHIFT))
+            ask_far(model.batches.row, model.order, model.order.first[node] + j)
+            unpack(model, model.opened[j] & SLOT, t0 + (model.opened[j] >> TIME_SHIFT))
 
 
 @noinline
-def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
+def unpack_all(model: Any, node: int, n: int, keys: Any) -> int:
     """Unpack the first `n` batches of `opened`, which have reached their last gateway.
 
     Their messages are merged by time with the node's other arrivals in `carried`, and written to
     `keys`. Returns the number of keys.
     """
-    rows = plane.messages.row
-    others = plane.carried.keys[due_at(plane.carried, node)]
+    rows = model.messages.row
+    others = model.carried.keys[due_at(model.carried, node)]
     arrived = other = 0
     received_bytes = np.int64(0)
     for j in range(n):
-        batch_row = plane.batches.row[plane.opened[j] & SLOT]
+        batch_row = model.batches.row[model.opened[j] & SLOT]
         second_line = choose(batch_row.count > state.FIRST_MEMBERS, state.FIRST_MEMBERS, 0)
         prefetch_near(batch_row.members, second_line)
         received_bytes += batch_row.size_bytes
-    plane.counts.machines[node, RECEIVED_BYTES] += received_bytes
+    model.counts.machines[node, RECEIVED_BYTES] += received_bytes
     for j in range(n):
-        ask_far(plane.batches.row, plane.order, plane.order.first[node] + j)
-        key = plane.opened[j]
+        ask_far(model.batches.row, model.order, model.order.first[node] + j)
+        key = model.opened[j]
         while other < len(others) and others[other] < key:
             keys[arrived] = others[other]
             arrived += 1
             other += 1
-        batch_row = plane.batches.row[key & SLOT]
+        batch_row = model.batches.row[key & SLOT]
         at = key & ~KEY_END
         count = int(batch_row.count)
         # Always copy as many members as most batches have, to avoid a branch.
@@ -423,7 +423,7 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
         if count > state.FIRST_MEMBERS:
             list_members(rows, batch_row, keys[arrived:], at)
         arrived += count
-    give_back_all(plane.batches, plane.opened[:n])
+    give_back_all(model.batches, model.opened[:n])
     for key in others[other:]:
         keys[arrived] = key
         arrived += 1
@@ -442,45 +442,45 @@ def list_members(rows: Any, batch_row: Any, keys: Any, at: int) -> None:
 
 
 @noinline
-def unpack(plane: Any, batch: int, t: int) -> None:
+def unpack(model: Any, batch: int, t: int) -> None:
     """Schedule a batch's messages at its host's egress, or at its relay workers if they go on."""
-    batch_row = plane.batches.row[batch]
-    rows = plane.messages.row
-    relays = plane.constants[0].relays and batch_row.leg == 0
-    plane.counts.machines[batch_row.host, RECEIVED_BYTES] += batch_row.size_bytes
-    list_members(rows, batch_row, plane.members, 0)
-    for slot in plane.members[: batch_row.count]:
+    batch_row = model.batches.row[batch]
+    rows = model.messages.row
+    relays = model.constants[0].relays and batch_row.leg == 0
+    model.counts.machines[batch_row.host, RECEIVED_BYTES] += batch_row.size_bytes
+    list_members(rows, batch_row, model.members, 0)
+    for slot in model.members[: batch_row.count]:
         onward = relays and gateway_of(rows[slot]) != batch_row.host
         stage = state.RELAYING if onward else state.EGRESS
-        schedule(plane.pending, stage, t, slot, batch_row.host, 0)
-    give_back(plane.batches, batch)
+        schedule(model.pending, stage, t, slot, batch_row.host, 0)
+    give_back(model.batches, batch)
 
 
 @noinline
-def relay_pass(plane: Any, t0: int, t1: int) -> None:
+def relay_pass(model: Any, t0: int, t1: int) -> None:
     """Serve messages at the entry gateways' workers, and batch them for the second hop."""
-    constants = plane.constants[0]
-    pending = plane.pending
-    row = plane.messages.row
-    nodes = len(plane.down)
-    block = plane.block
-    keys = plane.keys
+    constants = model.constants[0]
+    pending = model.pending
+    row = model.messages.row
+    nodes = len(model.down)
+    block = model.block
+    keys = model.keys
     first = 0
-    take_by_station(pending, state.RELAYING, row, t0, t1, nodes, plane.order)
-    take_by_station(pending, state.RELAYED, row, t0, t1, nodes, plane.carried)
-    size = resume(plane, 1, t0, t1)
+    take_by_station(pending, state.RELAYING, row, t0, t1, nodes, model.order)
+    take_by_station(pending, state.RELAYED, row, t0, t1, nodes, model.carried)
+    size = resume(model, 1, t0, t1)
     for node in range(nodes):
-        jobs = plane.order.keys[due_at(plane.order, node)]
-        down = plane.down[node]
-        n = copy_due(plane.carried, node, keys)
+        jobs = model.order.keys[due_at(model.order, node)]
+        down = model.down[node]
+        n = copy_due(model.carried, node, keys)
         set_service_times(row, jobs, constants.relay_work_ns, constants.relay_per_kib_ns)
-        ends = completions(plane, keys, state.RELAYED, node, t0, t1)
-        n = serve(plane.relay.state[node], plane.relay.free_ns[node], row, jobs, down, ends, n)
-        lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.RELAY_FULL)
+        ends = completions(model, keys, state.RELAYED, node, t0, t1)
+        n = serve(model.relay.state[node], model.relay.free_ns[node], row, jobs, down, ends, n)
+        lose_refused(model, kinds.GATEWAY_DOWN if down else kinds.RELAY_FULL)
         order_keys(keys, 0, n, row)
-        batches = old = take_open(plane, node, first, size)
+        batches = old = take_open(model, node, first, size)
         first += old
-        list_free(plane.batches, n, plane.opened[old:])
+        list_free(model.batches, n, model.opened[old:])
         for low in range(0, n, BLOCK):
             count = min(BLOCK, n - low)
             for j in range(count):
@@ -488,24 +488,24 @@ def relay_pass(plane: Any, t0: int, t1: int) -> None:
                 block.key[j] = keys[low + j]
                 block.to[j] = gateway_of(message)
                 block.size_bytes[j] = message.size_bytes
-            batches = put_in_batches(plane, count, t0, batches)
-        send_off(plane, 1, node, old, batches, t0, t1)
+            batches = put_in_batches(model, count, t0, batches)
+        send_off(model, 1, node, old, batches, t0, t1)
 
 
 @noinline
-def lose_refused_batches(plane: Any, reason: int) -> None:
+def lose_refused_batches(model: Any, reason: int) -> None:
     """Lose the batches that a link has refused."""
-    pending = plane.pending
+    pending = model.pending
     for event in pending.due[state.REFUSED, : pending.size[state.REFUSED]]:
-        lose_batch(plane, event.slot, event.time_ns, reason)
+        lose_batch(model, event.slot, event.time_ns, reason)
     pending.size[state.REFUSED] = 0
 
 
 @cold
-def lose_batch(plane: Any, batch: int, t: int, reason: int) -> None:
+def lose_batch(model: Any, batch: int, t: int, reason: int) -> None:
     """Lose all messages of a batch."""
-    batch_row = plane.batches.row[batch]
-    list_members(plane.messages.row, batch_row, plane.members, 0)
-    for slot in plane.members[: batch_row.count]:
-        lose(plane, slot, t, reason)
-    give_back(plane.batches, batch)
+    batch_row = model.batches.row[batch]
+    list_members(model.messages.row, batch_row, model.members, 0)
+    for slot in model.members[: batch_row.count]:
+        lose(model, slot, t, reason)
+    give_back(model.batches, batch)

@@ -87,15 +87,15 @@ def paced_ns(links: Any, lane: int, ends: tuple[int, int], size: int, span: tupl
 
 
 @inlined
-def count_unqueued(plane: Any, source: int, target: int, size: int, passes: bool) -> None:
+def count_unqueued(model: Any, source: int, target: int, size: int, passes: bool) -> None:
     """Count bytes of the directory, which wait in no lane, on the links of two nodes.
 
     `passes` says whether the link between the nodes delivers them.
     """
     if source != target:
-        plane.counts.machines[source, SENT_BYTES] += size
-        if passes and not plane.down[target]:
-            plane.counts.machines[target, RECEIVED_BYTES] += size
+        model.counts.machines[source, SENT_BYTES] += size
+        if passes and not model.down[target]:
+            model.counts.machines[target, RECEIVED_BYTES] += size
 
 
 @inlined
@@ -180,10 +180,10 @@ def over_links(links: Any, block: Any, source: int, count: int, loss: Any, delay
 
 
 @noinline
-def over_last_miles(plane: Any, count: int, loss: Any, delay: Any) -> int:
+def over_last_miles(model: Any, count: int, loss: Any, delay: Any) -> int:
     """Draw loss and delay on access links. Return how many messages arrive; lost ones go last."""
-    block = plane.block
-    access = plane.access
+    block = model.block
+    access = model.access
     least = draw(block, count, loss, delay)
     lost = False
     delay_all(block, count, access.timing, 0, block.access)

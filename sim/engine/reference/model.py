@@ -1,7 +1,7 @@
 """The reference agent model, with one SimPy process per message: slow, but written to be read.
 
 It implements `sim/engine/reference/README.md` a second time, with the interface of
-`sim.world.agents.plane.AgentPlane`. The two share their parameters, workload, population and keyed
+`sim.world.agents.model.AgentModel`. The two share their parameters, workload, population and keyed
 draws, but none of the code that simulates them.
 """
 
@@ -66,7 +66,7 @@ from sim.world.agents.changes import (
 )
 from sim.world.agents.draws import below, jittered, scaled
 from sim.world.agents.kinds import GRID_NS, MESSAGE
-from sim.world.agents.parameters import PlaneParameters, Traffic, Workers, work_ns
+from sim.world.agents.parameters import AgentParameters, Traffic, Workers, work_ns
 from sim.world.agents.population import affine, draw_population
 from sim.world.agents.settings import QUOTA_BUCKETS, AgentQuota, ClosedLoop, TransactionBudget
 from sim.world.agents.state import flow_limits
@@ -90,9 +90,9 @@ def _asks_secondary(m: Message) -> bool:
 
 
 class Reference:
-    """Simulates agents message by message, with the interface and results of `AgentPlane`."""
+    """Simulates agents message by message, with the interface and results of `AgentModel`."""
 
-    def __init__(self, parameters: PlaneParameters, network: NetworkTables, chance: Chance) -> None:
+    def __init__(self, parameters: AgentParameters, network: NetworkTables, chance: Chance) -> None:
         self.p = parameters
         self.env = Clock()
         self.network = network

@@ -1,7 +1,6 @@
 """Apply the effects of faults on gateways, links and agents to the agent model.
 
-The code calls the agent model the plane. A gateway is the validator through which an agent sends
-and receives.
+A gateway is the validator through which an agent sends and receives.
 """
 
 from __future__ import annotations
@@ -20,14 +19,14 @@ if TYPE_CHECKING:
     from sim.engine.agents.over_graph import GatewayPaths
     from sim.engine.events.loop import Loop
     from sim.engine.machines.lending import Lending
-    from sim.world.agents.plane import AgentPlane
+    from sim.world.agents.model import AgentModel
 
 
-class PlaneFaults:
+class AgentModelFaults:
     """Applies faults to the agent model. `now_ns` is always the event loop's current time."""
 
-    def __init__(self, plane: AgentPlane, links: LinkRules, sites: Sequence[str]) -> None:
-        self._plane = plane
+    def __init__(self, agent_model: AgentModel, links: LinkRules, sites: Sequence[str]) -> None:
+        self._agent_model = agent_model
         self._links = links
         self._sites = sites
         self.attackers_rules: list[LinkRule] = []
@@ -55,8 +54,8 @@ class PlaneFaults:
 
     def apply(self, change: Change, now_ns: int) -> None:
         """Advance the agent model to now, and then apply a change."""
-        self._plane.advance(now_ns)
-        self._plane.apply(change)
+        self._agent_model.advance(now_ns)
+        self._agent_model.apply(change)
         if self.paths is not None and isinstance(change, NodeDown | NodeUp):
             self.rules_changed(now_ns)
 
@@ -70,7 +69,7 @@ class PlaneFaults:
         A link goes straight from its old state to its new one. If it were open for an instant in
         between, the registry would send the copies that a partition holds back.
         """
-        self._plane.advance(now_ns)
+        self._agent_model.advance(now_ns)
         rules = [*self._links.in_force(now_ns), *self.attackers_rules]
         if self.paths is None:
             changes = link_effects(rules, self._sites)
@@ -78,7 +77,9 @@ class PlaneFaults:
             changes = self.paths.changes(rules)
         for sources, effects in changes:
             for effect, targets in effects.items():
-                self._plane.apply(LinkChange(sources=sources, targets=targets, **effect._asdict()))
+                self._agent_model.apply(
+                    LinkChange(sources=sources, targets=targets, **effect._asdict())
+                )
 
     def changes(self, duration_ns: int) -> list[int]:
         """Return the times within the run at which a rule comes into force or lapses."""

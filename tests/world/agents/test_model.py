@@ -20,7 +20,7 @@ from sim.world.agents import changes, kinds
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
 from sim.world.agents.kernels.outcomes import bucket64
-from sim.world.agents.plane import AgentPlane
+from sim.world.agents.model import AgentModel
 from sim.world.agents.population import AGENT_ROW, CONTACT_ROW
 from sim.world.agents.tables import BUCKETS, Drained, capped_bucket
 from sim.world.chance import Chance
@@ -29,8 +29,8 @@ from tests.world.agents.cases import MS, PPM, SECOND, Case, basic, fixed_cases, 
 from tests.world.agents.scripts import rows, run_script
 
 
-def plane(seed: int = 3, **changed: Any) -> AgentPlane:
-    return AgentPlane(basic(**changed), network(2), Chance(seed, 0))
+def model(seed: int = 3, **changed: Any) -> AgentModel:
+    return AgentModel(basic(**changed), network(2), Chance(seed, 0))
 
 
 def transactions(arrivals: Any) -> tuple[p.Traffic, ...]:
@@ -38,10 +38,10 @@ def transactions(arrivals: Any) -> tuple[p.Traffic, ...]:
     return (p.Traffic(kind=kind, arrivals=arrivals, size_bytes=5_120, signature_bytes=4_627),)
 
 
-def many_small_batches(retain_ns: int) -> AgentPlane:
+def many_small_batches(retain_ns: int) -> AgentModel:
     batch = s.Batch(count=1, size_bytes=10**6, age_ns=MS)
     small = replace(basic().dissemination, retain_ns=retain_ns, batch=batch)
-    return plane(
+    return model(
         traffic=transactions(s.Poisson(kind="poisson", rate_nhz=30 * 10**9)), dissemination=small
     )
 
@@ -55,7 +55,7 @@ def digest(drained: Drained) -> str:
 
 
 def test_ranges_are_handed_out_once_in_order_and_without_gaps() -> None:
-    source = plane()
+    source = model()
     following = dict.fromkeys(range(5), 0)
     for now in range(50 * MS, 2 * SECOND, 50 * MS):
         source.advance(now)
@@ -67,7 +67,7 @@ def test_ranges_are_handed_out_once_in_order_and_without_gaps() -> None:
 
 
 def test_a_second_commit_is_refused_and_counts_nothing() -> None:
-    source = plane()
+    source = model()
     source.advance(SECOND)
     refs = source.new_refs(0, SECOND)
     assert refs
@@ -81,7 +81,7 @@ def test_a_second_commit_is_refused_and_counts_nothing() -> None:
 
 def test_who_comes_back_from_a_crash_is_handed_again_what_is_not_committed() -> None:
     """Its pool is gone: after a crash of all validators nobody else would propose it."""
-    source = plane()
+    source = model()
     source.advance(SECOND)
     first = source.new_refs(4, SECOND)
     assert len(first) > 10
@@ -96,7 +96,7 @@ def test_who_comes_back_from_a_crash_is_handed_again_what_is_not_committed() -> 
 
 def test_the_next_second_leaves_the_samples_of_the_last_alone() -> None:
     """Also a single one, whose row and column are the same memory."""
-    source = plane(sample_ppm=4_000)
+    source = model(sample_ppm=4_000)
     found: list[list[int]] = []
     for second in range(1, 20):
         source.advance(second * SECOND)
@@ -107,7 +107,7 @@ def test_the_next_second_leaves_the_samples_of_the_last_alone() -> None:
 
 
 def test_references_that_never_were_are_refused() -> None:
-    source = plane()
+    source = model()
     source.advance(SECOND)
     (ref, *_) = source.new_refs(0, SECOND)
     with pytest.raises(ValueError, match="no batch of this run"):
@@ -160,7 +160,7 @@ def test_a_batch_that_never_commits_keeps_no_other_in_memory() -> None:
 
 def test_a_closed_loop_has_one_transaction_under_way_an_agent() -> None:
     loop = s.ClosedLoop(kind="closed_loop", think_ns=150 * MS, share_ppm=500_000)
-    source = plane(traffic=transactions(loop))
+    source = model(traffic=transactions(loop))
     for now in range(100 * MS, 3 * SECOND, 100 * MS):
         source.advance(now)
         assert source.counters().in_flight[kinds.TRANSACTION] <= 20
@@ -170,7 +170,7 @@ def test_a_closed_loop_has_one_transaction_under_way_an_agent() -> None:
 
 
 def test_without_commits_a_closed_loop_stops() -> None:
-    source = plane(traffic=transactions(s.ClosedLoop(kind="closed_loop", think_ns=100 * MS)))
+    source = model(traffic=transactions(s.ClosedLoop(kind="closed_loop", think_ns=100 * MS)))
     source.advance(5 * SECOND)
     counters = source.counters()
     assert counters.offered[kinds.TRANSACTION] == 40
@@ -183,7 +183,7 @@ def test_a_crashed_gateway_drives_its_agents_to_their_second() -> None:
             kind=kinds.LOOKUP_ID, arrivals=s.Poisson(kind="poisson", rate_nhz=10**9), size_bytes=99
         ),
     )
-    source = plane(traffic=only, shards=(1,))
+    source = model(traffic=only, shards=(1,))
     source.advance(SECOND)
     source.apply(changes.NodeDown(0))
     source.advance(4 * SECOND)
@@ -203,7 +203,7 @@ def test_a_message_to_an_offline_agent_waits_for_its_return() -> None:
             kind=kinds.MESSAGE, arrivals=s.Poisson(kind="poisson", rate_nhz=10**9), size_bytes=99
         ),
     )
-    source = plane(traffic=only, store=s.Store(messages_per_agent=10**6))
+    source = model(traffic=only, store=s.Store(messages_per_agent=10**6))
     source.apply(changes.Disconnect(share_ppm=PPM // 2, back_ns=2 * SECOND, spread_ns=SECOND // 2))
     source.advance(2 * SECOND)
     stored = source.counters().stored[kinds.MESSAGE]
@@ -219,7 +219,7 @@ def test_a_message_to_an_offline_agent_waits_for_its_return() -> None:
 def test_unregistered_agents_are_refused_until_their_registration_is_in_force() -> None:
     half = replace(basic().directory, registered_ppm=0)
     traffic = tuple(t for t in basic().traffic if t.kind in (kinds.MESSAGE, kinds.REGISTRATION))
-    source = plane(traffic=traffic, directory=half)
+    source = model(traffic=traffic, directory=half)
     source.advance(SECOND)
     early = source.counters()
     assert early.dropped_by_reason[kinds.NOT_REGISTERED - 1] > 0.8 * early.dropped[kinds.MESSAGE]
@@ -232,7 +232,7 @@ def test_unregistered_agents_are_refused_until_their_registration_is_in_force() 
 def test_tables_know_nothing_of_slices_or_drains() -> None:
     digests = set()
     for step, drains in ((100 * MS, False), (33 * MS, True), (7 * MS + 3, True)):
-        source = plane(seed=9)
+        source = model(seed=9)
         parts: list[Drained] = []
         now = 0
         while now < 2 * SECOND:
@@ -252,7 +252,7 @@ def test_tables_know_nothing_of_slices_or_drains() -> None:
 def test_another_seed_is_another_run() -> None:
     found = []
     for seed in (1, 1, 2):
-        source = plane(seed=seed)
+        source = model(seed=seed)
         source.advance(SECOND)
         found.append(digest(source.drain(final=True)))
     assert found[0] == found[1] != found[2]
@@ -270,7 +270,7 @@ def test_another_seed_is_another_run() -> None:
 def test_other_kernels_answer_as_compiled_ones(how: str, tmp_path: Path) -> None:
     code = (
         "import numpy as np; np.seterr(over='ignore')\n"
-        "from tests.world.agents.test_plane import drilled_digest\n"
+        "from tests.world.agents.test_model import drilled_digest\n"
         "print(drilled_digest())"
     )
     environment = {**os.environ, how: "1", "PYTHONPATH": os.pathsep.join(sys.path)}
@@ -283,7 +283,7 @@ def test_other_kernels_answer_as_compiled_ones(how: str, tmp_path: Path) -> None
 
 
 def drilled_digest() -> str:
-    """Digest of what a busy plane and one with relays say of half a second of trouble."""
+    """Digest of what a busy model and one with relays say of half a second of trouble."""
     return "".join(drilled(fixed_cases()[place]) for place in (2, -1))
 
 
@@ -297,7 +297,7 @@ def drilled(case: Case) -> str:
         (420 * MS, changes.NodeUp(first)),
         (500 * MS, 3),
     )
-    source = AgentPlane(case.parameters, case.network, Chance(case.seed, 0))
+    source = AgentModel(case.parameters, case.network, Chance(case.seed, 0))
     answers = run_script(source, replace(case, script=script, until_ns=600 * MS))
     return digest(source.drain(final=True)) + repr(answers)
 
@@ -313,14 +313,14 @@ def drilled(case: Case) -> str:
         ),
     ],
 )
-def test_impossible_planes_are_refused(changed: dict[str, Any], words: str) -> None:
+def test_impossible_parameters_are_refused(changed: dict[str, Any], words: str) -> None:
     with pytest.raises(ValueError, match=words):
         basic(**changed)
 
 
 def test_a_thread_that_is_seconds_ahead_hands_out_each_second_as_it_ended() -> None:
     def seconds(ahead_ns: int) -> list[Any]:
-        source, told = AgentPlane(bench_parameters(10_000), bench_network(), Chance(1, 0)), []
+        source, told = AgentModel(bench_parameters(10_000), bench_network(), Chance(1, 0)), []
         source.solve_ahead(ahead_ns)
         for now_ns in range(SECOND // 2, 4 * SECOND + 1, SECOND // 2):
             source.advance(now_ns)
@@ -337,7 +337,7 @@ def test_a_thread_that_is_seconds_ahead_hands_out_each_second_as_it_ended() -> N
 
 
 def test_faults_on_what_is_not_there_are_refused() -> None:
-    source = plane()
+    source = model()
     source.advance(SECOND)
     with pytest.raises(ValueError, match="there are 5 nodes"):
         source.apply(changes.NodeDown(5))
@@ -349,26 +349,26 @@ def test_an_agent_costs_less_than_a_hundred_bytes() -> None:
     an_agent = AGENT_ROW.itemsize + CONTACT_ROW.itemsize
     assert an_agent < 100
     small, large = (
-        AgentPlane(bench_parameters(n), bench_network(), Chance(1, 0)).memory_bytes()
+        AgentModel(bench_parameters(n), bench_network(), Chance(1, 0)).memory_bytes()
         for n in (10_000, 110_000)
     )
     assert large - small == 100_000 * an_agent
 
 
 @pytest.mark.benchmark
-def test_plane_figures(capsys: pytest.CaptureFixture[str]) -> None:
+def test_speed_and_memory_of_a_million_agents(capsys: pytest.CaptureFixture[str]) -> None:
     figures = measure(1_000_000, 10)
     assert figures.delivered > 1_400_000
     with capsys.disabled():
-        print(f"\nplane, 1M agents: {figures.delivered_per_cpu_s:,} delivered a CPU-second")
+        print(f"\nagent model, 1M agents: {figures.delivered_per_cpu_s:,} delivered a CPU-second")
         print(
-            f"plane: {figures.plane_bytes / 2**20:.0f} MiB, peak {figures.peak_bytes / 2**20:.0f}"
+            f"model: {figures.model_bytes / 2**20:.0f} MiB, peak {figures.peak_bytes / 2**20:.0f}"
         )
 
 
 @pytest.mark.benchmark
 def test_ten_million_messages_fit_a_gibibyte() -> None:
-    source = AgentPlane(bench_parameters(1_000_000), bench_network(), Chance(1, 0))
+    source = AgentModel(bench_parameters(1_000_000), bench_network(), Chance(1, 0))
     now = 0
     while sum(source.counters().delivered) < 10_000_000:
         now += SECOND // 2
@@ -379,7 +379,7 @@ def test_ten_million_messages_fit_a_gibibyte() -> None:
 
 
 def test_latency_buckets_are_the_recorder_s() -> None:
-    """Kernels, reference and recorder put a latency into one bucket, up to the plane's last."""
+    """Kernels, reference and recorder put a latency into one bucket, up to the model's last."""
     for power in range(46):
         for value in (2**power - 1, 2**power, 2**power + 1, 3 * 2**power // 2):
             expected = min(histogram.bucket_of(value), BUCKETS - 1)

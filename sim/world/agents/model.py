@@ -1,4 +1,4 @@
-"""`AgentPlane`, the interface through which the engine drives the agent model.
+"""`AgentModel`, the interface through which the engine drives the agent model.
 
 It keeps the model's clock, simulates one interval after another, applies faults, and returns table
 rows. `sim/engine/reference/README.md` states the rules that it follows.
@@ -52,7 +52,7 @@ from sim.world.agents.kernels.stages import answer_queries, carry, carry_on, del
 from sim.world.agents.kernels.sums import count_connected
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, NEVER, PPB, TRANSACTION
 from sim.world.agents.outages import Outages
-from sim.world.agents.parameters import Malice, PlaneParameters
+from sim.world.agents.parameters import AgentParameters, Malice
 from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import UNSURE, affine, draw_population
 from sim.world.agents.room import fitted, slice_adds, with_shared, with_step
@@ -62,7 +62,7 @@ from sim.world.agents.state import (
     EXPIRING,
     LATER,
     RETURNS,
-    PlaneState,
+    AgentModelState,
     build_state,
     bytes_of,
 )
@@ -101,14 +101,14 @@ class Totals(NamedTuple):
     over_quota: dict[int, int]
 
 
-class AgentPlane:
+class AgentModel:
     """The agent model: simulates the agents' traffic and exchanges batches with the validators.
 
     `network` has a row for each region of `parameters.placement`. The results do not depend on how
     time is divided among calls of `advance`.
     """
 
-    def __init__(self, parameters: PlaneParameters, network: NetworkTables, chance: Chance) -> None:
+    def __init__(self, parameters: AgentParameters, network: NetworkTables, chance: Chance) -> None:
         self.parameters = parameters
         self._network = network
         self._keys = keys = draws.keys_of(chance)
@@ -831,7 +831,7 @@ class LinkUse:
         self._open = 0
         """The first time step whose usage has not been returned."""
 
-    def take(self, state: PlaneState, now_ns: int) -> I64:
+    def take(self, state: AgentModelState, now_ns: int) -> I64:
         """Return the bits sent in the time step that ends now, as int64[direction, node].
 
         This must be called at every step boundary. Raises ValueError at any other time, or if a
@@ -846,7 +846,7 @@ class LinkUse:
         self._open += 1
         return taken
 
-    def crash(self, state: PlaneState, node: int, now_ns: int) -> None:
+    def crash(self, state: AgentModelState, node: int, now_ns: int) -> None:
         """Keep what a crashing node has sent, and cancel what was booked for later time steps."""
         cell = (now_ns - 1) // GRID_NS
         if cell < self._open:

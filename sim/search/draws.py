@@ -16,7 +16,7 @@ STEP_MS = 50
 """All drawn times are multiples of this step."""
 
 
-class Die:
+class Rng:
     """A stream of random draws. Changing the order of calls changes the scenarios of a seed."""
 
     def __init__(self, stream: np.random.Generator) -> None:

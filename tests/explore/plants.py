@@ -11,7 +11,7 @@ os.environ["CRETO_SIM_COMPILED"] = "0"
 
 import pytest
 
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.counterexample.judging import breach, is_real, shortened
 from sim.search.explore.rounds.network import SmallNetwork
@@ -45,9 +45,9 @@ PLAIN = (
 
 def drawn(network: SmallNetwork, end: float) -> Exploration:
     """Try random schedules until the CPU time `end`, and shorten the first counterexample."""
-    die = Die(Chance(network.seed, 0).stream("explore"))
+    rng = Rng(Chance(network.seed, 0).stream("explore"))
     while time.process_time() < end:
-        schedule = random_schedule(die, network, 10)
+        schedule = random_schedule(rng, network, 10)
         broke = network.play(schedule)[0] or breach(network, schedule)
         if broke and is_real(network, schedule, broke):
             return Exploration(broke=broke, schedule=shortened(network, schedule, broke))

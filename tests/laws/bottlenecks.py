@@ -6,7 +6,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.utilisation import SATURATED_PPM, ClassLoad
 from sim.engine.judging.machine_use import MachineAccount
 from sim.search.capacity.resources import Relief, relief
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.settings.fields import to_plain
 from tests.laws.case import Case
 from tests.laws.draft import Draft
@@ -35,7 +35,7 @@ def _served_after(case: Case, name: str, more: Relief) -> int:
 
 
 @law()
-def relieving_the_named_limit_helps(case: Case, die: Die) -> Claims:
+def relieving_the_named_limit_helps(case: Case, rng: Rng) -> Claims:
     """A run that is saturated on purpose names a limit, and serves more once that is doubled."""
     if case.draft.get("title") != SATURATED or not (before := _served(case)):
         return
@@ -49,7 +49,7 @@ def relieving_the_named_limit_helps(case: Case, die: Die) -> Claims:
 
 
 @law(60)
-def relieving_another_resource_does_not_help(case: Case, die: Die) -> Claims:
+def relieving_another_resource_does_not_help(case: Case, rng: Rng) -> Claims:
     """A saturated run serves about as much after a resource is doubled that is not its limit."""
     if case.draft.get("title") != SATURATED or not (before := _served(case)):
         return
@@ -59,7 +59,7 @@ def relieving_another_resource_does_not_help(case: Case, die: Die) -> Claims:
     idle = [load for load in limits.loads if load.sustained_ppm < SATURATED_PPM]
     reliefs = [_relief(case, load) for load in idle if load.lane != "whole"]
     if others := [each for each in reliefs if each and each.setting != named.setting]:
-        more = die.pick(others[:3])
+        more = rng.pick(others[:3])
         after = _served_after(case, "other_relieved", more)
         words = f"{limits.summary}, but twice the {more.setting} serves {after:,}, not {before:,}"
         yield after < _HELPS * before, words

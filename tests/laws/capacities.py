@@ -9,7 +9,7 @@ from typing import NamedTuple
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.settings.quantities import BANDWIDTH
 from sim.world.network.links import DUPLICATE
 from tests.laws.case import Case
@@ -65,7 +65,7 @@ def _servers(case: Case, station: str, lane: str, node: int) -> int:
 
 
 @law()
-def no_station_works_longer_than_the_run(case: Case, die: Die) -> Claims:
+def no_station_works_longer_than_the_run(case: Case, rng: Rng) -> Claims:
     """A station's servers are busy for at most the time that has passed.
 
     Stations for agents count a whole job when it begins, so the last row may overhang by its jobs.
@@ -84,7 +84,7 @@ def no_station_works_longer_than_the_run(case: Case, die: Die) -> Claims:
 
 
 @law()
-def no_message_is_faster_than_its_lane(case: Case, die: Die) -> Claims:
+def no_message_is_faster_than_its_lane(case: Case, rng: Rng) -> Claims:
     """The consensus messages of each uplink and downlink fit into its lane, one after another."""
     if case.records_whole_paths:
         return  # The rows of a mesh are whole paths, and do not say which links they took.
@@ -103,7 +103,7 @@ def no_message_is_faster_than_its_lane(case: Case, die: Die) -> Claims:
 
 
 @law()
-def no_batches_exceed_their_lane(case: Case, die: Die) -> Claims:
+def no_batches_exceed_their_lane(case: Case, rng: Rng) -> Claims:
     """The validators of a region send and receive no more batches than their lanes carry."""
     seconds, share = case.draft.end_ns / SECOND_NS, _lane_share(case, "batches") * _ROUNDING
     rows = case.table("traffic").filter(lane="batches")
@@ -117,7 +117,7 @@ def no_batches_exceed_their_lane(case: Case, die: Die) -> Claims:
 
 
 @law()
-def no_edge_exceeds_its_bandwidth(case: Case, die: Die) -> Claims:
+def no_edge_exceeds_its_bandwidth(case: Case, rng: Rng) -> Claims:
     """Consensus and clients' batches each cross between regions no faster than the edges allow.
 
     Together they may exceed the edges only in a run that declares an overload.
@@ -145,7 +145,7 @@ def no_edge_exceeds_its_bandwidth(case: Case, die: Die) -> Claims:
 
 
 @law()
-def no_tunnel_exceeds_its_bandwidth(case: Case, die: Die) -> Claims:
+def no_tunnel_exceeds_its_bandwidth(case: Case, rng: Rng) -> Claims:
     """A tunnel delivers at most its bandwidth, apart from the burst that fills its queue."""
     if (tunnels := case.draft.get("clouds.tunnels")) is None:
         return

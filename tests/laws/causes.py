@@ -7,7 +7,7 @@ from collections.abc import Callable
 import polars as pl
 
 from sim.analysis.diagnosis import Incident, diagnose
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from tests.laws.case import Case
 from tests.laws.draft import Draft
 from tests.laws.lawbook import Claims, law
@@ -60,7 +60,7 @@ def _named_incidents(case: Case) -> list[Incident]:
 
 
 @law(20)
-def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
+def removing_the_named_causes_removes_the_stall(case: Case, rng: Rng) -> Claims:
     """Without the faults and attacks that are named for it, a stall or a fork is gone.
 
     A cause can hide another that would have done as much. The named ones must then suffice alone.
@@ -71,7 +71,7 @@ def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
     incidents = [each for each in found if each.is_explained]
     if not incidents:
         return
-    incident = die.pick(incidents)
+    incident = rng.pick(incidents)
     named = [(cause.section, cause.index) for cause in incident.causes]
     cured = case.edited("cured", _without(case.draft, lambda *place: place in named))
     alone = _without(case.draft, lambda *place: place not in named)
@@ -80,11 +80,11 @@ def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
 
 
 @law(12)
-def a_harmless_decoy_is_never_named(case: Case, die: Die) -> Claims:
+def a_harmless_decoy_is_never_named(case: Case, rng: Rng) -> Claims:
     """A fault or an attack that hinders nobody is not named as the cause of a stall beside it."""
     if not _has_incident(case):
         return
-    nodes = {"ids": die.some(case.draft.validators, 1, 3)}
+    nodes = {"ids": rng.some(case.draft.validators, 1, 3)}
     decoys = [
         ("faults", {"kind": "slow_node", "nodes": nodes, "factor": 1.001, "at": "0 s"}),
         ("faults", {"kind": "throttle", "nodes": nodes, "bandwidth_left": "99.9 %", "at": "0 s"}),
@@ -96,7 +96,7 @@ def a_harmless_decoy_is_never_named(case: Case, die: Die) -> Claims:
         decoys.append(("adversaries", {"kind": "lazy_vote", "nodes": nodes, "amount": "10 us"}))
         if "protocol" not in case.draft.settings:
             decoys.append(("adversaries", {"kind": "stake_grinding", "nodes": nodes, "tries": 2}))
-    section, decoy = die.pick(decoys)
+    section, decoy = rng.pick(decoys)
     place = section, len(case.draft.get(section, ()))
     other = case.edited("decoy", case.draft.adding(section, decoy))
     for incident in diagnose(other.stored).incidents:
@@ -105,9 +105,9 @@ def a_harmless_decoy_is_never_named(case: Case, die: Die) -> Claims:
 
 
 @law(2)
-def planted_causes_are_named_exactly(case: Case, die: Die) -> Claims:
+def planted_causes_are_named_exactly(case: Case, rng: Rng) -> Claims:
     """In a scenario of its own with known causes, an answer without doubt has exactly those."""
     folder = case.folder / "planted"
-    found = outcome_of(planted(die, folder), folder)
+    found = outcome_of(planted(rng, folder), folder)
     if found.incident is not None and found.incident.is_explained:
         yield found.is_exact, f"the run in {folder} has other causes: {found.incident.summary}"

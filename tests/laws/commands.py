@@ -12,7 +12,7 @@ import sim
 from sim.analysis.diagnosis import Incident, diagnose
 from sim.analysis.diagnosis.wording import INHERENT, UNKNOWN
 from sim.cli.main import app
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from tests.laws.case import Case
 from tests.laws.lawbook import Claims, law
 from tests.laws.requests import GROUPS, requests
@@ -83,7 +83,7 @@ def _agree(case: Case, run: sim.Result, outputs: Mapping[str, str], in_full: set
 
 
 @law(3)
-def the_terminal_and_python_agree(case: Case, die: Die) -> Claims:
+def the_terminal_and_python_agree(case: Case, rng: Rng) -> Claims:
     """`run`, `show`, the card and the frames describe the run that was made in memory."""
     out = case.folder / "terminal"
     outputs = {"run": _command("run", case.file, "--out", out)}
@@ -101,7 +101,7 @@ def the_terminal_and_python_agree(case: Case, die: Die) -> Claims:
 
 
 @law(1)
-def the_pages_and_the_bill_agree(case: Case, die: Die) -> Claims:
+def the_pages_and_the_bill_agree(case: Case, rng: Rng) -> Claims:
     """The report and the viewer say the same, and the bill warns of an overloaded machine."""
     run = case.stored
     pages = {"the report": run.report(), "the viewer": run.view().path}

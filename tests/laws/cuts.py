@@ -8,7 +8,7 @@ from itertools import permutations, product
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from tests.laws.case import Case
 from tests.laws.lawbook import Claims, law
 from tests.laws.reach import Reach
@@ -19,7 +19,7 @@ _BATCH_SLACK = 4
 
 
 @law()
-def no_message_crosses_a_cut(case: Case, die: Die) -> Claims:
+def no_message_crosses_a_cut(case: Case, rng: Rng) -> Claims:
     """No message arrives that left over a cut link, or came from or to a crashed validator."""
     if (reach := Reach(case)).is_whole:
         return
@@ -37,7 +37,7 @@ def no_message_crosses_a_cut(case: Case, die: Die) -> Claims:
 
 
 @law()
-def no_block_crosses_a_cut(case: Case, die: Die) -> Claims:
+def no_block_crosses_a_cut(case: Case, rng: Rng) -> Claims:
     """No validator commits a block before the proposer can have reached it."""
     if (reach := Reach(case)).is_whole:
         return
@@ -52,7 +52,7 @@ def no_block_crosses_a_cut(case: Case, die: Die) -> Claims:
 
 
 @law()
-def no_bytes_cross_a_cut(case: Case, die: Die) -> Claims:
+def no_bytes_cross_a_cut(case: Case, rng: Rng) -> Claims:
     """No lane delivers anything between two regions that have been apart since the start."""
     if (reach := Reach(case)).is_whole:
         return
@@ -77,7 +77,7 @@ def _majority_ns(earliest: list[float], weights: list[dict[int, int]]) -> float:
 
 
 @law()
-def no_transaction_of_a_client_crosses_a_cut(case: Case, die: Die) -> Claims:
+def no_transaction_of_a_client_crosses_a_cut(case: Case, rng: Rng) -> Claims:
     """A client's transaction commits only once its validator can have reached a majority."""
     if "clients" not in case.draft.settings or (reach := Reach(case)).is_whole:
         return
@@ -111,7 +111,7 @@ def _gateways(case: Case, reach: Reach, region: str) -> list[int]:
 
 
 @law()
-def no_request_of_an_agent_crosses_a_cut(case: Case, die: Die) -> Claims:
+def no_request_of_an_agent_crosses_a_cut(case: Case, rng: Rng) -> Claims:
     """A message needs a path between the two agents' gateways, and a transaction to a majority."""
     reach = Reach(case)
     if "agents" not in case.draft.settings or reach.is_whole:

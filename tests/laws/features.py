@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import sim.cli
-from sim.search.draws import Die, Settings, milliseconds, time_text
+from sim.search.draws import Rng, Settings, milliseconds, time_text
 from sim.search.fuzz import generate as fuzz
 from sim.search.fuzz.options import add_published_rules
 from tests.laws.draft import RANGES, Draft
 
-Add = Callable[[Die, Draft], None]
+Add = Callable[[Rng, Draft], None]
 Pair = tuple[str, str]
 
 REGIONS = ["aws:us-gov-west-1", "az:usgovvirginia"]
@@ -82,16 +82,16 @@ def _setting(name: str, path: str, ranges: Any, *values: Any, group: str = "") -
     """Enter a feature that is one setting. One of a load brings that load with it."""
 
     @feature(name, _at(path, *values), group)
-    def add(die: Die, draft: Draft) -> None:
+    def add(rng: Rng, draft: Draft) -> None:
         if load := {"clients": _clients, "agents": _agents}.get(path.partition(".")[0]):
-            load(die, draft)
-        _put(draft, path, die.fill(ranges))
+            load(rng, draft)
+        _put(draft, path, rng.fill(ranges))
 
 
 # -- protocols ----------------------------------------------------------------------------------
 
 feature("main protocol", lambda draft: "protocol" not in draft.settings, "protocol")(
-    lambda die, draft: _put(draft, "consensus.epoch_blocks", die.pick((8, 14, 100)))
+    lambda rng, draft: _put(draft, "consensus.epoch_blocks", rng.pick((8, 14, 100)))
 )
 for _name, _kinds in {
     "chain baseline": _CHAINS,
@@ -103,7 +103,7 @@ for _name, _kinds in {
 
 
 @feature("program", _at("protocol.kind", "program"), "protocol")
-def _program(die: Die, draft: Draft) -> None:
+def _program(rng: Rng, draft: Draft) -> None:
     files = {"node.py": "python.txt", "wire.py": "wire.py.txt"}
     draft.texts.update({to: (_EXAMPLES / name).read_text("utf-8") for to, name in files.items()})
     draft.settings["consensus"] = {}
@@ -111,7 +111,7 @@ def _program(die: Die, draft: Draft) -> None:
         "kind": "program",
         "command": ["python", "./node.py"],
         "files": list(files),
-        "ordered": die.chance(50),
+        "ordered": rng.chance(50),
         "run_twice": False,
     }
 
@@ -127,18 +127,18 @@ def _spreading(name: str, ranges: Any, kind: str, *, has_graph: bool = False) ->
         return how.get("kind") == kind and ("graph" in how) == has_graph
 
     @feature(name, has, _HOW)
-    def add(die: Die, draft: Draft) -> None:
-        graph = {"graph": drawn_graph(die, draft)} if has_graph else {}
-        _put(draft, _HOW, die.fill(ranges) | graph)
+    def add(rng: Rng, draft: Draft) -> None:
+        graph = {"graph": drawn_graph(rng, draft)} if has_graph else {}
+        _put(draft, _HOW, rng.fill(ranges) | graph)
 
 
-def drawn_graph(die: Die, draft: Draft) -> Settings:
+def drawn_graph(rng: Rng, draft: Draft) -> Settings:
     """Give a draft the file of a sparse graph with narrow edges, and return its setting."""
     everyone = draft.validators
-    tree = {(die.whole(0, node - 1), node) for node in everyone[1:]}
-    shortcuts = {tuple(sorted(die.some(everyone, 2, 2))) for _ in range(die.whole(0, 2))}
+    tree = {(rng.whole(0, node - 1), node) for node in everyone[1:]}
+    shortcuts = {tuple(sorted(rng.some(everyone, 2, 2))) for _ in range(rng.whole(0, 2))}
     draft.files["peers.csv"] = [
-        {"source": source, "target": target, "bandwidth": die.fill(RANGES["edge_bandwidths"])}
+        {"source": source, "target": target, "bandwidth": rng.fill(RANGES["edge_bandwidths"])}
         for source, target in sorted(tree | shortcuts)
     ]
     return {"file": "peers.csv"}
@@ -161,40 +161,40 @@ _setting("fair queueing", "consensus.fair_queueing", {"members_first": "maybe"})
 
 
 @feature("table of latencies", _at("network.delays.kind", "table"))
-def latency_table(die: Die, draft: Draft) -> None:
+def latency_table(rng: Rng, draft: Draft) -> None:
     """Take the delays between a draft's regions from a table."""
     draft.settings["network"]["delays"] = {"kind": "table", "file": "latencies.csv"}
     draft.files["latencies.csv"] = [
-        {"from": source, "to": target, "rtt (ms)": die.whole(20, 120)}
+        {"from": source, "to": target, "rtt (ms)": rng.whole(20, 120)}
         for source, target in itertools.permutations(draft.regions, 2)
     ]
 
 
 @feature("unequal stakes", lambda draft: len(set(draft.stakes)) > 1)
-def unequal_stakes(die: Die, draft: Draft) -> None:
+def unequal_stakes(rng: Rng, draft: Draft) -> None:
     """Give each validator of a draft a stake of its own."""
-    amounts = [die.pick((1, 1, 2, 3, 8)) * fuzz.STAKE for _ in draft.validators]
+    amounts = [rng.pick((1, 1, 2, 3, 8)) * fuzz.STAKE for _ in draft.validators]
     draft.settings["validators"]["stake"] = {"kind": "listed", "amounts": amounts}
 
 
 @feature("published rules", _at("ledger.block_time"))
-def published_rules(die: Die, draft: Draft) -> None:
+def published_rules(rng: Rng, draft: Draft) -> None:
     """Give a draft some of the rules of the design as it is coded."""
-    add_published_rules(die, draft.settings, fuzz.RANGES["published_rules"])
+    add_published_rules(rng, draft.settings, fuzz.RANGES["published_rules"])
 
 
 # -- the load -----------------------------------------------------------------------------------
 
 
 @feature("clients", _at("clients"))
-def _clients(die: Die, draft: Draft) -> None:
-    draft.settings.setdefault("clients", die.fill(RANGES["light_clients"]))
+def _clients(rng: Rng, draft: Draft) -> None:
+    draft.settings.setdefault("clients", rng.fill(RANGES["light_clients"]))
 
 
 @feature("agents", _at("agents"))
-def _agents(die: Die, draft: Draft) -> None:
-    flows = die.fill(RANGES["workload"])
-    agents = {"count": die.whole(12, 24), "placement": draft.regions, "workload": flows}
+def _agents(rng: Rng, draft: Draft) -> None:
+    flows = rng.fill(RANGES["workload"])
+    agents = {"count": rng.whole(12, 24), "placement": draft.regions, "workload": flows}
     draft.settings.setdefault("agents", agents)
 
 
@@ -209,10 +209,10 @@ _setting("entry gateways", "agents.next_hop", {"kind": "entry_gateway"})
 _setting("relays", "agents.transaction_relays", RANGES["batch_paths"][0]["transaction_relays"])
 
 
-def _flow(die: Die, draft: Draft) -> Settings:
+def _flow(rng: Rng, draft: Draft) -> Settings:
     """Return the settings of a draft's clients or agents' messages. Add either if it has none."""
     if "clients" not in draft.settings and "agents" not in draft.settings:
-        die.pick((_clients, _agents))(die, draft)
+        rng.pick((_clients, _agents))(rng, draft)
     return draft.get("clients") or draft.get("agents.workload.messages")
 
 
@@ -221,9 +221,9 @@ def _is_heavy(draft: Draft) -> bool:
 
 
 @feature("whole-machine queueing", _is_heavy)
-def _heavy_load(die: Die, draft: Draft) -> None:
+def _heavy_load(rng: Rng, draft: Draft) -> None:
     """Ask for more than the link of a machine can carry for its own users."""
-    flow = _flow(die, draft)
+    flow = _flow(rng, draft)
     flow["size"] = _HEAVY
     if "arrivals" in flow:
         flow["arrivals"] = {"kind": "poisson", "rate": "10 /s"}
@@ -232,60 +232,60 @@ def _heavy_load(die: Die, draft: Draft) -> None:
     draft.settings["validators"] |= {"machine": "tiny", "machine_types": {"file": "machines.csv"}}
 
 
-def arrivals_table(die: Die, draft: Draft, most: int) -> Settings:
+def arrivals_table(rng: Rng, draft: Draft, most: int) -> Settings:
     """Give a draft a table of up to `most` requests per second, and return its setting."""
     draft.files["load.csv"] = [
-        {"time": f"2025-03-03 08:00:0{second}", "value": most * die.whole(1, 10) // 10}
+        {"time": f"2025-03-03 08:00:0{second}", "value": most * rng.whole(1, 10) // 10}
         for second in range(4)
     ]
     return {"kind": "table", "file": "load.csv", "unit": "/s"}
 
 
 @feature("table of load", lambda draft: "load.csv" in draft.files)
-def _load_table(die: Die, draft: Draft) -> None:
-    flow = _flow(die, draft)
+def _load_table(rng: Rng, draft: Draft) -> None:
+    flow = _flow(rng, draft)
     flow.pop("rate", None)
-    flow["arrivals"] = arrivals_table(die, draft, 200)
+    flow["arrivals"] = arrivals_table(rng, draft, 200)
 
 
 # -- faults and attacks -------------------------------------------------------------------------
 
 
-def _window(die: Die, draft: Draft) -> Settings:
-    return {"at": f"{die.whole(0, 1)} s", "until": die.pick(("2 s", draft.get("duration")))}
+def _window(rng: Rng, draft: Draft) -> Settings:
+    return {"at": f"{rng.whole(0, 1)} s", "until": rng.pick(("2 s", draft.get("duration")))}
 
 
-def _some(die: Die, draft: Draft) -> Settings:
-    return {"ids": die.some(draft.validators, 1, 1)}
+def _some(rng: Rng, draft: Draft) -> Settings:
+    return {"ids": rng.some(draft.validators, 1, 1)}
 
 
-def _fault(name: str, kinds: list[str], drawn: Callable[[Die, Settings], Settings]) -> None:
+def _fault(name: str, kinds: list[str], drawn: Callable[[Rng, Settings], Settings]) -> None:
     """Enter a kind of fault. `drawn` returns its settings for the validator that it strikes."""
 
     @feature(name, _lists("faults", *kinds))
-    def add(die: Die, draft: Draft) -> None:
-        fault = drawn(die, _some(die, draft)) | _window(die, draft)
+    def add(rng: Rng, draft: Draft) -> None:
+        fault = drawn(rng, _some(rng, draft)) | _window(rng, draft)
         draft.settings.setdefault("faults", []).append(fault)
 
 
-def _throttle(die: Die, nodes: Settings) -> Settings:
-    return die.fill(RANGES["throttle"]) | {"nodes": nodes}
+def _throttle(rng: Rng, nodes: Settings) -> Settings:
+    return rng.fill(RANGES["throttle"]) | {"nodes": nodes}
 
 
-def _link_fault(die: Die, nodes: Settings) -> Settings:
-    return die.fill(RANGES["link_faults"]) | {"to": nodes}
+def _link_fault(rng: Rng, nodes: Settings) -> Settings:
+    return rng.fill(RANGES["link_faults"]) | {"to": nodes}
 
 
-_fault("crash", ["crash"], lambda die, nodes: {"kind": "crash", "nodes": nodes})
-_fault("partition", ["partition"], lambda die, nodes: {"kind": "partition", "groups": [nodes]})
+_fault("crash", ["crash"], lambda rng, nodes: {"kind": "crash", "nodes": nodes})
+_fault("partition", ["partition"], lambda rng, nodes: {"kind": "partition", "groups": [nodes]})
 _fault("throttle", ["throttle"], _throttle)
 _fault("link fault", [each["kind"] for each in RANGES["link_faults"]], _link_fault)
 
 
 @feature("link rules", lambda draft: draft.get("network.rules"))
-def _link_rules(die: Die, draft: Draft) -> None:
+def _link_rules(rng: Rng, draft: Draft) -> None:
     end_ms = milliseconds(draft.get("duration"))
-    draft.settings["network"]["rules"] = fuzz.rules(die, draft.validators, end_ms)
+    draft.settings["network"]["rules"] = fuzz.rules(rng, draft.validators, end_ms)
 
 
 def _attackers(draft: Draft, key: str) -> bool:
@@ -293,23 +293,23 @@ def _attackers(draft: Draft, key: str) -> bool:
 
 
 @feature("attack by validators", lambda draft: _attackers(draft, "ids"))
-def _attack(die: Die, draft: Draft) -> None:
+def _attack(rng: Rng, draft: Draft) -> None:
     is_opaque = draft.get("protocol.kind") == "program"
-    kind = "silent" if is_opaque else die.pick(("silent", "equivocate", "double_vote"))
-    attack = {"kind": kind, "nodes": _some(die, draft), "start": f"{die.whole(0, 1)} s"}
+    kind = "silent" if is_opaque else rng.pick(("silent", "equivocate", "double_vote"))
+    attack = {"kind": kind, "nodes": _some(rng, draft), "start": f"{rng.whole(0, 1)} s"}
     draft.settings.setdefault("adversaries", []).append(attack)
 
 
 @feature("newcomers", lambda draft: _attackers(draft, "identities"))
-def _newcomers(die: Die, draft: Draft) -> None:
-    draft.settings.setdefault("adversaries", []).append(die.fill(RANGES["newcomers"]))
+def _newcomers(rng: Rng, draft: Draft) -> None:
+    draft.settings.setdefault("adversaries", []).append(rng.fill(RANGES["newcomers"]))
     _short_epochs(draft)  # They are members from the second epoch on.
 
 
 @feature("attack by agents", _lists("adversaries", *(e["kind"] for e in RANGES["agent_attacks"])))
-def _agent_attack(die: Die, draft: Draft) -> None:
-    _agents(die, draft)
-    attack = die.fill(RANGES["agent_attacks"][:2])
+def _agent_attack(rng: Rng, draft: Draft) -> None:
+    _agents(rng, draft)
+    attack = rng.fill(RANGES["agent_attacks"][:2])
     draft.settings.setdefault("adversaries", []).append(attack)
 
 
@@ -323,60 +323,60 @@ def _short_epochs(draft: Draft) -> None:
 
 
 @feature("standby sites", _at("clouds.recovery.sites"))
-def _standby_sites(die: Die, draft: Draft) -> None:
+def _standby_sites(rng: Rng, draft: Draft) -> None:
     """Give each region a standby site in the next one, and lose a region for good or for a time."""
     regions = draft.regions
-    recovery = die.fill(RANGES["recovery"])
+    recovery = rng.fill(RANGES["recovery"])
     recovery["sites"] = dict(zip(regions, [*regions[1:], regions[0]], strict=True))
-    if die.chance(50):
-        recovery["records"] = [die.fill(RANGES["records"])]
+    if rng.chance(50):
+        recovery["records"] = [rng.fill(RANGES["records"])]
     outage = {"kind": "region_outage", "regions": [regions[0]], "cut_off": False, "at": "400 ms"}
-    if die.chance(50):
+    if rng.chance(50):
         outage["until"] = "2 s"
-        recovery["fail_back"] = die.fill(RANGES["fail_back"])
+        recovery["fail_back"] = rng.fill(RANGES["fail_back"])
     draft.settings["duration"] = "4 s"
     draft.settings.setdefault("faults", []).append(outage)
     _put(draft, "clouds.recovery", recovery)
 
 
 @feature("compliance", _at("compliance"))
-def _compliance(die: Die, draft: Draft) -> None:
+def _compliance(rng: Rng, draft: Draft) -> None:
     """Add an audit log, personal data in every region, their users, and sometimes an insider."""
-    compliance = draft.settings["compliance"] = die.fill(RANGES["compliance"])
+    compliance = draft.settings["compliance"] = rng.fill(RANGES["compliance"])
     compliance["data"] |= {"purposes": ["billing"], "regions": list(draft.regions)}
     compliance["people"] = [
         {"name": "ada", "roles": ["operator"], "rate": "4 /s", "mistakes": "20 %"},
         {"name": "dora", "roles": ["data_officer"]},
         {"name": "uma", "roles": ["auditor"]},
     ]
-    region = die.pick(draft.regions)
+    region = rng.pick(draft.regions)
     compliance["services"] = [
         {"name": "bills", "purpose": "billing", "region": region, "rate": "20 /s"}
     ]
-    if die.chance(30):
-        compliance["insiders"] = [die.fill(RANGES["insiders"])]
+    if rng.chance(30):
+        compliance["insiders"] = [rng.fill(RANGES["insiders"])]
     _short_epochs(draft)  # The head of the log is signed when an epoch starts.
 
 
 @feature("rollout", _lists("faults", "rollout"))
-def _rollout(die: Die, draft: Draft) -> None:
-    rollout = die.fill(RANGES["rollout"]) | {"nodes": {"ids": die.some(draft.validators, 2, 4)}}
-    if die.chance(40):
-        rollout |= die.fill(RANGES["bad_versions"])
+def _rollout(rng: Rng, draft: Draft) -> None:
+    rollout = rng.fill(RANGES["rollout"]) | {"nodes": {"ids": rng.some(draft.validators, 2, 4)}}
+    if rng.chance(40):
+        rollout |= rng.fill(RANGES["bad_versions"])
     draft.settings.setdefault("faults", []).append(rollout)
 
 
 @feature("stake operations", _at("operations"))
-def _stake_operations(die: Die, draft: Draft) -> None:
+def _stake_operations(rng: Rng, draft: Draft) -> None:
     """Change some stakes, and sometimes register a candidate."""
     operations = draft.settings["operations"] = [
-        die.fill(RANGES["operations"]) | {"validator": node, "at": time_text(die.time_ms(0, 800))}
-        for node in die.some(draft.validators, 1, 3)
+        rng.fill(RANGES["operations"]) | {"validator": node, "at": time_text(rng.time_ms(0, 800))}
+        for node in rng.some(draft.validators, 1, 3)
     ]
     # A graph of peers and a file of validators were drawn without the candidate.
     has_room = not (draft.get(f"{_HOW}.graph") or draft.get("validators.file"))
-    if has_room and die.chance(40):
-        _put(draft, "validators.candidates", {"placement": {die.pick(draft.regions): 1}})
+    if has_room and rng.chance(40):
+        _put(draft, "validators.candidates", {"placement": {rng.pick(draft.regions): 1}})
         joining = {"kind": "register", "validator": len(draft.validators), "amount": fuzz.STAKE}
         operations.append(joining | {"at": "100 ms"})
     _short_epochs(draft)
@@ -388,13 +388,13 @@ def _stake_operations(die: Die, draft: Draft) -> None:
 @feature(
     "limits of a machine", lambda draft: {"disk", "max_connections"} & {*draft.get("validators")}
 )
-def machine_limits(die: Die, draft: Draft) -> None:
+def machine_limits(rng: Rng, draft: Draft) -> None:
     """Limit the disks or the connections of a draft's validators."""
-    draft.settings["validators"] |= die.fill(RANGES["machine_limits"])
+    draft.settings["validators"] |= rng.fill(RANGES["machine_limits"])
 
 
 @feature("file of validators", _at("validators.file"))
-def validator_file(die: Die, draft: Draft) -> None:
+def validator_file(rng: Rng, draft: Draft) -> None:
     """Move the validators of a draft into a file, and give some their own hardware."""
     regions = draft.regions
     rows = [
@@ -402,8 +402,8 @@ def validator_file(die: Die, draft: Draft) -> None:
             "name": f"node-{node}",
             "stake": stake,
             "region": regions[node % len(regions)],
-            "bandwidth": die.pick(("", "", "5 Mbit/s", "100 Mbit/s")),
-            "cores": die.pick(("", "", 2, 8)),
+            "bandwidth": rng.pick(("", "", "5 Mbit/s", "100 Mbit/s")),
+            "cores": rng.pick(("", "", 2, 8)),
         }
         for node, stake in enumerate(draft.stakes)
     ]

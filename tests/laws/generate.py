@@ -1,6 +1,6 @@
 """Draw tiny scenarios that combine features freely. Scenario k is a function of the seed and of k.
 
-Each part of a scenario has a die of its own, so a new feature changes only the scenarios that draw
+Each part of a scenario has its own generator, so a new feature changes only the scenarios that draw
 it. Faults and attacks need not end, and attackers may hold any stake: laws hold for every run.
 Free draws seldom bring two rare features together, so about half of the scenarios aim at a pair.
 """
@@ -11,7 +11,7 @@ import itertools
 from collections.abc import Collection, Iterator
 
 from sim.scenario.rules.protocol import ON_WORDS
-from sim.search.draws import Die, Settings, milliseconds, time_text
+from sim.search.draws import Rng, Settings, milliseconds, time_text
 from sim.search.fuzz import generate as fuzz
 from sim.world.chance import Chance
 from tests.laws import features
@@ -32,9 +32,9 @@ _RARE = ("sending in turn", "sending by stake", "fair queueing", "newcomers")
 _OF_DISKS = ("slow_disk", "failing_disk", "full_disk")
 
 
-def die_of(seed: int, number: int, purpose: str) -> Die:
+def rng_of(seed: int, number: int, purpose: str) -> Rng:
     """Return the random draws of one purpose in a scenario."""
-    return Die(Chance(seed, number).stream(f"laws/{purpose}"))
+    return Rng(Chance(seed, number).stream(f"laws/{purpose}"))
 
 
 def drafts(seed: int, number: int) -> Iterator[Draft]:
@@ -43,61 +43,61 @@ def drafts(seed: int, number: int) -> Iterator[Draft]:
     if (place := number % AIMED.stop) in AIMED:
         pair = _PAIRS[place - AIMED.start]
         for attempt, percent in enumerate(_EXTRAS_PERCENT):
-            die = die_of(seed, number, f"pair/{attempt}")
-            yield with_features(die, [*pair, *_extras(die, pair, percent)]).having(**names)
-    is_saturated = die_of(seed, number, "saturated").chance(8)
+            rng = rng_of(seed, number, f"pair/{attempt}")
+            yield with_features(rng, [*pair, *_extras(rng, pair, percent)]).having(**names)
+    is_saturated = rng_of(seed, number, "saturated").chance(8)
     parts = (_chain, _places, _saturation) if is_saturated else _PARTS
     for attempt in itertools.count():
         draft = Draft(dict(names))
         for part in parts:
-            part(die_of(seed, number, f"{part.__name__}/{attempt}"), draft)
+            part(rng_of(seed, number, f"{part.__name__}/{attempt}"), draft)
         yield draft
 
 
-def _extras(die: Die, names: Collection[str], percent: int) -> list[str]:
+def _extras(rng: Rng, names: Collection[str], percent: int) -> list[str]:
     """Draw further features, of which none excludes another or one of `names`."""
     taken = {features.FEATURES[name].group for name in names}
-    drawn = {each.group: name for name, each in features.FEATURES.items() if die.chance(percent)}
+    drawn = {each.group: name for name, each in features.FEATURES.items() if rng.chance(percent)}
     return [name for group, name in drawn.items() if group not in taken]
 
 
-def with_features(die: Die, names: Collection[str]) -> Draft:
+def with_features(rng: Rng, names: Collection[str]) -> Draft:
     """Return a plain scenario in two regions, to which some features have been added."""
-    draft = Draft(die.fill(RANGES["plain"]))
+    draft = Draft(rng.fill(RANGES["plain"]))
     draft.settings["validators"]["placement"] = list(features.REGIONS)
-    draft.settings["consensus"] = die.fill(RANGES["consensus"])
+    draft.settings["consensus"] = rng.fill(RANGES["consensus"])
     for name, each in features.FEATURES.items():
         if name in names:
-            each.add(die, draft)
+            each.add(rng, draft)
     return draft
 
 
-def _rare_features(die: Die, draft: Draft) -> None:
+def _rare_features(rng: Rng, draft: Draft) -> None:
     """Add features that no other part draws, unless the scenario would be refused for them."""
     has_graph = draft.get("consensus.dissemination.graph") is not None
     for name in _RARE:
         is_allowed = _is_main(draft) and not (has_graph and name == "fair queueing")
-        if die.chance(6) and (is_allowed or name.startswith("sending")):
-            features.FEATURES[name].add(die, draft)
+        if rng.chance(6) and (is_allowed or name.startswith("sending")):
+            features.FEATURES[name].add(rng, draft)
 
 
 def _is_main(draft: Draft) -> bool:
     return "protocol" not in draft.settings
 
 
-def _chain(die: Die, draft: Draft) -> None:
+def _chain(rng: Rng, draft: Draft) -> None:
     """Draw the length of the run, the protocol, and the validators with their stakes."""
-    settings, count = draft.settings, die.pick((4, 4, 4, 4, 4, 5, 6, 7))
-    settings["duration"] = f"{die.pick((2, 3, 3, 4))} s"
+    settings, count = draft.settings, rng.pick((4, 4, 4, 4, 4, 5, 6, 7))
+    settings["duration"] = f"{rng.pick((2, 3, 3, 4))} s"
     settings["record"] = {"detail": "messages", "sample": "100 %"}
-    settings["signatures"] = {"kind": die.pick(("ed25519", "ed25519", "bls", "ml-dsa-87"))}
-    settings["consensus"] = consensus = die.fill(RANGES["consensus"])
-    if die.chance(60):
-        settings["protocol"] = die.fill(RANGES["protocol"])
+    settings["signatures"] = {"kind": rng.pick(("ed25519", "ed25519", "bls", "ml-dsa-87"))}
+    settings["consensus"] = consensus = rng.fill(RANGES["consensus"])
+    if rng.chance(60):
+        settings["protocol"] = rng.fill(RANGES["protocol"])
     else:
-        consensus["epoch_blocks"] = die.pick((8, 14, 100))
-        settings["quorum"] = {"adaptive": die.chance(50)}
-        if die.chance(50):
+        consensus["epoch_blocks"] = rng.pick((8, 14, 100))
+        settings["quorum"] = {"adaptive": rng.chance(50)}
+        if rng.chance(50):
             by_stake = {"stake": "100 %", "reputation": "0 %", "uptime": "0 %", "cap": "100 %"}
             settings["weights"] = by_stake
     if draft.get("protocol.kind") == "streamlet":
@@ -106,205 +106,205 @@ def _chain(die: Die, draft: Draft) -> None:
         # Every validator broadcasts in every round, so a round costs as much as n blocks.
         count, consensus["min_block_interval"] = min(count, 5), "200 ms"
     settings["validators"] = {"count": count}
-    if die.chance(35):
-        features.unequal_stakes(die, draft)
+    if rng.chance(35):
+        features.unequal_stakes(rng, draft)
 
 
-def _published_rules(die: Die, draft: Draft) -> None:
-    if _is_main(draft) and die.chance(30):
-        features.published_rules(die, draft)
+def _published_rules(rng: Rng, draft: Draft) -> None:
+    if _is_main(draft) and rng.chance(30):
+        features.published_rules(rng, draft)
 
 
-def _places(die: Die, draft: Draft) -> None:
+def _places(rng: Rng, draft: Draft) -> None:
     """Draw regions of clouds, cities with coordinates, or the places of a table of latencies."""
-    settings, kind = draft.settings, die.pick(("clouds", "clouds", "cities", "table"))
-    regions = die.some(CLOUD_REGIONS if kind == "clouds" else list(CITIES), 2, die.pick((2, 2, 3)))
+    settings, kind = draft.settings, rng.pick(("clouds", "clouds", "cities", "table"))
+    regions = rng.some(CLOUD_REGIONS if kind == "clouds" else list(CITIES), 2, rng.pick((2, 2, 3)))
     settings["validators"]["placement"] = regions
-    settings["network"] = network = {"delays": die.fill(RANGES["delays"])}
+    settings["network"] = network = {"delays": rng.fill(RANGES["delays"])}
     if kind == "cities":
         network["regions"] = {
             city: {"latitude": CITIES[city][0], "longitude": CITIES[city][1]} for city in regions
         }
     elif kind == "table":
-        features.latency_table(die, draft)
+        features.latency_table(rng, draft)
 
 
-def _links(die: Die, draft: Draft) -> None:
+def _links(rng: Rng, draft: Draft) -> None:
     settings = draft.settings
-    settings["network"] |= die.fill(RANGES["network"])
-    if die.chance(20):
-        settings["consensus"]["dissemination"] = die.fill(RANGES["dissemination"])
+    settings["network"] |= rng.fill(RANGES["network"])
+    if rng.chance(20):
+        settings["consensus"]["dissemination"] = rng.fill(RANGES["dissemination"])
     providers = {region.partition(":")[0] for region in draft.get("validators.placement")}
-    if _is_main(draft) and providers == {"aws", "az"} and die.chance(70):
-        settings["clouds"] = {"tunnels": die.fill(RANGES["tunnels"])}
+    if _is_main(draft) and providers == {"aws", "az"} and rng.chance(70):
+        settings["clouds"] = {"tunnels": rng.fill(RANGES["tunnels"])}
 
 
-def _load(die: Die, draft: Draft) -> None:
+def _load(rng: Rng, draft: Draft) -> None:
     """Draw clients, agents, or no load at all."""
-    kind = die.pick(("clients",) * 5 + ("agents",) * 4 + ("none",))
+    kind = rng.pick(("clients",) * 5 + ("agents",) * 4 + ("none",))
     if kind == "clients":
-        clients = draft.settings["clients"] = die.fill(RANGES["clients"]["always"])
+        clients = draft.settings["clients"] = rng.fill(RANGES["clients"]["always"])
         for key, ranges in RANGES["clients"]["sometimes"].items():
-            if die.chance(50 if key == "batches" else 30):
-                clients[key] = die.fill(ranges)
-        if die.chance(20):
+            if rng.chance(50 if key == "batches" else 30):
+                clients[key] = rng.fill(ranges)
+        if rng.chance(20):
             most = int(clients.pop("rate").split()[0])
-            clients["arrivals"] = features.arrivals_table(die, draft, most)
+            clients["arrivals"] = features.arrivals_table(rng, draft, most)
     elif kind == "agents":
-        draft.settings["agents"] = _agents(die, draft)
-    if kind != "none" and die.chance(30):
+        draft.settings["agents"] = _agents(rng, draft)
+    if kind != "none" and rng.chance(30):
         draft.settings["network"]["lanes"] = "shared"
 
 
-def _agents(die: Die, draft: Draft) -> Settings:
+def _agents(rng: Rng, draft: Draft) -> Settings:
     regions = draft.get("validators.placement")
-    flows = {key: die.fill(ranges) for key, ranges in RANGES["workload"].items() if die.chance(65)}
-    agents = {"count": die.whole(12, 40), "placement": regions, "workload": flows}
-    agents |= {key: die.fill(ranges) for key, ranges in RANGES["agents"].items() if die.chance(30)}
-    if "messages" in flows and die.chance(20):
-        flows["messages"]["arrivals"] = features.arrivals_table(die, draft, 100)
-    if "messages" in flows and die.chance(20):
+    flows = {key: rng.fill(ranges) for key, ranges in RANGES["workload"].items() if rng.chance(65)}
+    agents = {"count": rng.whole(12, 40), "placement": regions, "workload": flows}
+    agents |= {key: rng.fill(ranges) for key, ranges in RANGES["agents"].items() if rng.chance(30)}
+    if "messages" in flows and rng.chance(20):
+        flows["messages"]["arrivals"] = features.arrivals_table(rng, draft, 100)
+    if "messages" in flows and rng.chance(20):
         agents["next_hop"] = {"kind": "entry_gateway"}
-    if "transactions" in flows and die.chance(40):
-        agents |= die.fill(RANGES["batch_paths"])
-    directory = agents["directory"] = {"replicas": die.whole(1, 2), "re_home": die.chance(15)}
-    if die.chance(25):
-        directory["routing"] = die.fill(RANGES["routing"])
+    if "transactions" in flows and rng.chance(40):
+        agents |= rng.fill(RANGES["batch_paths"])
+    directory = agents["directory"] = {"replicas": rng.whole(1, 2), "re_home": rng.chance(15)}
+    if rng.chance(25):
+        directory["routing"] = rng.fill(RANGES["routing"])
     return agents
 
 
-def _machines(die: Die, draft: Draft) -> None:
+def _machines(rng: Rng, draft: Draft) -> None:
     """Draw machine types, and sometimes move the validators into a file."""
     validators = draft.settings["validators"]
     names = [each["name"] for each in features.MACHINE_TYPES]
-    validators["workers"] = die.fill(RANGES["workers"])
-    if die.chance(35):
+    validators["workers"] = rng.fill(RANGES["workers"])
+    if rng.chance(35):
         draft.files["machines.csv"] = features.MACHINE_TYPES
-        validators |= {"machine": die.pick(names), "machine_types": {"file": "machines.csv"}}
-    if die.chance(15):
-        features.machine_limits(die, draft)
-    if die.chance(20):
-        features.validator_file(die, draft)
+        validators |= {"machine": rng.pick(names), "machine_types": {"file": "machines.csv"}}
+    if rng.chance(15):
+        features.machine_limits(rng, draft)
+    if rng.chance(20):
+        features.validator_file(rng, draft)
 
 
-def _long_fault(die: Die, draft: Draft) -> Settings:
+def _long_fault(rng: Rng, draft: Draft) -> Settings:
     """Draw a fault that lasts long enough to show in tables that count per second."""
     end_s, everyone = milliseconds(draft.get("duration")) // 1000, draft.validators
-    at_s = die.whole(0, 1)
-    window = {"at": f"{at_s} s", "until": f"{die.pick((end_s, end_s, max(2, end_s - 1)))} s"}
-    nodes, region = {"ids": die.some(everyone, 1, 2)}, [die.pick(draft.regions)]
+    at_s = rng.whole(0, 1)
+    window = {"at": f"{at_s} s", "until": f"{rng.pick((end_s, end_s, max(2, end_s - 1)))} s"}
+    nodes, region = {"ids": rng.some(everyone, 1, 2)}, [rng.pick(draft.regions)]
     kinds = (
         {"kind": "partition", "groups": [nodes]},
-        {"kind": "partition", "groups": [{"regions": region}], "one_way": die.chance(30)},
+        {"kind": "partition", "groups": [{"regions": region}], "one_way": rng.chance(30)},
         {"kind": "crash", "nodes": nodes},
-        {"kind": "region_outage", "regions": region, "cut_off": die.chance(50)},
-        {"kind": "throttle", "nodes": nodes, "bandwidth_left": die.pick(("0.01 %", "5 %"))},
-        die.fill(RANGES["link_faults"]) | {die.pick(("from", "to")): nodes},
+        {"kind": "region_outage", "regions": region, "cut_off": rng.chance(50)},
+        {"kind": "throttle", "nodes": nodes, "bandwidth_left": rng.pick(("0.01 %", "5 %"))},
+        rng.fill(RANGES["link_faults"]) | {rng.pick(("from", "to")): nodes},
     )
-    return die.pick(kinds) | window
+    return rng.pick(kinds) | window
 
 
-def _faults(die: Die, draft: Draft) -> None:
+def _faults(rng: Rng, draft: Draft) -> None:
     everyone, end_ms = draft.validators, milliseconds(draft.get("duration"))
-    faults = [_long_fault(die, draft)] if die.chance(55) else []
-    if die.chance(30):
-        drawn = fuzz.faults(die, everyone, end_ms)
+    faults = [_long_fault(rng, draft)] if rng.chance(55) else []
+    if rng.chance(30):
+        drawn = fuzz.faults(rng, everyone, end_ms)
         faults += [each for each in drawn if _is_main(draft) or each["kind"] not in _OF_DISKS]
-    if "agents" in draft.settings and die.chance(20):
-        window = dict(zip(("at", "until"), map(time_text, die.window_ms(end_ms)), strict=True))
-        faults.append(die.fill(RANGES["agent_faults"]) | window)
-    if die.chance(50):
+    if "agents" in draft.settings and rng.chance(20):
+        window = dict(zip(("at", "until"), map(time_text, rng.window_ms(end_ms)), strict=True))
+        faults.append(rng.fill(RANGES["agent_faults"]) | window)
+    if rng.chance(50):
         faults = [fault | {"name": f"fault_{index}"} for index, fault in enumerate(faults)]
-    if die.chance(12):
-        draft.files["incidents.csv"] = [_incident(die, everyone, end_ms) for _ in range(3)]
+    if rng.chance(12):
+        draft.files["incidents.csv"] = [_incident(rng, everyone, end_ms) for _ in range(3)]
         faults.append({"kind": "incidents", "file": "incidents.csv", "start": "2025-03-03 09:00"})
     draft.settings["faults"] = faults
-    if die.chance(12):
-        draft.settings["network"]["rules"] = fuzz.rules(die, everyone, end_ms)
+    if rng.chance(12):
+        draft.settings["network"]["rules"] = fuzz.rules(rng, everyone, end_ms)
 
 
-def _incident(die: Die, everyone: list[int], end_ms: int) -> Settings:
-    first = die.whole(0, end_ms // 1000 - 1)
+def _incident(rng: Rng, everyone: list[int], end_ms: int) -> Settings:
+    first = rng.whole(0, end_ms // 1000 - 1)
     return {
         "from": f"2025-03-03 09:00:0{first}",
-        "until": f"2025-03-03 09:00:0{first + die.whole(1, 2)}",
-        "validator": die.pick(everyone),
-        "effect": die.pick(("crash", "cut_off")),
+        "until": f"2025-03-03 09:00:0{first + rng.whole(1, 2)}",
+        "validator": rng.pick(everyone),
+        "effect": rng.pick(("crash", "cut_off")),
     }
 
 
-def _coded_or_graph(die: Die, draft: Draft) -> None:
-    if die.chance(8):
-        draft.settings["consensus"]["dissemination"] = die.fill(RANGES["overlays"])
+def _coded_or_graph(rng: Rng, draft: Draft) -> None:
+    if rng.chance(8):
+        draft.settings["consensus"]["dissemination"] = rng.fill(RANGES["overlays"])
 
 
-def _edges(die: Die, draft: Draft) -> None:
+def _edges(rng: Rng, draft: Draft) -> None:
     """Draw a sparse graph of peers with narrow edges, for whole blocks or for coded ones."""
-    if die.chance(10):
-        graph = features.drawn_graph(die, draft)
-        how = die.fill(RANGES["over_a_graph"])
+    if rng.chance(10):
+        graph = features.drawn_graph(rng, draft)
+        how = rng.fill(RANGES["over_a_graph"])
         draft.settings["consensus"]["dissemination"] = how | {"graph": graph}
 
 
-def _attacks(die: Die, draft: Draft) -> None:
+def _attacks(rng: Rng, draft: Draft) -> None:
     everyone, end_ms = draft.validators, milliseconds(draft.get("duration"))
     attacks = []
-    if die.chance(4):
-        attacks = fuzz.split(die, everyone[: len(everyone) // 2], everyone, end_ms)
-    elif die.chance(28):
+    if rng.chance(4):
+        attacks = fuzz.split(rng, everyone[: len(everyone) // 2], everyone, end_ms)
+    elif rng.chance(28):
         kinds = sorted({*fuzz.ATTACKS, *fuzz.RANGES["attacks"]} - {"flood_blocks", "any_message"})
         kinds = [kind for kind in kinds if _is_main(draft) or kind in ON_WORDS]
-        attacks = fuzz.attacks(die, die.some(everyone, 1, 2), everyone, end_ms, kinds)
-        if die.chance(50):
+        attacks = fuzz.attacks(rng, rng.some(everyone, 1, 2), everyone, end_ms, kinds)
+        if rng.chance(50):
             del attacks[0]["end"]
-    if "agents" in draft.settings and die.chance(40):
+    if "agents" in draft.settings and rng.chance(40):
         options = list(RANGES["agent_attacks"])
         options += RANGES["routing_attacks"] if draft.get("agents.directory.routing") else []
         if draft.get("agents.transaction_relays"):
             options.append({"kind": "withhold_batches", "relays": {"random": 1}})
-        attacks.append(die.fill(options) | {"start": time_text(die.time_ms(0, 1_000))})
+        attacks.append(rng.fill(options) | {"start": time_text(rng.time_ms(0, 1_000))})
     draft.settings["adversaries"] = attacks
 
 
-def _saturation(die: Die, draft: Draft) -> None:
+def _saturation(rng: Rng, draft: Draft) -> None:
     """Draw a load that one resource cannot carry, among four validators without faults."""
     settings = draft.settings
     settings |= {"title": SATURATED, "duration": "5 s", "signatures": {"kind": "ed25519"}}
     settings["validators"] = {"count": 4, "placement": draft.get("validators.placement")[:2]}
     if draft.get("protocol.kind") == "streamlet":
         settings["protocol"] = {"kind": "simplex"}  # Streamlet's clock limits it, and no resource.
-    for section, values in die.fill(RANGES["saturated"]).items():
+    for section, values in rng.fill(RANGES["saturated"]).items():
         settings[section] = settings.get(section, {}) | values
     if "agents" in settings:
         settings["agents"] |= {"count": 40, "placement": draft.get("validators.placement")}
 
 
-def _batch_certificates(die: Die, draft: Draft) -> None:
+def _batch_certificates(rng: Rng, draft: Draft) -> None:
     """Draw certificates of availability for the batches of agents or clients."""
-    if not _is_main(draft) or draft.get("consensus.dissemination.graph") or not die.chance(35):
+    if not _is_main(draft) or draft.get("consensus.dissemination.graph") or not rng.chance(35):
         return
-    certificates = die.fill(RANGES["batch_certificates"])
+    certificates = rng.fill(RANGES["batch_certificates"])
     if draft.get("agents.workload.transactions"):
         draft.settings["agents"]["batch_certificates"] = certificates
     elif batches := draft.get("clients.batches"):
         batches |= {"certificates": certificates, "acknowledged": False}
 
 
-def _operating(die: Die, draft: Draft) -> None:
+def _operating(rng: Rng, draft: Draft) -> None:
     """Draw standby sites, compliance, a rollout and stake operations, wherever they are allowed."""
     if not _is_main(draft):
         return
     is_in_clouds = draft.regions[0] in CLOUD_REGIONS
     can_move = is_in_clouds and not (draft.get("agents") or draft.get("adversaries"))
-    names = ["rollout"] if die.chance(12) else []
-    if can_move and die.chance(40):
+    names = ["rollout"] if rng.chance(12) else []
+    if can_move and rng.chance(40):
         names.append("standby sites")
-    elif die.chance(12):
+    elif rng.chance(12):
         names.append("compliance")
-    if die.chance(12):
+    if rng.chance(12):
         names.append("stake operations")
     for name in names:
-        features.FEATURES[name].add(die, draft)
+        features.FEATURES[name].add(rng, draft)
 
 
 _PARTS = (

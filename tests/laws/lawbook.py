@@ -13,9 +13,9 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from tests.laws.case import Case, drawn_case
-from tests.laws.generate import die_of
+from tests.laws.generate import rng_of
 
 Claims = Iterator[tuple[bool, str]]
 MODULES = (
@@ -39,17 +39,17 @@ RUNS = "the_scenario_runs"
 class Law:
     """A law, and the percentage of scenarios that a campaign checks it on."""
 
-    check: Callable[[Case, Die], Claims]
+    check: Callable[[Case, Rng], Claims]
     percent: int
 
 
 _LAWS: dict[str, Law] = {}
 
 
-def law(percent: int = 100) -> Callable[[Callable[[Case, Die], Claims]], object]:
+def law(percent: int = 100) -> Callable[[Callable[[Case, Rng], Claims]], object]:
     """Enter a function as a law. A law that needs further runs states a lower percentage."""
 
-    def enter(check: Callable[[Case, Die], Claims]) -> object:
+    def enter(check: Callable[[Case, Rng], Claims]) -> object:
         _LAWS[check.__name__] = Law(check, percent)
         return check
 
@@ -86,12 +86,12 @@ def examine(seed: int, number: int, folder: Path, only: Collection[str] = ()) ->
     if len(case.table("machine_queues")):
         found.counts["runs in which work waited for a machine"] += 1
     for name, each in laws().items():
-        die = die_of(seed, number, name)
-        is_drawn = die.chance(each.percent)
+        rng = rng_of(seed, number, name)
+        is_drawn = rng.chance(each.percent)
         if not (name in only if only else is_drawn):
             continue
         try:
-            claims = list(each.check(case, die))
+            claims = list(each.check(case, rng))
         except Exception:
             claims = [(False, traceback.format_exc(limit=-4))]
         if claims:

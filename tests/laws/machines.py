@@ -6,7 +6,7 @@ import polars as pl
 
 from sim.engine.judging.machine_use import warm_up
 from sim.protocol.units import SECOND_NS
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.settings.quantities import SIZE
 from tests.laws.capacities import BUFFERED, capacity_of
 from tests.laws.case import Case
@@ -19,7 +19,7 @@ _METERED = 0.9
 
 
 @law()
-def all_bytes_load_a_machine(case: Case, die: Die) -> Claims:
+def all_bytes_load_a_machine(case: Case, rng: Rng) -> Claims:
     """Whatever has arrived was counted on the link of its sender, and on that of its receiver."""
     rows = case.table("traffic").filter(ARRIVED)
     of_users = rows.filter(lane="agents")
@@ -76,7 +76,7 @@ def _shares(case: Case, node: int) -> dict[str, list[float]]:
 
 
 @law()
-def a_machine_over_its_capacity_is_overloaded(case: Case, die: Die) -> Claims:
+def a_machine_over_its_capacity_is_overloaded(case: Case, rng: Rng) -> Claims:
     """A run in which a part of a machine is asked for more than it has says so."""
     seconds = case.draft.end_ns // SECOND_NS
     is_declared = case.metrics["machine_overloaded_since_ns"] is not None
@@ -90,7 +90,7 @@ def a_machine_over_its_capacity_is_overloaded(case: Case, die: Die) -> Claims:
 
 
 @law()
-def a_machine_within_its_capacity_is_not_overloaded(case: Case, die: Die) -> Claims:
+def a_machine_within_its_capacity_is_not_overloaded(case: Case, rng: Rng) -> Claims:
     """A run that declares an overload has a second in which some part of a machine was over."""
     if any(fault["kind"] == "throttle" for fault in case.draft.get("faults", ())):
         return

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import polars as pl
 
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.world.network.links import DELAY, DUPLICATE
 from tests.laws.case import Case
 from tests.laws.cuts import ARRIVED
@@ -24,7 +24,7 @@ def _is_handled_in_order(case: Case) -> bool:
 
 
 @law()
-def messages_of_a_connection_keep_their_order(case: Case, die: Die) -> Claims:
+def messages_of_a_connection_keep_their_order(case: Case, rng: Rng) -> Claims:
     """Of two messages for one peer, the later one does not leave first, nor is it handled first."""
     if case.records_whole_paths:
         return

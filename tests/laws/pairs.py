@@ -13,7 +13,7 @@ from typing import NamedTuple
 from sim.scenario.loading.load import ScenarioErrors
 from tests.laws.case import Case, drawn_case
 from tests.laws.features import FEATURES, Pair, features_of, pairs
-from tests.laws.generate import AIMED, die_of, with_features
+from tests.laws.generate import AIMED, rng_of, with_features
 
 _TRIES = 3
 """A pair counts as refused only if this many different draws of it all are."""
@@ -31,7 +31,7 @@ def refusal_of(names: Iterable[str], folder: Path) -> str:
     """Return why a plain scenario with only these features is refused, or "" if it is not."""
     for number in range(_TRIES):
         try:
-            Case(with_features(die_of(0, number, "refusal"), list(names)), folder)
+            Case(with_features(rng_of(0, number, "refusal"), list(names)), folder)
         except ScenarioErrors as errors:
             refusal = str(errors)
         else:

@@ -22,8 +22,8 @@ from typing import NamedTuple
 import sim
 from sim.analysis.diagnosis import Incident
 from sim.scenario.loading.load import ScenarioErrors
-from sim.search.draws import Die, Settings
-from tests.laws.generate import die_of
+from sim.search.draws import Rng, Settings
+from tests.laws.generate import rng_of
 
 LEAST_EXACT = 0.95
 MOST_MISLED = 0.01
@@ -84,18 +84,18 @@ def _entry(kind: str, nodes: list[int], at_ms: int, settings: Settings) -> Setti
     return {"kind": kind, "at": f"{at_ms} ms", **place, **settings}
 
 
-def _real(die: Die, shape: str, *, has_graph: bool) -> list[list[Settings]]:
+def _real(rng: Rng, shape: str, *, has_graph: bool) -> list[list[Settings]]:
     """Return the sets of entries that stop the chain. They spare the last heavy validator."""
-    at_ms = die.time_ms(300, 600)
+    at_ms = rng.time_ms(300, 600)
 
     def loss(nodes: list[int]) -> Settings:
-        kind = die.pick(list(_KINDS))
+        kind = rng.pick(list(_KINDS))
         if has_graph and shape == "both" and kind in ("link_delay", "throttle"):
             kind = "link_loss"  # Routes do not avoid a slow relay, so one alone can stop the chain.
-        return _entry(kind, nodes, at_ms + die.pick([0, 50, 100]), _KINDS[kind][0])
+        return _entry(kind, nodes, at_ms + rng.pick([0, 50, 100]), _KINDS[kind][0])
 
     if shape == "hub":
-        return [[_entry(die.pick(["crash", "partition", "silent"]), [0], at_ms, {})]]
+        return [[_entry(rng.pick(["crash", "partition", "silent"]), [0], at_ms, {})]]
     if shape == "jailed":
         return [[_entry("double_vote", [0], 0, {}), _entry("crash", [1], 1_000, {})]]
     if shape == "both":
@@ -103,23 +103,23 @@ def _real(die: Die, shape: str, *, has_graph: bool) -> list[list[Settings]]:
     return [[loss([0, 1])], [loss([2, 3])]] if shape == "either" else [[loss([0, 1])]]
 
 
-def _decoy(die: Die, heavy: int, *, has_agents: bool) -> Settings:
-    at_ms = die.time_ms(0, 900)
-    if has_agents and die.chance(30):
-        spam = {"what": die.pick(["messages", "transactions"]), "rate": "2 /s"}
-        return {"kind": "agent_spam", "agents": {"ids": [die.whole(0, 9)]}, **spam}
-    kind = die.pick(list(_KINDS))
+def _decoy(rng: Rng, heavy: int, *, has_agents: bool) -> Settings:
+    at_ms = rng.time_ms(0, 900)
+    if has_agents and rng.chance(30):
+        spam = {"what": rng.pick(["messages", "transactions"]), "rate": "2 /s"}
+        return {"kind": "agent_spam", "agents": {"ids": [rng.whole(0, 9)]}, **spam}
+    kind = rng.pick(list(_KINDS))
     severe, slight = _KINDS[kind]
-    if slight is None or die.chance(30):
+    if slight is None or rng.chance(30):
         return _entry(kind, [heavy], at_ms, severe)
-    return _entry(kind, die.some(range(heavy - 1), 1, 2), at_ms, slight)
+    return _entry(kind, rng.some(range(heavy - 1), 1, 2), at_ms, slight)
 
 
-def _network(die: Die, shape: str, heavy: int, folder: Path) -> Settings:
+def _network(rng: Rng, shape: str, heavy: int, folder: Path) -> Settings:
     """Return the settings of a healthy network. Its graph survives the loss of any but a hub."""
     consensus = {"timer_base": "100 ms", "timer_max": "150 ms", "min_block_interval": "50 ms"}
     consensus |= {"epoch_blocks": 6} if shape == "jailed" else {}
-    if shape == "hub" or die.chance(25):
+    if shape == "hub" or rng.chance(25):
         edges = [(n, 0 if shape == "hub" else n - 1) for n in range(1, heavy)]
         edges += [(heavy, heavy - 1)] if shape == "hub" else [(heavy, heavy - 1), (0, heavy - 1)]
         (folder / "peers.txt").write_text("".join(f"{a} {b} 2ms\n" for a, b in edges))
@@ -131,29 +131,29 @@ def _network(die: Die, shape: str, heavy: int, folder: Path) -> Settings:
     stake = {"kind": "listed", "amounts": amounts}
     settings = {
         "duration": "3 s",
-        "seed": die.whole(1, 10**6),
+        "seed": rng.whole(1, 10**6),
         "validators": {"count": heavy + 1, "placement": ["aws:us-east-1"], "stake": stake},
         "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %", "cap": "100 %"},
         "quorum": {"adaptive": False},
         "consensus": consensus,
     }
-    if die.chance(15):
+    if rng.chance(15):
         workload = {"transactions": {"arrivals": {"kind": "poisson", "rate": "1 /s"}}}
         settings["agents"] = {"count": 20, "placement": ["aws:us-east-1"], "workload": workload}
     return settings
 
 
-def _drawn(die: Die, folder: Path) -> Planted:
-    shape = die.pick(["one", "one", "one", "hub", "both", "both", "either", "jailed"])
-    heavy = {"jailed": 4, "either": 5}.get(shape) or die.whole(4, 5)
-    settings = _network(die, shape, heavy, folder)
-    real = _real(die, shape, has_graph="dissemination" in settings["consensus"])
+def _drawn(rng: Rng, folder: Path) -> Planted:
+    shape = rng.pick(["one", "one", "one", "hub", "both", "both", "either", "jailed"])
+    heavy = {"jailed": 4, "either": 5}.get(shape) or rng.whole(4, 5)
+    settings = _network(rng, shape, heavy, folder)
+    real = _real(rng, shape, has_graph="dissemination" in settings["consensus"])
     left = [entry for each in real for entry in each]
-    left += [_decoy(die, heavy, has_agents="agents" in settings) for _ in range(_DECOYS)]
+    left += [_decoy(rng, heavy, has_agents="agents" in settings) for _ in range(_DECOYS)]
     sections: dict[str, list[Settings]] = {"faults": [], "adversaries": []}
     places = {}
     while left:
-        entry = left.pop(die.whole(0, len(left) - 1))
+        entry = left.pop(rng.whole(0, len(left) - 1))
         section = "adversaries" if entry["kind"] in _ATTACKS else "faults"
         places[id(entry)] = section, len(sections[section])
         own = {"kind": f"{folder / 'drop.py'}:Drop"} if entry["kind"] == "own" else {}
@@ -162,13 +162,13 @@ def _drawn(die: Die, folder: Path) -> Planted:
     return Planted(sim.load_scenario(settings | sections), shape, sufficient)
 
 
-def planted(die: Die, folder: Path) -> Planted:
+def planted(rng: Rng, folder: Path) -> Planted:
     """Draw a valid scenario, and write the files that it names into a folder."""
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "drop.py").write_text(_OWN_ATTACK)
     for _ in range(20):
         try:
-            return _drawn(die, folder.resolve())
+            return _drawn(rng, folder.resolve())
         except ScenarioErrors as errors:  # Two attacks on one validator may contradict each other.
             refusal = errors
     raise refusal
@@ -196,7 +196,7 @@ def campaign(arguments: list[str]) -> int:
     counts = Counter[str]()
     for number in range(options.scenarios):
         folder = options.out / f"{options.seed}-{number}"
-        found = outcome_of(planted(die_of(options.seed, number, "planted"), folder), folder)
+        found = outcome_of(planted(rng_of(options.seed, number, "planted"), folder), folder)
         counts.update([f"shape {found.shape}"])
         counts["exact"] += found.is_exact
         counts["a decoy without doubt"] += found.is_misled

@@ -8,7 +8,7 @@ from itertools import product
 import polars as pl
 
 from sim.record.metrics.histogram import bucket_edges
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.settings.quantities import DURATION
 from tests.laws.case import Case
 from tests.laws.cuts import ARRIVED
@@ -34,7 +34,7 @@ def requests(case: Case, group: str, outcome: str) -> int:
 
 
 @law()
-def every_request_has_one_outcome(case: Case, die: Die) -> Claims:
+def every_request_has_one_outcome(case: Case, rng: Rng) -> Claims:
     """The outcomes add up to what was offered, and metrics, traffic and latencies agree on them."""
     for group, kinds in GROUPS.items():
         if not (offered := requests(case, group, "offered")):
@@ -53,7 +53,7 @@ def every_request_has_one_outcome(case: Case, die: Die) -> Claims:
 
 
 @law()
-def served_transactions_are_in_blocks(case: Case, die: Die) -> Claims:
+def served_transactions_are_in_blocks(case: Case, rng: Rng) -> Claims:
     """No more transactions are served than a quorum has committed."""
     if served := requests(case, "transactions", "delivered"):
         final = case.total("blocks", "transactions", pl.col("committed_ns") >= 0)
@@ -80,7 +80,7 @@ def least_delay_ns(case: Case, source: str, target: str) -> float:
 
 
 @law()
-def nothing_is_faster_than_the_network(case: Case, die: Die) -> Claims:
+def nothing_is_faster_than_the_network(case: Case, rng: Rng) -> Claims:
     """Messages take their link's delay, and a commit that needs a peer takes a round trip."""
     regions = case.regions
     if not any(least_delay_ns(case, regions[0], region) for region in regions):
@@ -116,7 +116,7 @@ def _needs_two_regions(case: Case) -> bool:
 
 
 @law()
-def honest_and_attackers_requests_add_up(case: Case, die: Die) -> Claims:
+def honest_and_attackers_requests_add_up(case: Case, rng: Rng) -> Claims:
     """Honest requests are all requests without the attackers', for every outcome."""
     if not any(attack["kind"] in _FLOODS for attack in case.draft.get("adversaries", ())):
         return
@@ -137,7 +137,7 @@ def honest_and_attackers_requests_add_up(case: Case, die: Die) -> Claims:
 
 
 @law()
-def a_flood_adds_no_honest_request(case: Case, die: Die) -> Claims:
+def a_flood_adds_no_honest_request(case: Case, rng: Rng) -> Claims:
     """Honest agents offer the same messages and lookups with and without an attacker's flood.
 
     Transactions and registrations are left out, because they can depend on what was served.
@@ -154,7 +154,7 @@ def a_flood_adds_no_honest_request(case: Case, die: Die) -> Claims:
 
 
 @law()
-def without_a_flood_all_requests_are_honest(case: Case, die: Die) -> Claims:
+def without_a_flood_all_requests_are_honest(case: Case, rng: Rng) -> Claims:
     """Each honest figure equals the plain one unless an attack sends requests of its own."""
     if not any(attack["kind"] in _FLOODS for attack in case.draft.get("adversaries", ())):
         for name, value in case.metrics.items():

@@ -7,7 +7,7 @@ from typing import Any
 from sim.engine.probe import Probe
 from sim.record.metrics.histogram import bucket_edges
 from sim.scenario.loading.load import from_values
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from tests.laws.case import Case
 from tests.laws.lawbook import Claims, law
 
@@ -16,7 +16,7 @@ _KEPT = ("count", "workload", "sessions", "access", "ingress", "egress", "retrie
 
 
 @law()
-def no_retry_without_a_loss_or_a_long_wait(case: Case, die: Die) -> Claims:
+def no_retry_without_a_loss_or_a_long_wait(case: Case, rng: Rng) -> Claims:
     """A kind of request times out only if one of them has been unanswered for the timeout."""
     if (agents := case.scenario.agents) is None:
         return
@@ -52,12 +52,12 @@ def _metrics(case: Case, placement: dict[str, int], fault: dict[str, Any]) -> An
 
 
 @law(15)
-def a_cut_off_region_scores_no_better_than_one_that_is_down(case: Case, die: Die) -> Claims:
+def a_cut_off_region_scores_no_better_than_one_that_is_down(case: Case, rng: Rng) -> Claims:
     """The region has a minority of the validators. With failover, the agents' luck may differ."""
     if case.scenario.agents is None:
         return
-    placement = {region: die.whole(1, 2) for region in _REGIONS}
-    outage = {"kind": "region_outage", "regions": [die.pick(_REGIONS)]}
+    placement = {region: rng.whole(1, 2) for region in _REGIONS}
+    outage = {"kind": "region_outage", "regions": [rng.pick(_REGIONS)]}
     down = _metrics(case, placement, outage)["agent_availability_ppm"]
     cut_off = _metrics(case, placement, outage | {"cut_off": True})["agent_availability_ppm"]
     luck_ppm = 0 if case.scenario.agents.failover is None else 10_000
@@ -65,12 +65,12 @@ def a_cut_off_region_scores_no_better_than_one_that_is_down(case: Case, die: Die
 
 
 @law(15)
-def adding_a_gateway_strands_no_more_agents(case: Case, die: Die) -> Claims:
+def adding_a_gateway_strands_no_more_agents(case: Case, rng: Rng) -> Claims:
     """The outage is that of a zone. A region's only gateway has its secondary in another region."""
     if case.scenario.agents is None:
         return
-    placement = dict.fromkeys(_REGIONS[:2], die.whole(2, 6))
-    outage = {"kind": "zone_outage", "zones": [f"{_REGIONS[0]}/{die.pick((1, 1, 2))}"]}
+    placement = dict.fromkeys(_REGIONS[:2], rng.whole(2, 6))
+    outage = {"kind": "zone_outage", "zones": [f"{_REGIONS[0]}/{rng.pick((1, 1, 2))}"]}
     fewer = _metrics(case, placement, outage)["agents_cut_off"]
     placement[_REGIONS[0]] += 1
     more = _metrics(case, placement, outage)["agents_cut_off"]

@@ -11,7 +11,7 @@ from sim.experiments.fewest_losses import lose_groups
 from sim.experiments.recovery import simulate_losses
 from sim.experiments.resilience import Resilience
 from sim.record.tables.recorder import NullRecorder
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.search.plan.tolerance import worst_halt
 from tests.laws.case import Case
 from tests.laws.lawbook import Claims, law
@@ -25,8 +25,8 @@ _SECOND_NS = 10**9
 
 
 @law(4)
-def the_commands_agree_with_a_long_run_about_a_loss(case: Case, die: Die) -> Claims:
-    scenario = _spread(case, die)
+def the_commands_agree_with_a_long_run_about_a_loss(case: Case, rng: Rng) -> Claims:
+    scenario = _spread(case, rng)
     recovery = {place.name: each for place, each in simulate_losses(scenario, ["region"]).items()}
     shares = Resilience.of(scenario, ["region"], len(recovery))
     resilience = shares.with_survivals([lose_groups(*job) for job in shares.jobs()])
@@ -41,19 +41,19 @@ def the_commands_agree_with_a_long_run_about_a_loss(case: Case, die: Die) -> Cla
     all_go_on = set(table.values()) == {"goes on"}
     yield bool(refusal) != all_go_on, f"plan says {refusal!r}, and the others {table}"
 
-    region = die.pick(list(recovery))
+    region = rng.pick(list(recovery))
     said = recovery[region].chain
     case.counts[f"losses after which the chain {said}"] += 1
     if said != "may halt":
         # A halt is promised for a loss at the start, and a chain that goes on for any time.
-        at_ms = die.whole(0, 4_000) if said == "goes on" else 0
-        is_cut_off = said == "goes on" and die.chance(50)
+        at_ms = rng.whole(0, 4_000) if said == "goes on" else 0
+        is_cut_off = said == "goes on" and rng.chance(50)
         fault = {"regions": [region], "at": f"{at_ms} ms", "cut_off": is_cut_off}
         goes_on = _goes_on(scenario.with_fault("region_outage", **fault), at_ms * 10**6)
         yield goes_on == (said == "goes on"), f"the chain {said}, but not in a run with {fault}"
 
 
-def _spread(case: Case, die: Die) -> sim.Scenario:
+def _spread(case: Case, rng: Rng) -> sim.Scenario:
     """Return the case's chain in three to five regions, with stakes near the limits."""
     plain = case.draft.plain(case.folder)
     count = case.scenario.validators.count
@@ -64,10 +64,10 @@ def _spread(case: Case, die: Die) -> sim.Scenario:
     if "ledger" in settings:  # Its limit on a stake was drawn for other stakes.
         settings["ledger"] = {k: v for k, v in settings["ledger"].items() if k != "max_stake"}
     least = 10**6
-    amounts = [least + die.pick((0, 0, 0, 1, 2)) * least // 4 for _ in range(count)]
+    amounts = [least + rng.pick((0, 0, 0, 1, 2)) * least // 4 for _ in range(count)]
     settings["validators"] = {
         "count": count,
-        "placement": _REGIONS[: min(count, die.pick((3, 4, 5, 5)))],
+        "placement": _REGIONS[: min(count, rng.pick((3, 4, 5, 5)))],
         "stake": {"kind": "listed", "amounts": amounts},
     }
     return sim.load_scenario(settings | {"duration": "1 h"})

@@ -12,7 +12,7 @@ from tests.laws import pairs, planted_causes
 from tests.laws.__main__ import campaign
 from tests.laws.case import Case, drawn_case
 from tests.laws.features import FEATURES, features_of
-from tests.laws.generate import AIMED, OPERATING, die_of, drafts, with_features
+from tests.laws.generate import AIMED, OPERATING, drafts, rng_of, with_features
 from tests.laws.lawbook import RUNS, examine, laws
 from tests.laws.pairs import coverage, refusal_of
 from tests.laws.plants import PLANTS
@@ -51,7 +51,7 @@ def test_planted_causes_are_found_among_decoys(tmp_path: Path) -> None:
 def test_every_feature_alone_is_valid_and_recognised(tmp_path: Path) -> None:
     for name in FEATURES:
         assert not refusal_of([name], tmp_path)
-        assert name in features_of(with_features(die_of(SEED, 0, "alone"), [name]))
+        assert name in features_of(with_features(rng_of(SEED, 0, "alone"), [name]))
 
 
 @pytest.mark.parametrize("name", OPERATING)
@@ -65,7 +65,7 @@ def test_a_feature_of_operation_is_drawn_freely_and_takes_effect(name: str, tmp_
 
 
 def test_a_validator_is_not_down_while_it_runs_at_its_standby_site(tmp_path: Path) -> None:
-    case = Case(with_features(die_of(SEED, 0, "alone"), ["standby sites"]), tmp_path)
+    case = Case(with_features(rng_of(SEED, 0, "alone"), ["standby sites"]), tmp_path)
     stay = case.stays[0]
     reach = Reach(case)
     assert reach.is_down(stay.node, stay.from_ns - 1)

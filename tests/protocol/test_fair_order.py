@@ -61,24 +61,24 @@ def test_a_candidate_owns_the_minimum_stake_in_any_form():
 
 @pytest.mark.parametrize("seed", range(20))
 def test_the_smallest_member_waits_within_the_bound_whatever_the_others_send(seed):
-    die = random.Random(seed)
-    stakes = [1, *[die.choice((100, 10**6, 10**9)) for _ in range(die.randint(3, 12))]]
-    ranks = ranked(stakes, [die.choice((0, MIN_STAKE)) for _ in range(30)])
+    rng = random.Random(seed)
+    stakes = [1, *[rng.choice((100, 10**6, 10**9)) for _ in range(rng.randint(3, 12))]]
+    ranks = ranked(stakes, [rng.choice((0, MIN_STAKE)) for _ in range(30)])
     share_ppm = ranks.members_ppm[0]
     assert share_ppm >= (PPM - STAKELESS_PPM) // (2 * len(stakes))
     order = FairOrder(TIMER_NS)
 
     def flood():
-        peer = die.randrange(1, len(stakes) + 30)
-        order.add(ranks, peer, [peer, die.choice((1, SLICE_NS // 3, 50 * SLICE_NS))])
+        peer = rng.randrange(1, len(stakes) + 30)
+        order.add(ranks, peer, [peer, rng.choice((1, SLICE_NS // 3, 50 * SLICE_NS))])
 
-    for _ in range(die.randint(1, 500)):
+    for _ in range(rng.randint(1, 500)):
         flood()
         serve_slice(order, ranks)
     # Its first work finds it with all its credit, and later work perhaps with none.
     debt_ns = 0
     for _ in range(8):
-        work_ns = die.choice((SLICE_NS // 20, 4 * SLICE_NS, 20 * SLICE_NS))
+        work_ns = rng.choice((SLICE_NS // 20, 4 * SLICE_NS, 20 * SLICE_NS))
         bound_ns = work_ns * PPM // share_ppm + debt_ns + len(stakes) * SLICE_NS
         assert waited_ns(order, ranks, 0, work_ns, flood) <= bound_ns
         debt_ns = CREDIT_NS + SLICE_NS * PPM // share_ppm

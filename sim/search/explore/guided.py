@@ -58,11 +58,11 @@ class _Bucket:
 class TimedSearch:
     """Plays schedules on one network, and keeps the new states that they reach."""
 
-    def __init__(self, network: SmallNetwork, die: Random, coverage: RuleCoverage) -> None:
+    def __init__(self, network: SmallNetwork, rng: Random, coverage: RuleCoverage) -> None:
         self.network = network
-        self._die = die
+        self._rng = rng
         self._coverage = coverage
-        self._pool = BehaviourPool(die, network.size, network.roles, has_rules=network.has_rules)
+        self._pool = BehaviourPool(rng, network.size, network.roles, has_rules=network.has_rules)
         self._buckets: dict[Stage, _Bucket] = {}
         self._starts: dict[int, Start] = {}
         """The shortest known schedule to each state, by the state's hash."""
@@ -74,34 +74,34 @@ class TimedSearch:
 
     def afresh(self) -> tuple[Execution, str]:
         """Play a new schedule. Return it, and its violation or ""."""
-        die = self._die
+        rng = self._rng
         # An attack from the first round on seldom lets the chain reach a change of validators.
-        is_early = not self.network.shape.changes and die.random() < 0.5
-        start = 1 if is_early else die.randint(1, self.network.last_fault)
-        return self._play(Start(start, opening(die, self.network)), die.choice((1, 2, 2, 3, 4, 7)))
+        is_early = not self.network.shape.changes and rng.random() < 0.5
+        start = 1 if is_early else rng.randint(1, self.network.last_fault)
+        return self._play(Start(start, opening(rng, self.network)), rng.choice((1, 2, 2, 3, 4, 7)))
 
     def guided(self) -> tuple[Execution, str]:
         """Go on from a state that an earlier schedule has reached, preferring tense ones."""
         if not self._buckets:
             return self.afresh()
-        die = self._die
+        rng = self._rng
         buckets = list(self._buckets.values())
-        bucket = die.choices(buckets, [each.tension / (1_000 + each.work) for each in buckets])[0]
+        bucket = rng.choices(buckets, [each.tension / (1_000 + each.work) for each in buckets])[0]
         state = min(
-            die.choices(bucket.states, k=4),
+            rng.choices(bucket.states, k=4),
             key=lambda each: self._starts[each].cost * (2 + self._tried[each]),
         )
         self._tried[state] += 1
-        execution, broke = self._play(self._starts[state], die.choice((-1, 0, 0, 1, 1, 2, 3)))
+        execution, broke = self._play(self._starts[state], rng.choice((-1, 0, 0, 1, 1, 2, 3)))
         bucket.work += execution.work
         return execution, broke
 
     def _play(self, start: Start, views: int) -> tuple[Execution, str]:
         execution = self.network.execution(start.schedule, is_open=True)
         self._coverage.watch([node.core for node in execution.nodes.values()])
-        adversary = Adversary(self._die, self.network, self._pool, execution, start.round, views)
+        adversary = Adversary(self._rng, self.network, self._pool, execution, start.round, views)
 
-        is_thorough = self._die.random() < 0.25
+        is_thorough = self._rng.random() < 0.25
 
         def steps() -> Iterator[Step]:
             history = execution.history

@@ -23,7 +23,7 @@ from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
 from sim.engine.validators.lockstep import Letter
 from sim.protocol.rules import AuthorError
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.search.explore.counterexample.judging import breach, is_real
 from sim.search.explore.rounds.execution import NO_GOAL
 from sim.search.explore.rounds.network import BREACH, SmallNetwork
@@ -361,30 +361,30 @@ def _no_collections() -> Iterator[None]:
         gc.enable()
 
 
-def random_schedule(die: Die, network: SmallNetwork, faults: int) -> Schedule:
+def random_schedule(rng: Rng, network: SmallNetwork, faults: int) -> Schedule:
     """Draw a schedule. A round has at most one partition, and one fault per running validator."""
     size = network.size
     steps = dict[tuple[int, int], Step]()
-    bad = die.some(network.fallible, network.tolerated, network.tolerated)
+    bad = rng.some(network.fallible, network.tolerated, network.tolerated)
     others = [me for me in range(size) if me not in bad]
     may_crash = list[int]()
     if network.model.crash_percent:
-        first = die.whole(0, len(others) - 1)
+        first = rng.whole(0, len(others) - 1)
         may_crash = network.may_crash(others[first:] + others[:first])
     for _ in range(faults):
-        me = die.whole(0, size - 1)
-        number = die.whole(1, network.last_fault)
+        me = rng.whole(0, size - 1)
+        number = rng.whole(1, network.last_fault)
         harmless = moves(me, network)[0][number == 1 :]
         groups = [partitions(network), partitions(network), harmless, harmless]
         if bad:
-            down, *lies = moves(die.pick(bad), network)[1]
-            if network.protocol["kind"] == "creto" and not die.whole(0, 7):
+            down, *lies = moves(rng.pick(bad), network)[1]
+            if network.protocol["kind"] == "creto" and not rng.whole(0, 7):
                 lies += [(lie, down[1]) for lie in AT_RANDOM]
             groups += [[down], lies]
         groups.append([("down", (each,)) for each in may_crash])
         if not any(groups):
             break
-        kind, nodes = die.pick(die.pick([group for group in groups if group]))
+        kind, nodes = rng.pick(rng.pick([group for group in groups if group]))
         steps[number, size if kind in CUTS else nodes[0]] = Step(number, kind, nodes)
     schedule = []
     gone = set[int]()

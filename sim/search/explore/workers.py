@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from sim.engine.run import rare_collections
 from sim.protocol.rules import AuthorError, FaultModel
 from sim.scenario.sections.script import Numbers, ScriptRule
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.search.explore.counterexample.judging import breach, is_real
 from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.guided import TimedSearch
@@ -237,7 +237,7 @@ class Worker:
         self._number = number
         self._searches: dict[NetworkShape, TimedSearch] = {}
         self._near_misses: dict[NetworkShape, NearMissSearch] = {}
-        self._die = Die(Chance(request.seed, number).stream("explore"))
+        self._rng = Rng(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
         self.coverage = RuleCoverage(smallest.rules)
         self.covered = Covered(unfired=self.coverage.unfired)
@@ -262,13 +262,13 @@ class Worker:
         is_first = shape not in self._searches
         if is_first:
             network = self._request.network(shape)
-            self._searches[shape] = TimedSearch(network, self._die_of(shape), self.coverage)
+            self._searches[shape] = TimedSearch(network, self._rng_of(shape), self.coverage)
         search = self._searches[shape]
         network = search.network
         is_plain = is_first and shape.has_batches
         if strategy == RANDOM or is_plain:
             most = RANDOM_FAULTS if self._request.faults is None else self._request.faults
-            drawn = () if is_plain else random_schedule(self._die, network, most)
+            drawn = () if is_plain else random_schedule(self._rng, network, most)
             execution = network.execution(drawn)
             self.coverage.watch([node.core for node in execution.nodes.values()])
             broke = network.outcome(execution) or breach(network, drawn)
@@ -289,14 +289,14 @@ class Worker:
         """Play one schedule of the search from near misses, and return its work."""
         if shape not in self._near_misses:
             network = self._request.network(shape)
-            self._near_misses[shape] = NearMissSearch(network, self._die_of(shape), self.coverage)
+            self._near_misses[shape] = NearMissSearch(network, self._rng_of(shape), self.coverage)
         search = self._near_misses[shape]
         played = search.play()
         self.covered.rival_certificates.update(played.rival_phases)
         self._count(NEAR_MISS, search.network, played.schedule, played.broke)
         return played.work
 
-    def _die_of(self, shape: NetworkShape) -> Random:
+    def _rng_of(self, shape: NetworkShape) -> Random:
         name = tuple(shape[:5]) if any(shape[2:]) else shape.weights or shape.size
         return Random(f"{self._request.seed} {self._number} {name!r}")
 

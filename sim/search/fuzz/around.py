@@ -15,7 +15,7 @@ from sim.protocol.rules import FaultModel
 from sim.scenario.model import Scenario, validate
 from sim.scenario.rules.protocol import ON_WORDS
 from sim.scenario.sections.protocols import rules_of
-from sim.search.draws import Die, Settings, time_text
+from sim.search.draws import Rng, Settings, time_text
 from sim.search.fuzz import generate
 from sim.search.fuzz.lasting_attacks import draw_lasting, is_lasting
 from sim.search.fuzz.options import add_long_outage, draw_options
@@ -41,24 +41,24 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
         )
     protocol = read_fields(Scenario, parts)[0]["protocol"]
     for attempt in count():
-        die = Die(Chance(seed, number).stream(f"fuzz/around/{attempt}"))
+        rng = Rng(Chance(seed, number).stream(f"fuzz/around/{attempt}"))
         if protocol.kind == "creto":
             drawn = generate.draw(seed, number)
         else:
-            heading = generate.heading(die, seed, number)
+            heading = generate.heading(rng, seed, number)
             model = FaultModel.declared(*rules_of(protocol), _TIMER_MS * 1_000_000)
             if model.delay_bound_ns is None:
-                drawn = _drawn(die, heading, model, "long_outage" in draw_options(seed, number))
+                drawn = _drawn(rng, heading, model, "long_outage" in draw_options(seed, number))
             else:
-                drawn = _synchronous(die, heading, model, model.delay_bound_ns)
+                drawn = _synchronous(rng, heading, model, model.delay_bound_ns)
         if protocol.kind == "streamlet":
             del drawn["consensus"]["min_block_interval"]
         drawn |= {key: parts[key] for key in ("protocol", "monitors") if key in parts}
         for section in ("adversaries", "faults"):
             for index, item in enumerate(drawn.get(section, ())):
                 when = {k: item[k] for k in ("nodes", "at", "until", "start", "end") if k in item}
-                if parts.get(section) and len(when) == 3 and die.chance(50):
-                    drawn[section][index] = die.pick(parts[section]) | when
+                if parts.get(section) and len(when) == 3 and rng.chance(50):
+                    drawn[section][index] = rng.pick(parts[section]) | when
         scenario, findings = validate(drawn)
         if scenario is not None:
             break
@@ -67,23 +67,23 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
     return drawn
 
 
-def _size(die: Die, model: FaultModel) -> int:
-    return max(4, model.resilience + 1) + die.pick((0, 0, 0, 1, model.resilience))
+def _size(rng: Rng, model: FaultModel) -> int:
+    return max(4, model.resilience + 1) + rng.pick((0, 0, 0, 1, model.resilience))
 
 
-def _synchronous(die: Die, drawn: Settings, model: FaultModel, bound_ns: int) -> Settings:
+def _synchronous(rng: Rng, drawn: Settings, model: FaultModel, bound_ns: int) -> Settings:
     """Draw a scenario in which honest validators lose nothing and hear one another in time."""
-    size = _size(die, model)
+    size = _size(rng, model)
     bound_ms = max(1, bound_ns // 1_000_000)
     everyone = list(range(size))
-    heal_ms = die.time_ms(1_500, 6_000) + 10 * bound_ms
-    if model.byzantine and die.chance(80):
-        bad = die.some(everyone, 1, model.tolerated(size))
-        kinds = die.pick((ON_WORDS, ["any_message"], ["twins"]))
-        attacks = generate.attacks(die, bad, everyone, heal_ms, kinds)
+    heal_ms = rng.time_ms(1_500, 6_000) + 10 * bound_ms
+    if model.byzantine and rng.chance(80):
+        bad = rng.some(everyone, 1, model.tolerated(size))
+        kinds = rng.pick((ON_WORDS, ["any_message"], ["twins"]))
+        attacks = generate.attacks(rng, bad, everyone, heal_ms, kinds)
         drawn["adversaries"] = [a | {"cut": False} if a["kind"] == "twins" else a for a in attacks]
     else:
-        drawn["faults"] = [generate.absence(die, list(everyone), heal_ms)]
+        drawn["faults"] = [generate.absence(rng, list(everyone), heal_ms)]
     # A quarter of the bound is left for the time that it takes to sign, send and verify.
     quarter_ns = max(1_000, bound_ns // 4_000 * 1_000)
     late = {"amount": DURATION.format(2 * quarter_ns), "end": time_text(heal_ms)}
@@ -102,36 +102,36 @@ def _synchronous(die: Die, drawn: Settings, model: FaultModel, bound_ns: int) ->
     }
 
 
-def _drawn(die: Die, drawn: Settings, model: FaultModel, outage: bool) -> Settings:
-    size = _size(die, model)
+def _drawn(rng: Rng, drawn: Settings, model: FaultModel, outage: bool) -> Settings:
+    size = _size(rng, model)
     everyone = list(range(size))
-    heal_ms = die.time_ms(1_500, 6_000) + _OUTAGE_MS * outage
+    heal_ms = rng.time_ms(1_500, 6_000) + _OUTAGE_MS * outage
     faults = list[Settings]()
     rules = list[Settings]()
     timers = generate.TIMERS_MAX
-    if die.chance(20) and not outage:
-        faults.append(generate.absence(die, everyone, heal_ms))
+    if rng.chance(20) and not outage:
+        faults.append(generate.absence(rng, everyone, heal_ms))
         timers += generate.ABSENT_TIMERS
-    elif die.chance(60) and model.byzantine:
-        bad = die.some(everyone, 1, model.tolerated(size))
-        kinds = die.pick((ON_WORDS, ["any_message"], ["twins"]))
-        drawn["adversaries"] = generate.attacks(die, bad, everyone, heal_ms, kinds)
-    if die.chance(50):
-        faults += [f for f in generate.faults(die, everyone, heal_ms) if "disk" not in f["kind"]]
-    elif die.chance(50):
-        again = {"kind": "exponential", "mean": time_text(die.time_ms(200, 1_000))}
+    elif rng.chance(60) and model.byzantine:
+        bad = rng.some(everyone, 1, model.tolerated(size))
+        kinds = rng.pick((ON_WORDS, ["any_message"], ["twins"]))
+        drawn["adversaries"] = generate.attacks(rng, bad, everyone, heal_ms, kinds)
+    if rng.chance(50):
+        faults += [f for f in generate.faults(rng, everyone, heal_ms) if "disk" not in f["kind"]]
+    elif rng.chance(50):
+        again = {"kind": "exponential", "mean": time_text(rng.time_ms(200, 1_000))}
         short = {"kind": "exponential", "mean": "50 ms"}
         window = {"at": "0 s", "until": time_text(heal_ms), "every": again, "lasting": short}
         faults.append({"kind": "crash", "nodes": {"ids": everyone}, "strikes": "each", **window})
     network: Settings = {"bandwidth": "1 Gbit/s", "rules": rules}
-    if die.chance(50):
+    if rng.chance(50):
         # Messages are so slow that a partition can begin between the phases of one view.
         network["delays"] = {"kind": "normal", "mean": "30 ms", "deviation": "6 ms"}
-        rules += _loss_bursts(die, everyone, heal_ms)
-    elif die.chance(50):
-        rules += generate.rules(die, everyone, heal_ms)
+        rules += _loss_bursts(rng, everyone, heal_ms)
+    elif rng.chance(50):
+        rules += generate.rules(rng, everyone, heal_ms)
     else:
-        share = f"{die.pick((10, 25, 40))} %"
+        share = f"{rng.pick((10, 25, 40))} %"
         rules.append(
             {
                 "kind": "drop",
@@ -140,7 +140,7 @@ def _drawn(die: Die, drawn: Settings, model: FaultModel, outage: bool) -> Settin
                 "end": time_text(heal_ms),
             }
         )
-    if die.chance(20):
+    if rng.chance(20):
         drawn["clients"] = {"rate": "20 /s"}
     longest_ms = 4 * _TIMER_MS
     within_ms = timers * longest_ms + generate.MOVE_MS
@@ -152,26 +152,26 @@ def _drawn(die: Die, drawn: Settings, model: FaultModel, outage: bool) -> Settin
     drawn |= {
         "duration": time_text(heal_ms + within_ms + 100),
         "network": network,
-        "validators": {"count": size, "placement": list(generate.REGIONS[: die.whole(1, 2)])},
+        "validators": {"count": size, "placement": list(generate.REGIONS[: rng.whole(1, 2)])},
         "consensus": pace | {"leader": "round_robin"},
         "faults": faults,
         "expect": [{"safety": "held"}, {"liveness": live}],
     }
     if outage:
-        add_long_outage(die, drawn, heal_ms, model.tolerated(size) if model.byzantine else 0)
+        add_long_outage(rng, drawn, heal_ms, model.tolerated(size) if model.byzantine else 0)
     return drawn
 
 
-def _loss_bursts(die: Die, everyone: list[int], heal_ms: int) -> Iterator[Settings]:
+def _loss_bursts(rng: Rng, everyone: list[int], heal_ms: int) -> Iterator[Settings]:
     """Draw short bursts of loss, after each of which all messages from one validator are dropped.
 
     The others then have to continue without the certificates that only this validator has formed.
     """
     start_ms = 0
     while (end_ms := start_ms + 5 * _TIMER_MS) <= heal_ms:
-        middle = time_text(start_ms + die.whole(50, _TIMER_MS))
-        unheard, deaf = ({"ids": [die.pick(everyone)]} for _ in range(2))
+        middle = time_text(start_ms + rng.whole(50, _TIMER_MS))
+        unheard, deaf = ({"ids": [rng.pick(everyone)]} for _ in range(2))
         yield {"kind": "drop", "from": unheard, "start": middle, "end": time_text(end_ms)}
-        lossy = {"to": deaf} if die.chance(70) else {"to": {"ids": everyone}, "probability": "30 %"}
+        lossy = {"to": deaf} if rng.chance(70) else {"to": {"ids": everyone}, "probability": "30 %"}
         yield {"kind": "drop", **lossy, "start": time_text(start_ms), "end": middle}
         start_ms = end_ms

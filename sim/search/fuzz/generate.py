@@ -20,7 +20,7 @@ from sim.protocol.pacemaker import LONGEST_TIMER
 from sim.scenario.model import validate
 from sim.scenario.sections.script import SomeNumbers
 from sim.search.draws import STEP_MS, Settings, milliseconds, time_text
-from sim.search.draws import Die as Die
+from sim.search.draws import Rng as Rng
 from sim.search.fuzz.options import (
     OUTAGE_MS,
     add_design_options,
@@ -103,26 +103,26 @@ def draw(seed: int, number: int) -> Settings:
     attempt = 0
     options = draw_options(seed, number)
     while True:
-        die = Die(Chance(seed, number).stream(f"fuzz/scenario/{attempt}"))
-        drawn = _drawn(die, seed, number, options)
+        rng = Rng(Chance(seed, number).stream(f"fuzz/scenario/{attempt}"))
+        drawn = _drawn(rng, seed, number, options)
         add_rule_attack(drawn, seed, number)
         if validate(drawn)[0] is not None:
             return drawn
         attempt += 1
 
 
-def _drawn(die: Die, seed: int, number: int, options: Sequence[str]) -> Settings:
+def _drawn(rng: Rng, seed: int, number: int, options: Sequence[str]) -> Settings:
     """Draw a scenario. It may be invalid, for example if two attacks conflict in one validator."""
-    on = [name for name in FEATURES if die.chance(RARE.get(name, 50))]
-    over = die.chance(OVER_BUDGET_PERCENT)
-    count = die.pick(SIZES)
-    heal_ms = die.time_ms(1_500, 6_000)
+    on = [name for name in FEATURES if rng.chance(RARE.get(name, 50))]
+    over = rng.chance(OVER_BUDGET_PERCENT)
+    count = rng.pick(SIZES)
+    heal_ms = rng.time_ms(1_500, 6_000)
     everyone = list(range(count))
     absent = list[Settings]()
     if "absence" in on and not over:
         on = [name for name in on if name not in ALL_NEEDED]
-        absent = [absence(die, everyone, heal_ms)]
-    consensus = _consensus(die, on, count, over=over)
+        absent = [absence(rng, everyone, heal_ms)]
+    consensus = _consensus(rng, on, count, over=over)
     outage = "long_outage" in options and not (over or absent)
     if outage:
         # Blocks must come quickly although a leader is down, or the outage would miss too few.
@@ -134,52 +134,52 @@ def _drawn(die: Die, seed: int, number: int, options: Sequence[str]) -> Settings
         consensus["epoch_blocks"] = max(consensus["epoch_blocks"], _long_enough(consensus, heal_ms))
     timer_max_ms = milliseconds(consensus["timer_max"])
     within_ms = (TIMERS_MAX + ABSENT_TIMERS * len(absent)) * timer_max_ms + MOVE_MS
-    drawn: Settings = heading(die, seed, number) | {
+    drawn: Settings = heading(rng, seed, number) | {
         "duration": time_text(heal_ms + within_ms + 1_000),
         "network": {"bandwidth": "1 Gbit/s"},
-        "validators": _validators(die, on, count),
+        "validators": _validators(rng, on, count),
         "consensus": consensus,
     }
     if "weights" in on:
-        drawn["weights"] = _weights(die)
+        drawn["weights"] = _weights(rng)
     for feature, section in RANGES["sections"].items():
         if feature in on:
-            drawn |= die.fill(section)
+            drawn |= rng.fill(section)
     if "rules" in on:
-        drawn["network"]["rules"] = rules(die, everyone, heal_ms)
-    _faults_and_attacks(die, on, drawn, everyone, heal_ms, over=over)
+        drawn["network"]["rules"] = rules(rng, everyone, heal_ms)
+    _faults_and_attacks(rng, on, drawn, everyone, heal_ms, over=over)
     if absent:
         drawn["quorum"] = {"liveness_guard": True}
         drawn["faults"] = absent + drawn.get("faults", [])
-        if die.chance(50):
-            rule, crash = _unheard(die, everyone, heal_ms)
+        if rng.chance(50):
+            rule, crash = _unheard(rng, everyone, heal_ms)
             drawn["network"].setdefault("rules", []).append(rule)
             drawn["faults"].append(crash)
     if "operations" in on:
-        drawn["operations"] = _operations(die, drawn["validators"], heal_ms + within_ms)
-    if "agents" in on or (over and consensus.get("on_safety_violation") and die.chance(70)):
-        drawn["agents"] = _agents(die, drawn["validators"]["placement"])
-    if not (over or absent or {"adversaries", "amnesia"} & set(on)) and die.chance(FLIGHT_PERCENT):
-        _fleeing_offender(die, drawn, everyone, heal_ms)
+        drawn["operations"] = _operations(rng, drawn["validators"], heal_ms + within_ms)
+    if "agents" in on or (over and consensus.get("on_safety_violation") and rng.chance(70)):
+        drawn["agents"] = _agents(rng, drawn["validators"]["placement"])
+    if not (over or absent or {"adversaries", "amnesia"} & set(on)) and rng.chance(FLIGHT_PERCENT):
+        _fleeing_offender(rng, drawn, everyone, heal_ms)
     live = {"commit_within": time_text(within_ms), "after": time_text(heal_ms)}
     drawn["expect"] = [{"safety": "violated"}] if over else [{"safety": "held"}, {"liveness": live}]
     if outage:
         drawn.setdefault("quorum", {"liveness_guard": True})
-        add_long_outage(die, drawn, heal_ms, (count - 1) // 3)
-    add_design_options(die, drawn, options, members_fixed=bool(absent))
+        add_long_outage(rng, drawn, heal_ms, (count - 1) // 3)
+    add_design_options(rng, drawn, options, members_fixed=bool(absent))
     if "published_rules" in options and not absent:
-        add_published_rules(die, drawn, RANGES["published_rules"])
+        add_published_rules(rng, drawn, RANGES["published_rules"])
     return drawn
 
 
-def heading(die: Die, seed: int, number: int) -> Settings:
+def heading(rng: Rng, seed: int, number: int) -> Settings:
     """Return the header of a random scenario: its schema, name, title, question and seed."""
     return {
         "schema": "creto-sim/1",
         "name": f"fuzz_{seed}_{number}",
         "title": f"Scenario {number} of seed {seed}",
         "question": "Does an invariant break?",
-        "seed": die.whole(1, 10**6),
+        "seed": rng.whole(1, 10**6),
     }
 
 
@@ -252,127 +252,127 @@ def _long_enough(consensus: Settings, heal_ms: int) -> int:
     return heal_ms * 2 // (3 * milliseconds(consensus["min_block_interval"])) + 1
 
 
-def _consensus(die: Die, on: list[str], count: int, *, over: bool) -> Settings:
-    base_ms = die.pick((300, 400, 600, 1_000))
+def _consensus(rng: Rng, on: list[str], count: int, *, over: bool) -> Settings:
+    base_ms = rng.pick((300, 400, 600, 1_000))
     consensus: Settings = {
         "timer_base": time_text(base_ms),
-        "timer_max": time_text(base_ms * die.pick((1, 2, 4))),
-        "min_block_interval": time_text(die.pick((50, 100, 100, 150, 200))),
+        "timer_max": time_text(base_ms * rng.pick((1, 2, 4))),
+        "min_block_interval": time_text(rng.pick((50, 100, 100, 150, 200))),
     }
-    if die.chance(40):
-        consensus["timer_backoff"] = die.pick((1, Decimal("1.2"), 2))
-    if die.chance(40):
+    if rng.chance(40):
+        consensus["timer_backoff"] = rng.pick((1, Decimal("1.2"), 2))
+    if rng.chance(40):
         consensus["leader"] = "round_robin"
-    late = die.whole(0, 3)
+    late = rng.whole(0, 3)
     if "epochs" in on:
-        consensus |= {"epoch_blocks": die.whole(late + 3, 20), "late_vote_leaders": late}
+        consensus |= {"epoch_blocks": rng.whole(late + 3, 20), "late_vote_leaders": late}
     if "dissemination" in on and count > 4:
-        way = die.pick(("tree", "gossip"))
+        way = rng.pick(("tree", "gossip"))
         least = 2 if way == "tree" else 3
-        fanout = die.whole(least, count - 1)
+        fanout = rng.whole(least, count - 1)
         consensus["dissemination"] = {"kind": way, "fanout": fanout}
         if way == "tree" and fanout >= count - 2:  # Such a tree would be all but a star.
             consensus["dissemination"] = {"kind": "coded", "chunks": 2 * count}
-    if die.chance(10):
-        consensus |= {"sync_blocks": die.whole(1, 4)}
-    if over and die.chance(70):
+    if rng.chance(10):
+        consensus |= {"sync_blocks": rng.whole(1, 4)}
+    if over and rng.chance(70):
         consensus["on_safety_violation"] = "reconcile"
     return consensus
 
 
-def _validators(die: Die, on: list[str], count: int) -> Settings:
-    regions = die.some(REGIONS, 2, 3) if "regions" in on else [die.pick(REGIONS[:2])]
+def _validators(rng: Rng, on: list[str], count: int) -> Settings:
+    regions = rng.some(REGIONS, 2, 3) if "regions" in on else [rng.pick(REGIONS[:2])]
     validators: Settings = {"count": count, "placement": regions}
     if "stakes" in on:
-        validators["stake"] = die.pick(
+        validators["stake"] = rng.pick(
             (
                 {"kind": "zipf", "largest": 4 * STAKE, "exponent": Decimal("0.5")},
                 {"kind": "lognormal", "median": STAKE, "sigma": Decimal("0.4")},
-                {"kind": "listed", "amounts": [die.whole(1, 8) * STAKE for _ in range(count)]},
+                {"kind": "listed", "amounts": [rng.whole(1, 8) * STAKE for _ in range(count)]},
             )
         )
-    if "operations" in on and die.chance(60):
-        validators["candidates"] = {"placement": {regions[0]: die.whole(1, 3)}}
+    if "operations" in on and rng.chance(60):
+        validators["candidates"] = {"placement": {regions[0]: rng.whole(1, 3)}}
     return validators
 
 
-def _weights(die: Die) -> Settings:
-    stake = die.pick((20, 40, 60, 80))
-    reputation = die.pick((0, 10, 20))
+def _weights(rng: Rng) -> Settings:
+    stake = rng.pick((20, 40, 60, 80))
+    reputation = rng.pick((0, 10, 20))
     return {
         "stake": f"{stake} %",
         "reputation": f"{reputation} %",
         "uptime": f"{100 - stake - reputation} %",
-        "cap": f"{die.pick((15, 20, 34, 100))} %",
-        "combine": die.pick(("additive", "stake_multiplied")),
+        "cap": f"{rng.pick((15, 20, 34, 100))} %",
+        "combine": rng.pick(("additive", "stake_multiplied")),
     }
 
 
 def _faults_and_attacks(
-    die: Die, on: list[str], drawn: Settings, everyone: list[int], heal_ms: int, *, over: bool
+    rng: Rng, on: list[str], drawn: Settings, everyone: list[int], heal_ms: int, *, over: bool
 ) -> None:
     """Draw faults and attacks. At most a third of the validators attack, unless `over` is set."""
     count = len(everyone)
-    broken = faults(die, everyone, heal_ms) if "faults" in on else []
+    broken = faults(rng, everyone, heal_ms) if "faults" in on else []
     most = (count - 1) // 3
     if over:
         # With 40 % or more, both sides of a partition can commit at the lowest quorum level, where
         # 2q - 1 is 34 %.
-        bad = die.some(everyone, -(-2 * count // 5), count - 2)
-        if die.chance(75):
-            drawn["adversaries"] = split(die, bad, everyone, heal_ms)
+        bad = rng.some(everyone, -(-2 * count // 5), count - 2)
+        if rng.chance(75):
+            drawn["adversaries"] = split(rng, bad, everyone, heal_ms)
         else:
-            drawn["adversaries"] = attacks(die, bad, everyone, heal_ms, SIGN_TWICE)
+            drawn["adversaries"] = attacks(rng, bad, everyone, heal_ms, SIGN_TWICE)
     elif "adversaries" in on:
-        bad = die.some(everyone, 1, most)
-        planless = die.chance(PLANLESS_PERCENT)
+        bad = rng.some(everyone, 1, most)
+        planless = rng.chance(PLANLESS_PERCENT)
         kinds = [*ATTACKS, *RANGES["attacks"]]
-        kinds = ["any_message"] if planless else die.some(sorted(kinds), 1, 5)
-        drawn["adversaries"] = attacks(die, bad, everyone, heal_ms, kinds)
+        kinds = ["any_message"] if planless else rng.some(sorted(kinds), 1, 5)
+        drawn["adversaries"] = attacks(rng, bad, everyone, heal_ms, kinds)
     else:
-        bad = die.some(everyone, 1, most)
+        bad = rng.some(everyone, 1, most)
     if "amnesia" in on:
-        broken.append(amnesia(die, bad[: die.whole(1, len(bad))], heal_ms))
+        broken.append(amnesia(rng, bad[: rng.whole(1, len(bad))], heal_ms))
     if broken:
         drawn["faults"] = broken
 
 
-def _operations(die: Die, validators: Settings, end_ms: int) -> list[Settings]:
+def _operations(rng: Rng, validators: Settings, end_ms: int) -> list[Settings]:
     """Draw up to four staking operations, some of which the ledger will refuse."""
     count = validators["count"]
     found = list[Settings]()
     later = sum(validators.get("candidates", {"placement": {}})["placement"].values())
-    for _ in range(die.whole(1, 4)):
-        kind = die.pick(("unbond", "top_up", "unjail", "register"))
-        who = die.whole(0, count - 1)
+    for _ in range(rng.whole(1, 4)):
+        kind = rng.pick(("unbond", "top_up", "unjail", "register"))
+        who = rng.whole(0, count - 1)
         if kind == "register":
             if not later:
                 continue
-            who = die.whole(count, count + later - 1)
-        asked: Settings = {"kind": kind, "validator": who, "at": time_text(die.time_ms(0, end_ms))}
+            who = rng.whole(count, count + later - 1)
+        asked: Settings = {"kind": kind, "validator": who, "at": time_text(rng.time_ms(0, end_ms))}
         if kind != "unjail":
-            asked["amount"] = die.pick((STAKE // 10, STAKE // 2, STAKE))
+            asked["amount"] = rng.pick((STAKE // 10, STAKE // 2, STAKE))
         found.append(asked)
     return found
 
 
-def _fleeing_offender(die: Die, drawn: Settings, everyone: list[int], heal_ms: int) -> None:
+def _fleeing_offender(rng: Rng, drawn: Settings, everyone: list[int], heal_ms: int) -> None:
     """Draw a validator that unbonds and votes twice, in epochs so short that evidence is late."""
-    who = die.pick(everyone)
-    start_ms = die.time_ms(200, heal_ms // 2)
+    who = rng.pick(everyone)
+    start_ms = rng.time_ms(200, heal_ms // 2)
     window = {"start": time_text(start_ms), "end": time_text(heal_ms)}
-    drawn["consensus"] |= {"epoch_blocks": die.whole(3, 5), "late_vote_leaders": 0}
+    drawn["consensus"] |= {"epoch_blocks": rng.whole(3, 5), "late_vote_leaders": 0}
     drawn["adversaries"] = [{"kind": "double_vote", "nodes": {"ids": [who]}, **window}]
-    at = time_text(start_ms - die.time_ms(0, 200))
+    at = time_text(start_ms - rng.time_ms(0, 200))
     unbond = {"kind": "unbond", "validator": who, "at": at, "amount": STAKE // 2}
     drawn.setdefault("operations", []).append(unbond)
 
 
-def _agents(die: Die, regions: list[str]) -> Settings:
+def _agents(rng: Rng, regions: list[str]) -> Settings:
     """Draw a few dozen agents of one region that submit transactions."""
-    rate = die.pick(("1 /s", "5 /s"))
+    rate = rng.pick(("1 /s", "5 /s"))
     return {
-        "count": die.whole(10, 60),
+        "count": rng.whole(10, 60),
         "placement": {regions[0]: "100 %"},
         "workload": {"transactions": {"arrivals": {"kind": "poisson", "rate": rate}}},
     }
@@ -388,74 +388,74 @@ def _during(at_ms: int, until_ms: int) -> Settings:
     return {"at": time_text(at_ms), "until": time_text(until_ms)}
 
 
-def _fault(die: Die, kind: str, who: Sequence[int], heal_ms: int) -> Settings:
+def _fault(rng: Rng, kind: str, who: Sequence[int], heal_ms: int) -> Settings:
     """Draw a fault of up to half of the validators `who`."""
-    own = die.fill(RANGES["faults"].get(kind, {}))
-    window = _during(*die.window_ms(heal_ms))
-    nodes = {"ids": die.some(who, 1, max(1, len(who) // 2))}
+    own = rng.fill(RANGES["faults"].get(kind, {}))
+    window = _during(*rng.window_ms(heal_ms))
+    nodes = {"ids": rng.some(who, 1, max(1, len(who) // 2))}
     return {"kind": kind, "nodes": nodes, **window, **own}
 
 
-def _crash(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
+def _crash(rng: Rng, everyone: Sequence[int], heal_ms: int) -> Settings:
     """Draw a crash of up to half of the validators, or a quick restart of any number of them."""
-    if die.chance(50):
-        return _fault(die, "crash", everyone, heal_ms)
-    at_ms = die.time_ms(0, heal_ms - STEP_MS)
-    until_ms = min(heal_ms, at_ms + die.time_ms(STEP_MS, 400))
-    nodes = {"ids": die.some(everyone, 1, len(everyone))}
+    if rng.chance(50):
+        return _fault(rng, "crash", everyone, heal_ms)
+    at_ms = rng.time_ms(0, heal_ms - STEP_MS)
+    until_ms = min(heal_ms, at_ms + rng.time_ms(STEP_MS, 400))
+    nodes = {"ids": rng.some(everyone, 1, len(everyone))}
     return {"kind": "crash", "nodes": nodes, **_during(at_ms, until_ms)}
 
 
-def absence(die: Die, everyone: list[int], heal_ms: int) -> Settings:
+def absence(rng: Rng, everyone: list[int], heal_ms: int) -> Settings:
     """Draw a validator that crashes for good, and remove it from `everyone`."""
-    who = everyone.pop(die.whole(0, len(everyone) - 1))
-    return {"kind": "crash", "nodes": {"ids": [who]}, "at": time_text(die.time_ms(0, heal_ms))}
+    who = everyone.pop(rng.whole(0, len(everyone) - 1))
+    return {"kind": "crash", "nodes": {"ids": [who]}, "at": time_text(rng.time_ms(0, heal_ms))}
 
 
-def _unheard(die: Die, everyone: Sequence[int], heal_ms: int) -> tuple[Settings, Settings]:
+def _unheard(rng: Rng, everyone: Sequence[int], heal_ms: int) -> tuple[Settings, Settings]:
     """Draw a validator whose outgoing messages are lost, and which crashes during that time.
 
     A certificate that only this validator has formed is then lost unless it was persisted.
     """
-    who = {"ids": [die.pick(everyone)]}
-    start_ms, end_ms = die.window_ms(heal_ms)
-    at_ms = die.time_ms(start_ms, end_ms - STEP_MS)
-    until_ms = die.time_ms(end_ms, min(heal_ms, end_ms + 400))
+    who = {"ids": [rng.pick(everyone)]}
+    start_ms, end_ms = rng.window_ms(heal_ms)
+    at_ms = rng.time_ms(start_ms, end_ms - STEP_MS)
+    until_ms = rng.time_ms(end_ms, min(heal_ms, end_ms + 400))
     window = {"start": time_text(start_ms), "end": time_text(end_ms)}
     crash = {"kind": "crash", "nodes": who, **_during(at_ms, until_ms)}
     return {"kind": "drop", "from": who, **window}, crash
 
 
-def _partition(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
+def _partition(rng: Rng, everyone: Sequence[int], heal_ms: int) -> Settings:
     """Draw a partition into two or three groups, which is sometimes one-way or flapping."""
-    window = _during(*die.window_ms(heal_ms))
-    first = die.some(everyone, 1, len(everyone) - 1)
+    window = _during(*rng.window_ms(heal_ms))
+    first = rng.some(everyone, 1, len(everyone) - 1)
     groups = [{"ids": first}]
     rest = [i for i in everyone if i not in first]
-    if len(rest) > 1 and die.chance(30):
-        groups.append({"ids": die.some(rest, 1, len(rest) - 1)})
+    if len(rest) > 1 and rng.chance(30):
+        groups.append({"ids": rng.some(rest, 1, len(rest) - 1)})
     fault: Settings = {"kind": "partition", "groups": groups, **window}
-    if die.chance(25):
+    if rng.chance(25):
         fault["one_way"] = True
-    if die.chance(20):
-        fault["flap"] = time_text(die.time_ms(STEP_MS, 1_000))
+    if rng.chance(20):
+        fault["flap"] = time_text(rng.time_ms(STEP_MS, 1_000))
     return fault
 
 
-def _link_reordering(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
+def _link_reordering(rng: Rng, everyone: Sequence[int], heal_ms: int) -> Settings:
     """Draw senders whose messages overtake one another."""
-    window = _during(*die.window_ms(heal_ms))
-    senders = {"ids": die.some(everyone, 1, len(everyone))}
-    within = time_text(die.time_ms(STEP_MS, 1_000))
+    window = _during(*rng.window_ms(heal_ms))
+    senders = {"ids": rng.some(everyone, 1, len(everyone))}
+    within = time_text(rng.time_ms(STEP_MS, 1_000))
     return {"kind": "link_reordering", "from": senders, "within": within, **window}
 
 
-def _slow_node(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
+def _slow_node(rng: Rng, everyone: Sequence[int], heal_ms: int) -> Settings:
     """Draw slow validators. The factor is at most 10, or their queues would outlast the healing."""
-    return _fault(die, "slow_node", everyone, heal_ms) | {"factor": die.pick((2, 5, 10))}
+    return _fault(rng, "slow_node", everyone, heal_ms) | {"factor": rng.pick((2, 5, 10))}
 
 
-FAULTS: dict[str, Callable[[Die, Sequence[int], int], Settings]] = {
+FAULTS: dict[str, Callable[[Rng, Sequence[int], int], Settings]] = {
     "crash": _crash,
     "slow_node": _slow_node,
     "partition": _partition,
@@ -463,21 +463,21 @@ FAULTS: dict[str, Callable[[Die, Sequence[int], int], Settings]] = {
 }
 """The generators of faults that need more than ranges.
 
-Each takes the die, the validators, and the time of healing.
+Each takes the random generator, the validators, and the time of healing.
 """
 
 
-def faults(die: Die, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
+def faults(rng: Rng, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
     """Draw some kinds of faults, and then up to `MOST_FAULTS` faults of these kinds."""
-    kinds = die.some(sorted({*FAULTS, *RANGES["faults"]}), 1, MOST_FAULTS)
-    wanted = die.whole(1, MOST_FAULTS)
+    kinds = rng.some(sorted({*FAULTS, *RANGES["faults"]}), 1, MOST_FAULTS)
+    wanted = rng.whole(1, MOST_FAULTS)
     found: list[Settings] = []
     for _ in range(wanted):
-        kind = die.pick(kinds)
+        kind = rng.pick(kinds)
         if kind in FAULTS:
-            fault = FAULTS[kind](die, everyone, heal_ms)
+            fault = FAULTS[kind](rng, everyone, heal_ms)
         else:
-            fault = _fault(die, kind, everyone, heal_ms)
+            fault = _fault(rng, kind, everyone, heal_ms)
         if not any(_crashes_overlap(fault, other) for other in found):
             found.append(fault)
     return found
@@ -497,29 +497,29 @@ def _crashes_overlap(fault: Settings, other: Settings) -> bool:
     )
 
 
-def amnesia(die: Die, forgetful: Sequence[int], heal_ms: int) -> Settings:
+def amnesia(rng: Rng, forgetful: Sequence[int], heal_ms: int) -> Settings:
     """Draw a crash that loses the persisted state, after which a validator may vote twice."""
-    window = _during(*die.window_ms(heal_ms))
+    window = _during(*rng.window_ms(heal_ms))
     return {"kind": "amnesia_crash", "nodes": {"ids": list(forgetful)}, **window}
 
 
-def rules(die: Die, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
+def rules(rng: Rng, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
     """Draw link rules that delay, drop, duplicate or corrupt messages between some validators."""
     found = []
-    for _ in range(die.whole(1, MOST_RULES)):
-        kind = die.pick(("delay", "drop", "duplicate", "corrupt"))
-        start_ms, end_ms = die.window_ms(heal_ms)
+    for _ in range(rng.whole(1, MOST_RULES)):
+        kind = rng.pick(("delay", "drop", "duplicate", "corrupt"))
+        start_ms, end_ms = rng.window_ms(heal_ms)
         rule: Settings = {"kind": kind}
-        first = die.some(everyone, 1, len(everyone) - 1)
-        if die.chance(50):
-            other = die.some([i for i in everyone if i not in first], 1, len(everyone))
+        first = rng.some(everyone, 1, len(everyone) - 1)
+        if rng.chance(50):
+            other = rng.some([i for i in everyone if i not in first], 1, len(everyone))
             rule["between"] = [{"ids": first}, {"ids": other}]
         else:
-            rule[die.pick(("from", "to"))] = {"ids": first}
+            rule[rng.pick(("from", "to"))] = {"ids": first}
         if kind == "delay":
-            rule["amount"] = time_text(die.time_ms(STEP_MS, 2_000))
-        if kind != "delay" or die.chance(30):
-            rule["probability"] = f"{die.pick((5, 20, 50, 100))} %"
+            rule["amount"] = time_text(rng.time_ms(STEP_MS, 2_000))
+        if kind != "delay" or rng.chance(30):
+            rule["probability"] = f"{rng.pick((5, 20, 50, 100))} %"
         found.append(rule | {"start": time_text(start_ms), "end": time_text(end_ms)})
     return found
 
@@ -527,32 +527,32 @@ def rules(die: Die, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
 # -- adversaries, all of which have ended when a scenario heals ------------------------------------
 
 
-def _delay_proposals(die: Die, members: list[int], others: list[int]) -> Settings:
-    return {"amount": time_text(die.time_ms(STEP_MS, 1_000))} if die.chance(50) else {}
+def _delay_proposals(rng: Rng, members: list[int], others: list[int]) -> Settings:
+    return {"amount": time_text(rng.time_ms(STEP_MS, 1_000))} if rng.chance(50) else {}
 
 
-def _censor(die: Die, members: list[int], others: list[int]) -> Settings:
-    victims = {"ids": die.some(others, 1, 3)}
-    return {"validators": victims, "gateways": victims, "refuse_votes": die.chance(50)}
+def _censor(rng: Rng, members: list[int], others: list[int]) -> Settings:
+    victims = {"ids": rng.some(others, 1, 3)}
+    return {"validators": victims, "gateways": victims, "refuse_votes": rng.chance(50)}
 
 
-def _twins(die: Die, members: list[int], others: list[int]) -> Settings:
+def _twins(rng: Rng, members: list[int], others: list[int]) -> Settings:
     asked: Settings = {}
-    if die.chance(40):
-        first = die.some(others, 1, len(others) - 1)
+    if rng.chance(40):
+        first = rng.some(others, 1, len(others) - 1)
         asked["sides"] = [{"ids": first}, {"ids": [i for i in others if i not in first]}]
-    elif die.chance(60):
-        asked["turn"] = time_text(die.time_ms(250, 2_000))
-    if die.chance(25):
+    elif rng.chance(60):
+        asked["turn"] = time_text(rng.time_ms(250, 2_000))
+    if rng.chance(25):
         asked["cut"] = False
     return asked
 
 
-def _corruption(die: Die, members: list[int], others: list[int]) -> Settings:
-    return {"budget": die.whole(1, len(members)), "mobile": die.chance(50)}
+def _corruption(rng: Rng, members: list[int], others: list[int]) -> Settings:
+    return {"budget": rng.whole(1, len(members)), "mobile": rng.chance(50)}
 
 
-ATTACKS: dict[str, Callable[[Die, list[int], list[int]], Settings]] = {
+ATTACKS: dict[str, Callable[[Rng, list[int], list[int]], Settings]] = {
     "twins": _twins,
     "delay_proposals": _delay_proposals,
     "censor": _censor,
@@ -560,7 +560,7 @@ ATTACKS: dict[str, Callable[[Die, list[int], list[int]], Settings]] = {
 }
 """The generators of attack settings that need more than ranges.
 
-Each takes the die, the attackers, and the other validators.
+Each takes the random generator, the attackers, and the other validators.
 """
 
 SIGN_TWICE = ("twins", "double_vote", "equivocate")
@@ -572,37 +572,37 @@ LIKELY = ("hide_certificate", "double_vote", "invented_history")
 
 
 def attacks(
-    die: Die, bad: Sequence[int], everyone: Sequence[int], heal_ms: int, kinds: Sequence[str]
+    rng: Rng, bad: Sequence[int], everyone: Sequence[int], heal_ms: int, kinds: Sequence[str]
 ) -> list[Settings]:
     """Divide the validators `bad` into coalitions, and draw an attack from `kinds` for each."""
     left = list(bad)
     found = list[Settings]()
     while left:
-        members = left[: die.whole(1, len(left))]
+        members = left[: rng.whole(1, len(left))]
         left = left[len(members) :]
-        kind = die.pick([*kinds, *(each for each in LIKELY if each in kinds)])
-        start_ms, end_ms = die.window_ms(heal_ms)
+        kind = rng.pick([*kinds, *(each for each in LIKELY if each in kinds)])
+        start_ms, end_ms = rng.window_ms(heal_ms)
         attack: Settings = {"kind": kind, "nodes": {"ids": members}}
         others = [i for i in everyone if i not in members]
         if kind in ATTACKS:
-            attack |= ATTACKS[kind](die, members, others)
+            attack |= ATTACKS[kind](rng, members, others)
         else:
-            attack |= die.fill(RANGES["attacks"][kind], {"members": members, "others": others})
-        if die.chance(60):
+            attack |= rng.fill(RANGES["attacks"][kind], {"members": members, "others": others})
+        if rng.chance(60):
             start_ms = 0
         attack |= {"start": time_text(start_ms), "end": time_text(end_ms)}
-        if kind not in ("twins", "long_range") and die.chance(25):
-            attack["when"] = die.fill(RANGES["triggers"])
+        if kind not in ("twins", "long_range") and rng.chance(25):
+            attack["when"] = rng.fill(RANGES["triggers"])
         found.append(attack)
     return found
 
 
-def split(die: Die, bad: Sequence[int], everyone: Sequence[int], heal_ms: int) -> list[Settings]:
+def split(rng: Rng, bad: Sequence[int], everyone: Sequence[int], heal_ms: int) -> list[Settings]:
     """Draw the strongest attack on safety: Twins of all Byzantine validators, with a partition."""
     others = [i for i in everyone if i not in bad]
     middle = (len(others) + 1) // 2
     sides = [{"ids": others[:middle]}, {"ids": others[middle:]}]
     attack: Settings = {"kind": "twins", "nodes": {"ids": list(bad)}}
-    if die.chance(50):
+    if rng.chance(50):
         attack["sides"] = sides
     return [attack | {"end": time_text(heal_ms)}]

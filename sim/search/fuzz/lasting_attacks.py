@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from sim.attacks import message_kinds as kinds
 from sim.scenario.model import validate
-from sim.search.draws import Die, Settings, time_text
+from sim.search.draws import Rng, Settings, time_text
 from sim.search.fuzz import generate
 from sim.search.fuzz.rule_attacks import draw_rule_attack
 from sim.world.chance import Chance
@@ -26,80 +26,80 @@ _RECOVERY_TIMERS = 4
 
 def is_lasting(seed: int, number: int) -> bool:
     """Return whether scenario `number` of a campaign is one of these."""
-    return Die(Chance(seed, number).stream("fuzz/lasting")).chance(LASTING_PERCENT)
+    return Rng(Chance(seed, number).stream("fuzz/lasting")).chance(LASTING_PERCENT)
 
 
 def draw_lasting(seed: int, number: int, *, of_rules: bool = False) -> Settings:
     """Return scenario `number` of `seed`. With `of_rules`, its attack is always `message_rules`."""
     attempt = 0
     while True:
-        die = Die(Chance(seed, number).stream(f"fuzz/lasting/{attempt}"))
-        drawn = _drawn(die, seed, number, of_rules=of_rules)
+        rng = Rng(Chance(seed, number).stream(f"fuzz/lasting/{attempt}"))
+        drawn = _drawn(rng, seed, number, of_rules=of_rules)
         if validate(drawn)[0] is not None:
             return drawn
         attempt += 1
 
 
-def _drawn(die: Die, seed: int, number: int, *, of_rules: bool) -> Settings:
+def _drawn(rng: Rng, seed: int, number: int, *, of_rules: bool) -> Settings:
     """Draw a scenario. It may be invalid, for example if two attacks conflict in one validator."""
-    count = die.pick(generate.SIZES)
+    count = rng.pick(generate.SIZES)
     everyone = list(range(count))
-    regions, base_ms = die.pick(_NETWORKS)
-    longest_ms = base_ms * die.pick((1, 1, 2))
-    drawn: Settings = generate.heading(die, seed, number) | {
+    regions, base_ms = rng.pick(_NETWORKS)
+    longest_ms = base_ms * rng.pick((1, 1, 2))
+    drawn: Settings = generate.heading(rng, seed, number) | {
         "network": {"bandwidth": "1 Gbit/s"},
         "validators": {"count": count, "placement": list(generate.REGIONS[:regions])},
         "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
         "quorum": {"adaptive": False},
-        "consensus": _consensus(die, base_ms, longest_ms),
+        "consensus": _consensus(rng, base_ms, longest_ms),
         "expect": [{"safety": "held"}],
     }
     carried: list[str] = []
-    if die.chance(15):
+    if rng.chance(15):
         # Clients' batches cost far less to simulate than agents, and follow the same rules.
         batches = {"certificates": {"signatures": {"kind": "bls"}}}
         drawn["clients"] = {"rate": f"{4_000 // base_ms} /s", "batches": batches}
         carried = [kinds.BATCH, kinds.ACKNOWLEDGEMENT, kinds.BATCH_CERTIFICATE]
     stable_ms = 0
-    if die.chance(25):
+    if rng.chance(25):
         heal_ms = max(1_000, 3 * base_ms)
-        drawn["faults"] = generate.faults(die, everyone, heal_ms)
+        drawn["faults"] = generate.faults(rng, everyone, heal_ms)
         stable_ms = heal_ms + _RECOVERY_TIMERS * longest_ms + generate.MOVE_MS
     drawn["consensus"]["stable_from"] = time_text(stable_ms)
     drawn["duration"] = time_text(stable_ms + _TIMERS * longest_ms)
     most = (count - 1) // 3
-    bad = die.some(everyone, die.pick((1, most, most)), most)
+    bad = rng.some(everyone, rng.pick((1, most, most)), most)
     # A delay in an attack may outlast two timers.
     span_ms = max(1_000, 6 * longest_ms)
-    if of_rules or die.chance(60):
+    if of_rules or rng.chance(60):
         others = [who for who in everyone if who not in bad]
-        drawn["adversaries"] = [draw_rule_attack(die, bad, others, span_ms, carried)]
+        drawn["adversaries"] = [draw_rule_attack(rng, bad, others, span_ms, carried)]
     else:
-        drawn["adversaries"] = _shipped_attacks(die, bad, everyone, span_ms)
+        drawn["adversaries"] = _shipped_attacks(rng, bad, everyone, span_ms)
     for attack in drawn["adversaries"]:
         del attack["end"]
     return drawn
 
 
-def _consensus(die: Die, base_ms: int, longest_ms: int) -> Settings:
+def _consensus(rng: Rng, base_ms: int, longest_ms: int) -> Settings:
     consensus: Settings = {
         "timer_base": time_text(base_ms),
         "timer_max": time_text(longest_ms),
         "min_block_interval": time_text(longest_ms // 2),
-        "epoch_blocks": die.pick((6, 14, 1_000)),
+        "epoch_blocks": rng.pick((6, 14, 1_000)),
         "leader_seed": "vrf",
         "fair_queueing": {"members_first": True},
         "shut_out": "10 s",
         "ask_to_return": True,
     }
-    if die.chance(50):
-        consensus["leader_reputation"] = {"blocks": die.pick((2, 5, 20))}
-    if die.chance(30):
+    if rng.chance(50):
+        consensus["leader_reputation"] = {"blocks": rng.pick((2, 5, 20))}
+    if rng.chance(30):
         consensus["leader"] = "round_robin"
     return consensus
 
 
-def _shipped_attacks(die: Die, bad: list[int], everyone: list[int], span_ms: int) -> list[Settings]:
+def _shipped_attacks(rng: Rng, bad: list[int], everyone: list[int], span_ms: int) -> list[Settings]:
     # Twins cut the network, and a corruption takes over validators beyond the third.
     names = {*generate.ATTACKS, *generate.RANGES["attacks"]} - {"twins", "adaptive_corruption"}
-    return generate.attacks(die, bad, everyone, span_ms, die.some(sorted(names), 1, 3))
+    return generate.attacks(rng, bad, everyone, span_ms, rng.some(sorted(names), 1, 3))

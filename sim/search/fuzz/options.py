@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from sim.search.draws import Die, Settings, milliseconds, time_text
+from sim.search.draws import Rng, Settings, milliseconds, time_text
 from sim.search.probe import ALL_REJOIN
 from sim.world.chance import Chance
 
@@ -34,12 +34,12 @@ _LIARS: list[Settings] = [
 
 def draw_options(seed: int, number: int) -> list[str]:
     """Return the names of the `OPTIONS` of scenario `number` of `seed`."""
-    die = Die(Chance(seed, number).stream("fuzz/options"))
-    return [name for name, percent in OPTIONS.items() if die.chance(percent)]
+    rng = Rng(Chance(seed, number).stream("fuzz/options"))
+    return [name for name, percent in OPTIONS.items() if rng.chance(percent)]
 
 
 def add_design_options(
-    die: Die, drawn: Settings, options: Sequence[str], *, members_fixed: bool
+    rng: Rng, drawn: Settings, options: Sequence[str], *, members_fixed: bool
 ) -> None:
     """Add the settings of the design options of the main protocol to a scenario.
 
@@ -49,61 +49,61 @@ def add_design_options(
         level = {k: v for k, v in drawn.get("quorum", {}).items() if k == "initial_level"}
         drawn["quorum"] = level | {"adaptive": False}
     if "leader_reputation" in options:
-        drawn["consensus"]["leader_reputation"] = {"blocks": die.pick((1, 2, 5, 20))}
+        drawn["consensus"]["leader_reputation"] = {"blocks": rng.pick((1, 2, 5, 20))}
     if "peer_share" in options:
-        drawn["consensus"]["peer_share"] = die.pick(("10 %", "25 %", "100 %"))
+        drawn["consensus"]["peer_share"] = rng.pick(("10 %", "25 %", "100 %"))
     if "max_seats" in options and not members_fixed:
         count = drawn["validators"]["count"]
-        drawn.setdefault("ledger", {})["max_seats"] = die.whole(max(4, count - 3), count + 1)
+        drawn.setdefault("ledger", {})["max_seats"] = rng.whole(max(4, count - 3), count + 1)
     if "max_join" in options and not members_fixed:
-        drawn.setdefault("ledger", {})["max_join"] = die.pick(("1 %", "5 %", "25 %"))
+        drawn.setdefault("ledger", {})["max_join"] = rng.pick(("1 %", "5 %", "25 %"))
 
 
-def add_published_rules(die: Die, drawn: Settings, ranges: Settings) -> None:
+def add_published_rules(rng: Rng, drawn: Settings, ranges: Settings) -> None:
     """Add each of the rules that `designs/as_coded` uses to a scenario, with a chance of 60 %."""
     drawn.setdefault("ledger", {})["block_time"] = "100 ms"
     for section, rules in ranges.items():
         for key, values in rules.items():
-            if die.chance(60):
+            if rng.chance(60):
                 stated = drawn.setdefault(section, {})
                 stated.pop(f"{key}_epochs", None)
-                stated[key] = die.fill(values)
-    if drawn["consensus"].get("on_safety_violation") == "reconcile" and die.chance(60):
-        drawn["consensus"]["fork_margin"] = die.pick(("0 %", "10 %", "100 %"))
+                stated[key] = rng.fill(values)
+    if drawn["consensus"].get("on_safety_violation") == "reconcile" and rng.chance(60):
+        drawn["consensus"]["fork_margin"] = rng.pick(("0 %", "10 %", "100 %"))
 
 
-def add_long_outage(die: Die, drawn: Settings, heal_ms: int, tolerated: int) -> None:
+def add_long_outage(rng: Rng, drawn: Settings, heal_ms: int, tolerated: int) -> None:
     """Keep a validator away for so long that its peers usually prune the blocks that it lacks.
 
     It returns before the network heals, so that it catches up among faults and lying peers.
     `tolerated` is the number of attackers that the protocol withstands.
     """
     everyone = list(range(drawn["validators"]["count"]))
-    away = die.some(everyone, 1, 2 if len(everyone) >= 7 else 1)
-    if die.chance(80):
+    away = rng.some(everyone, 1, 2 if len(everyone) >= 7 else 1)
+    if rng.chance(80):
         # With a block or two per round trip, nobody could catch up with a distant, quick chain.
         drawn["consensus"].pop("sync_blocks", None)
-        drawn["consensus"]["store_blocks"] = die.pick((16, 16, 24))
-        state = {"application_state": die.pick(("0 B", "200 kB", "3 MB"))}
-        drawn["consensus"]["state_sync"] = state | {"chunk": die.pick(("64 kB", "1 MB"))}
+        drawn["consensus"]["store_blocks"] = rng.pick((16, 16, 24))
+        state = {"application_state": rng.pick(("0 B", "200 kB", "3 MB"))}
+        drawn["consensus"]["state_sync"] = state | {"chunk": rng.pick(("64 kB", "1 MB"))}
         drawn["expect"].append(dict(ALL_REJOIN))
     faults = drawn.setdefault("faults", [])
-    if die.chance(70):
+    if rng.chance(70):
         # Other faults would mostly stall the chain, so keep only those that hinder the return.
         for items in (faults, drawn["network"].get("rules", []), drawn.get("adversaries", [])):
             items[:] = [each for each in items if _start_ms(each) >= heal_ms - _RETURN_MS]
     forgetful = any(fault["kind"] == "amnesia_crash" for fault in faults)
-    if tolerated and not forgetful and die.chance(60):
-        liars = die.some([who for who in everyone if who not in away], 1, tolerated)
-        attack = die.fill(_LIARS) | {"nodes": {"ids": liars}}
+    if tolerated and not forgetful and rng.chance(60):
+        liars = rng.some([who for who in everyone if who not in away], 1, tolerated)
+        attack = rng.fill(_LIARS) | {"nodes": {"ids": liars}}
         start = time_text(heal_ms - _RETURN_MS)
         drawn["adversaries"] = [attack | {"start": start, "end": time_text(heal_ms)}]
     for who in away:
         window = {
-            "at": time_text(die.time_ms(0, 1_000)),
-            "until": time_text(heal_ms - die.time_ms(0, 2_000)),
+            "at": time_text(rng.time_ms(0, 1_000)),
+            "until": time_text(heal_ms - rng.time_ms(0, 2_000)),
         }
-        if die.chance(60):
+        if rng.chance(60):
             faults.append({"kind": "crash", "nodes": {"ids": [who]}, **window})
         else:
             faults.append({"kind": "partition", "groups": [{"ids": [who]}], **window})

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from sim.attacks import message_kinds as kinds
-from sim.search.draws import STEP_MS, Die, Settings, milliseconds, time_text
+from sim.search.draws import STEP_MS, Rng, Settings, milliseconds, time_text
 from sim.world.chance import Chance
 
 RULES_PERCENT = 40
@@ -25,20 +25,20 @@ def add_rule_attack(drawn: Settings, seed: int, number: int) -> None:
 
     The draws come from a stream of their own, so they change nothing else in any scenario.
     """
-    die = Die(Chance(seed, number).stream("fuzz/rule_attacks"))
+    rng = Rng(Chance(seed, number).stream("fuzz/rule_attacks"))
     faults = drawn.get("faults", ())
     has_culprit = any(each["kind"] == "amnesia_crash" or "until" not in each for each in faults)
-    if drawn.get("adversaries") or has_culprit or not die.chance(RULES_PERCENT):
+    if drawn.get("adversaries") or has_culprit or not rng.chance(RULES_PERCENT):
         return
     heal_ms = milliseconds(drawn["expect"][1]["liveness"]["after"])
     everyone = list(range(drawn["validators"]["count"]))
-    members = die.some(everyone, 1, (len(everyone) - 1) // 3)
+    members = rng.some(everyone, 1, (len(everyone) - 1) // 3)
     others = [who for who in everyone if who not in members]
-    drawn["adversaries"] = [draw_rule_attack(die, members, others, heal_ms, _carried(drawn))]
+    drawn["adversaries"] = [draw_rule_attack(rng, members, others, heal_ms, _carried(drawn))]
 
 
 def draw_rule_attack(
-    die: Die,
+    rng: Rng,
     members: Sequence[int],
     others: Sequence[int],
     heal_ms: int,
@@ -49,11 +49,11 @@ def draw_rule_attack(
     `carried` lists the kinds of traffic that the scenario has besides the protocol's messages, such
     as `batch`. Without the key `end`, the attack lasts for the whole run.
     """
-    lag_ms = die.time_ms(_MOST_REPLAYS * STEP_MS, heal_ms // 2)
-    count = die.whole(1, MOST_RULES)
-    rules = [_rule(die, others, lag_ms, carried) for _ in range(count)]
+    lag_ms = rng.time_ms(_MOST_REPLAYS * STEP_MS, heal_ms // 2)
+    count = rng.whole(1, MOST_RULES)
+    rules = [_rule(rng, others, lag_ms, carried) for _ in range(count)]
     end_ms = heal_ms - lag_ms
-    start_ms = 0 if die.chance(60) else die.time_ms(0, end_ms - STEP_MS)
+    start_ms = 0 if rng.chance(60) else rng.time_ms(0, end_ms - STEP_MS)
     return {
         "kind": "message_rules",
         "nodes": {"ids": list(members)},
@@ -71,53 +71,53 @@ def _carried(drawn: Settings) -> list[str]:
     return carried
 
 
-def _rule(die: Die, others: Sequence[int], lag_ms: int, carried: Sequence[str]) -> Settings:
+def _rule(rng: Rng, others: Sequence[int], lag_ms: int, carried: Sequence[str]) -> Settings:
     """Draw a rule that sends nothing more than `lag_ms` after the message that it acts on."""
-    action = die.pick(_ACTIONS)
+    action = rng.pick(_ACTIONS)
     rule: Settings = {"action": action}
-    if action in ("drop", "delay") and carried and die.chance(30):
-        rule["message"] = die.pick(carried)
-    elif die.chance(80):
+    if action in ("drop", "delay") and carried and rng.chance(30):
+        rule["message"] = rng.pick(carried)
+    elif rng.chance(80):
         # The groups name the frequent messages, which a draw among all kinds would seldom select.
-        rule["message"] = die.pick(die.pick((kinds.SUBJECTS, kinds.kinds_of_protocol(None))))
+        rule["message"] = rng.pick(rng.pick((kinds.SUBJECTS, kinds.kinds_of_protocol(None))))
     if action == "delay":
-        rule["amount"] = time_text(die.time_ms(STEP_MS, lag_ms))
+        rule["amount"] = time_text(rng.time_ms(STEP_MS, lag_ms))
     elif action == "repeat":
-        rule["copies"] = die.pick((1, 3, 10))
+        rule["copies"] = rng.pick((1, 3, 10))
     elif action == "replay":
-        rule["copies"] = die.whole(1, _MOST_REPLAYS)
-        rule["amount"] = time_text(die.time_ms(STEP_MS, lag_ms // rule["copies"]))
-    rule |= _ends(die, rule, others)
-    if die.chance(25):
-        rule["role"] = die.pick(("leader", "next_leader", "follower"))
-    if die.chance(25):
-        rule["phase"] = die.pick(("progress", "stall"))
-    if die.chance(20) and rule.get("message") not in carried:
+        rule["copies"] = rng.whole(1, _MOST_REPLAYS)
+        rule["amount"] = time_text(rng.time_ms(STEP_MS, lag_ms // rule["copies"]))
+    rule |= _ends(rng, rule, others)
+    if rng.chance(25):
+        rule["role"] = rng.pick(("leader", "next_leader", "follower"))
+    if rng.chance(25):
+        rule["phase"] = rng.pick(("progress", "stall"))
+    if rng.chance(20) and rule.get("message") not in carried:
         rule["once"] = True
-    if die.chance(20):
-        rule["probability"] = die.pick(("20 %", "50 %", "90 %"))
+    if rng.chance(20):
+        rule["probability"] = rng.pick(("20 %", "50 %", "90 %"))
     return rule
 
 
-def _ends(die: Die, rule: Settings, others: Sequence[int]) -> Settings:
+def _ends(rng: Rng, rule: Settings, others: Sequence[int]) -> Settings:
     """Draw whether a rule is about what is sent or what is received, and for which peers."""
     can_receive = rule["action"] != "repeat" and rule.get("message") != kinds.RELAYED
-    if not can_receive or die.chance(60):
-        return {"to": _peers(die, others)} if die.chance(75) else {}
-    ends = {"from": _peers(die, others) if die.chance(50) else {"weight": "100 %"}}
-    if rule["action"] == "replay" and die.chance(50):
-        ends["to"] = _peers(die, others)
+    if not can_receive or rng.chance(60):
+        return {"to": _peers(rng, others)} if rng.chance(75) else {}
+    ends = {"from": _peers(rng, others) if rng.chance(50) else {"weight": "100 %"}}
+    if rule["action"] == "replay" and rng.chance(50):
+        ends["to"] = _peers(rng, others)
     return ends
 
 
-def _peers(die: Die, others: Sequence[int]) -> Settings:
+def _peers(rng: Rng, others: Sequence[int]) -> Settings:
     """Draw a selection of peers, of any of the forms that rules have."""
-    form = die.pick(("ids", "ids", "weight", "share", "leader"))
+    form = rng.pick(("ids", "ids", "weight", "share", "leader"))
     if form == "ids":
-        return {"ids": die.some(others, 1, len(others) - 1)}
-    peers: Settings = {form: die.pick(("current", "next") if form == "leader" else _SHARES)}
-    if form == "weight" and die.chance(50):
+        return {"ids": rng.some(others, 1, len(others) - 1)}
+    peers: Settings = {form: rng.pick(("current", "next") if form == "leader" else _SHARES)}
+    if form == "weight" and rng.chance(50):
         peers["distinct"] = True
-    if die.chance(50):
+    if rng.chance(50):
         peers["others"] = True
     return peers

@@ -37,10 +37,10 @@ def said(done: Ran, folder: Path, **sections: Any) -> dict[str, str]:
 
 def drawn(seed: int) -> dict[str, Any]:
     """Return a small scenario with every kind of request, tight limits and two random faults."""
-    die = random.Random(seed)
-    span = {"at": f"{die.randint(500, 2000)} ms", "until": f"{die.randint(2500, 4000)} ms"}
+    rng = random.Random(seed)
+    span = {"at": f"{rng.randint(500, 2000)} ms", "until": f"{rng.randint(2500, 4000)} ms"}
     faults = [
-        {"kind": "crash", "nodes": {"random": die.randint(1, 2)}, **span},
+        {"kind": "crash", "nodes": {"random": rng.randint(1, 2)}, **span},
         {"kind": "partition", "groups": [{"regions": [EAST]}], **span},
         {"kind": "link_loss", "from": {"ids": [0, 3]}, "probability": "50 %", **span},
         {"kind": "overload_burst", "factor": 5, **span},
@@ -53,17 +53,17 @@ def drawn(seed: int) -> dict[str, Any]:
     }
     return {
         "seed": seed,
-        "duration": f"{die.randint(4000, 5000)} ms",
+        "duration": f"{rng.randint(4000, 5000)} ms",
         "validators": {"placement": {WEST: 2, EAST: 2}},
-        "faults": die.sample(faults, 2),
+        "faults": rng.sample(faults, 2),
         "agents": agents(
             workload,
             placement=[WEST, EAST],
             sessions=AWAY | {"renew_within": "200 ms"},
-            access=[{"delay": "20 ms", "spread": "40 ms", "loss": f"{die.randint(0, 10)} %"}],
-            admission={"rate": f"{die.randint(30, 90)} /s", "burst": 10},
-            retries={"limit": die.randint(0, 2), "timeout": "300 ms"},
-            store={"ttl": f"{die.randint(500, 2000)} ms", "messages_per_agent": die.randint(2, 8)},
+            access=[{"delay": "20 ms", "spread": "40 ms", "loss": f"{rng.randint(0, 10)} %"}],
+            admission={"rate": f"{rng.randint(30, 90)} /s", "burst": 10},
+            retries={"limit": rng.randint(0, 2), "timeout": "300 ms"},
+            store={"ttl": f"{rng.randint(500, 2000)} ms", "messages_per_agent": rng.randint(2, 8)},
         ),
     }
 

@@ -87,10 +87,10 @@ def test_the_monitor_notices_rows_that_are_not_recorded(tmp_path, monkeypatch, l
 
 def random_sections(seed):
     """Draw a small scenario whose agents fall silent, and whose faults end, well before its end."""
-    die = random.Random(seed)
-    nodes = die.randint(4, 7)
+    rng = random.Random(seed)
+    nodes = rng.randint(4, 7)
     faults = [
-        crash([die.randrange(nodes)], f"{die.randint(300, 1500)} ms", "1800 ms"),
+        crash([rng.randrange(nodes)], f"{rng.randint(300, 1500)} ms", "1800 ms"),
         {
             "kind": "partition",
             "groups": [{"regions": [EUROPE]}],
@@ -104,19 +104,19 @@ def random_sections(seed):
     agents = {
         **AGENTS,
         "placement": [WEST, EAST, EUROPE],
-        "directory": {"replicas": die.choice([1, 3])},
-        "next_hop": {"kind": die.choice(["direct", "entry_gateway"])},
+        "directory": {"replicas": rng.choice([1, 3])},
+        "next_hop": {"kind": rng.choice(["direct", "entry_gateway"])},
     }
-    if die.random() < 0.5:
+    if rng.random() < 0.5:
         agents["transaction_fanout"] = 2
     return {
         "seed": seed,
         "duration": "6 s",
-        "network": {"loss": "1 %", "lanes": die.choice(["isolated", "shared"])},
+        "network": {"loss": "1 %", "lanes": rng.choice(["isolated", "shared"])},
         "validators": {"count": nodes, "placement": [WEST, EAST, EUROPE]},
         "agents": agents,
-        "faults": [*die.sample(faults, 2), quiet],
-        "record": {"batches": True, "step": die.choice(["1 s", "2 s"])},
+        "faults": [*rng.sample(faults, 2), quiet],
+        "record": {"batches": True, "step": rng.choice(["1 s", "2 s"])},
     }
 
 

@@ -93,44 +93,44 @@ class Reader:
         return [each.block for each in self.effects if isinstance(each, Committed)]
 
 
-def random_dag(rules, die: Random) -> Drawing:
+def random_dag(rules, rng: Random) -> Drawing:
     """Draw rounds with random quorums as parents, and with twins if the DAG is uncertified.
 
     Troubled rounds alternate with calm ones, in which all blocks name the same parents. From
     some round on, nobody names the blocks of validator 1.
     """
-    count = die.choice((4, 4, 4, 4, 4, 7))
-    drawing = Drawing(rules, count, leaders=die.choice((1, 2))).round()
+    count = rng.choice((4, 4, 4, 4, 4, 7))
+    drawing = Drawing(rules, count, leaders=rng.choice((1, 2))).round()
     faults, leaders_of = (count - 1) // 3, drawing.reader([]).core.rules.leaders_of
-    liars = [] if rules.certified_by else die.sample(range(count), faults)
-    ignored_from = die.randrange(3, 10)
+    liars = [] if rules.certified_by else rng.sample(range(count), faults)
+    ignored_from = rng.randrange(3, 10)
     for view in range(2, 13):
         named = [who for who in range(count) if who != 1 or view <= ignored_from]
         below = [each for each in drawing.rounds[view - 1] if each.proposer in named]
-        troubled = view < 10 and die.random() < (0.8 if view <= ignored_from else 0.2)
-        slow = die.choice(leaders_of(view - 1) or range(count))
-        for who in [*range(count), *(each for each in liars if die.random() < 0.5)]:
+        troubled = view < 10 and rng.random() < (0.8 if view <= ignored_from else 0.2)
+        slow = rng.choice(leaders_of(view - 1) or range(count))
+        for who in [*range(count), *(each for each in liars if rng.random() < 0.5)]:
             parents = below[: len(named)]
             if troubled:
-                proposers = die.sample(named, len(named))
-                if die.random() < 0.4:
+                proposers = rng.sample(named, len(named))
+                if rng.random() < 0.4:
                     proposers.sort(key=lambda each: each == slow)
                 chosen = proposers[: count - faults]
-                parents = [die.choice([b for b in below if b.proposer == each]) for each in chosen]
-            if 3 < view < ignored_from and die.random() < 0.2:
-                parents.append(die.choice(drawing.rounds[view - 2]))
+                parents = [rng.choice([b for b in below if b.proposer == each]) for each in chosen]
+            if 3 < view < ignored_from and rng.random() < 0.2:
+                parents.append(rng.choice(drawing.rounds[view - 2]))
             drawing.block(view, who, parents)
     return drawing
 
 
 def disagreement(rules, seed: int) -> tuple[bool, int]:
     """Show a random DAG to validators in different orders. Return if they fork, and the commits."""
-    die = Random(seed)
-    drawing = random_dag(rules, die)
+    rng = Random(seed)
+    drawing = random_dag(rules, rng)
     orders, by_id = [], {each.id: each for each in drawing.blocks}
     for lag in (-2, 0, 20):
         late = sorted(
-            drawing.blocks, key=lambda b: b.view + die.expovariate(0.7) + lag * (b.proposer == 1)
+            drawing.blocks, key=lambda b: b.view + rng.expovariate(0.7) + lag * (b.proposer == 1)
         )
         reader = drawing.reader([])
         for block in late:

@@ -25,32 +25,32 @@ BOUND_NS = 600_000 * MS
 
 def play(kind, number: int, seen: Counter) -> str | None:
     """Run one schedule; return what broke."""
-    die = Random(number)
-    count = die.choice((4, 4, 4, 4, 5, 7))
-    bad = die.sample(range(count), (count - 1) // 3)
-    liars = [who for who in bad if die.random() < 0.7]
+    rng = Random(number)
+    count = rng.choice((4, 4, 4, 4, 5, 7))
+    bad = rng.sample(range(count), (count - 1) // 3)
+    liars = [who for who in bad if rng.random() < 0.7]
     cut, loss, slow = set(), 0.0, 1
 
     def link(sender, receiver, message, now_ns):
-        lost = (sender, receiver) in cut or die.random() < loss
-        return None if lost else 10 * MS + int(die.random() * 30 * MS * slow)
+        lost = (sender, receiver) in cut or rng.random() < loss
+        return None if lost else 10 * MS + int(rng.random() * 30 * MS * slow)
 
-    leaders = die.choice(("weighted", "round_robin"))
+    leaders = rng.choice(("weighted", "round_robin"))
     world = Cluster(kind, count, seed=number, liars=liars, link=link, leaders=leaders, timer_ms=150)
-    world.start().run(die.choice((0, TURN_NS, 2 * TURN_NS)))
-    for _ in range(die.randint(2, 8)):
-        side = die.sample(range(count), die.choice((0, 1, 1, 2, count - 1)))
+    world.start().run(rng.choice((0, TURN_NS, 2 * TURN_NS)))
+    for _ in range(rng.randint(2, 8)):
+        side = rng.sample(range(count), rng.choice((0, 1, 1, 2, count - 1)))
         cut = {(a, b) for a in side for b in range(count) if b not in side}
-        cut |= {(b, a) for a, b in cut} if die.random() < 0.5 else set()
-        loss, slow = die.choice((0, 0, 0.1, 0.3)), die.choice((1, 1, 3, 8))
-        world.run(world.now_ns + die.randrange(2 * TURN_NS))
-        world.crash(victim := die.randrange(count))
-        world.run(world.now_ns + die.choice((0, 0, TURN_NS // 2)))
+        cut |= {(b, a) for a, b in cut} if rng.random() < 0.5 else set()
+        loss, slow = rng.choice((0, 0, 0.1, 0.3)), rng.choice((1, 1, 3, 8))
+        world.run(world.now_ns + rng.randrange(2 * TURN_NS))
+        world.crash(victim := rng.randrange(count))
+        world.run(world.now_ns + rng.choice((0, 0, TURN_NS // 2)))
         world.restart(victim)
         seen["restarts"] += 1
     cut, loss, slow = set(), 0.0, 1
     for who in bad:
-        if who not in liars or die.random() < 0.5:
+        if who not in liars or rng.random() < 0.5:
             world.crash(who)
     up = [who for who in range(count) if who not in bad]
     goal, healed_ns = max(world.heights(world.honest)) + 2, world.now_ns

@@ -10,7 +10,7 @@ import sim
 from sim.cli.main import app
 from sim.engine.build import build
 from sim.scenario.model import validate
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.rounds.network import SmallNetwork, Step
 from sim.search.explore.rounds.snapshots import Snapshots
@@ -34,9 +34,9 @@ def network(kind, views=3, **settings):
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
-    small, die, compared = network(kind), Die(Chance(1, 0).stream(kind)), 0
+    small, rng, compared = network(kind), Rng(Chance(1, 0).stream(kind)), 0
     for _ in range(25):
-        schedule, played, ran = random_schedule(die, small, 4), {}, Commits()
+        schedule, played, ran = random_schedule(rng, small, 4), {}, Commits()
         last = small.heal_of(schedule) - 1
 
         def see(number, node, sent, played=played, last=last):
@@ -84,7 +84,7 @@ def test_no_single_fault_breaks_a_shipped_protocol(kind):
 @pytest.mark.parametrize("kind", KINDS[1:])
 def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedules):
     """After each round a validator is replaced by the first of any schedule that had its key."""
-    small, die, first, taken = network(kind), Die(Chance(1, 0).stream(kind)), {}, []
+    small, rng, first, taken = network(kind), Rng(Chance(1, 0).stream(kind)), {}, []
     snapshots = SymmetricSnapshots(small.nodes()[0])
 
     def execution(schedule, *, exchange):
@@ -105,7 +105,7 @@ def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedul
         return small.play(schedule, see), seen
 
     for _ in range(schedules):
-        schedule = random_schedule(die, small, 3)
+        schedule = random_schedule(rng, small, 3)
         assert execution(schedule, exchange=True) == execution(schedule, exchange=False), schedule
     assert sum(taken) > 20
 

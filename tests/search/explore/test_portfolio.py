@@ -11,7 +11,7 @@ from sim.cli.main import app
 from sim.engine.build import build
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import validate
-from sim.search.draws import Die
+from sim.search.draws import Rng
 from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.counterexample.judging import shortened
 from sim.search.explore.coverage import RuleCoverage
@@ -182,8 +182,8 @@ def test_an_attacker_that_goes_on_after_the_heal_makes_a_cycle():
 
 
 def schedules_of(small):
-    die = Die(Chance(1, 0).stream("test"))
-    found = [random_schedule(die, small, 10) for _ in range(30)]
+    rng = Rng(Chance(1, 0).stream("test"))
+    found = [random_schedule(rng, small, 10) for _ in range(30)]
     for schedule, broke in drawn(small, 30):
         assert not broke, schedule
         found.append(schedule)

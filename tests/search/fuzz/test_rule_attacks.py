@@ -2,7 +2,7 @@
 
 from sim.attacks.message_kinds import kinds_of_protocol
 from sim.scenario.model import validate
-from sim.search.draws import Die, milliseconds
+from sim.search.draws import Rng, milliseconds
 from sim.search.fuzz.generate import draw
 from sim.search.fuzz.rule_attacks import draw_rule_attack
 from sim.search.probe import probe
@@ -13,8 +13,8 @@ HEAL_MS = 3_000
 
 
 def drawn_attacks(count):
-    die = Die(Chance(1, 0).stream("test"))
-    return [draw_rule_attack(die, [0], [1, 2, 3], HEAL_MS) for _ in range(count)]
+    rng = Rng(Chance(1, 0).stream("test"))
+    return [draw_rule_attack(rng, [0], [1, 2, 3], HEAL_MS) for _ in range(count)]
 
 
 def test_drawn_rules_cover_all_actions_kinds_and_selections_of_peers():

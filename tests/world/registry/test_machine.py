@@ -109,22 +109,22 @@ Machine.TestCase.settings = settings(max_examples=60, stateful_step_count=30, de
 TestRegistryMachine = Machine.TestCase
 
 
-def act(one: Pair, dice: random.Random, faults: bool = True) -> None:
+def act(one: Pair, rng: random.Random, faults: bool = True) -> None:
     """Make one call: mostly reads, writes and short waits."""
-    ident, node = dice.choice(IDENTS), dice.randrange(NODES)
-    kind = dice.choices(
+    ident, node = rng.choice(IDENTS), rng.randrange(NODES)
+    kind = rng.choices(
         ["wait", "register", "change", "read", "expire", "crash", "crash_region", "recover", "all"],
         [20, 10, 12, 40, 2, 4, 2, 6, 2] if faults else [20, 10, 12, 40, 2, 0, 0, 0, 0],
     )[0]
     if kind == "wait":
-        one.wait(dice.choice([0, 1, 5, 20, 50, 120, 400]))
+        one.wait(rng.choice([0, 1, 5, 20, 50, 120, 400]))
     elif kind == "register":
-        region, capability = dice.randrange(REGIONS), dice.randrange(CAPABILITIES)
-        one.register(ident, node, region, capability, dice.randrange(3))
+        region, capability = rng.randrange(REGIONS), rng.randrange(CAPABILITIES)
+        one.register(ident, node, region, capability, rng.randrange(3))
     elif kind == "change":
-        one.change(ident, dice.choices(CHANGES, [4, 4, 1])[0], node)
+        one.change(ident, rng.choices(CHANGES, [4, 4, 1])[0], node)
     elif kind == "read":
-        one.read(ident, node, dice.randrange(3))
+        one.read(ident, node, rng.randrange(3))
     elif kind == "expire":
         one.expire()
     elif kind == "crash":
@@ -143,18 +143,18 @@ def test_long_histories(reads: str, writes: str) -> None:
     """Random calls and crashes, 24 histories of 200; the counts show that much happened."""
     seen: Counter[str] = Counter()
     for seed in range(24):
-        dice = random.Random(f"{reads}/{writes}/{seed}")
+        rng = random.Random(f"{reads}/{writes}/{seed}")
         one = pair(
             reads=reads,
             writes=writes,
-            replicas=dice.choice([1, 2, 3, 3, 4]),
-            lag_ms=dice.choice([0, 30, 500]),
-            lease_ms=dice.choice([0, 300, 2_000]),
+            replicas=rng.choice([1, 2, 3, 3, 4]),
+            lag_ms=rng.choice([0, 30, 500]),
+            lease_ms=rng.choice([0, 300, 2_000]),
             seed=seed,
         )
         one.populate()
         for _ in range(200):
-            act(one, dice)
+            act(one, rng)
             one.check()
         one.recover_all()
         one.wait(5_000)
@@ -174,16 +174,16 @@ def test_single_regions_down(writes: str, loses: bool, replicas: int) -> None:
     """One region after another crashes and returns: quorums lose nothing, `one` does."""
     lost = 0
     for seed in range(12):
-        dice = random.Random(f"{writes}/{replicas}/{seed}")
+        rng = random.Random(f"{writes}/{replicas}/{seed}")
         one = pair(reads="nearest", writes=writes, replicas=replicas, lag_ms=200, seed=seed)
         one.populate()
         for _ in range(10):
             for _ in range(15):
-                act(one, dice, faults=False)
-            one.crash_region(dice.randrange(REGIONS))
+                act(one, rng, faults=False)
+            one.crash_region(rng.randrange(REGIONS))
             one.check()
             for _ in range(8):
-                act(one, dice, faults=False)
+                act(one, rng, faults=False)
             one.wait(2_000)
             one.recover_all()
             one.check()

@@ -69,10 +69,10 @@ def timed(what: str, calls: Iterator[Callable[[], int]], least: int) -> None:
 
 def test_queries_and_writes(registry: AgentRegistry) -> None:
     """Target: 99 % of in-process queries under 1 ms."""
-    one, dice = registry, np.random.default_rng(5)
+    one, rng = registry, np.random.default_rng(5)
     idents = one.to_frame()["ident"].sample(20_000, seed=1).to_list()
-    fresh = (dice.integers(1 << 61, 1 << 62, 10_000) * 2 + 1).tolist()
-    spread = [int(turn) for turn in dice.integers(0, 10**6, 20_000)]
+    fresh = (rng.integers(1 << 61, 1 << 62, 10_000) * 2 + 1).tolist()
+    spread = [int(turn) for turn in rng.integers(0, 10**6, 20_000)]
     nodes, regions = len(one.parameters.node_region), one.parameters.regions
 
     def found(capability: int, region: int | None, limit: int, turn: int) -> int:
@@ -107,9 +107,9 @@ def test_queries_and_writes(registry: AgentRegistry) -> None:
 
 def test_a_mixed_workload(registry: AgentRegistry) -> None:
     """Half reads, a quarter of queries, a quarter of renewals, registrations and moves."""
-    one, dice = registry, np.random.default_rng(6)
+    one, rng = registry, np.random.default_rng(6)
     idents = one.to_frame()["ident"].sample(20_000, seed=2).to_list()
-    kinds = dice.integers(0, 20, 20_000).tolist()
+    kinds = rng.integers(0, 20, 20_000).tolist()
     nodes = len(one.parameters.node_region)
     start_ns = 2 * SECOND_NS
 

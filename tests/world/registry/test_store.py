@@ -31,14 +31,14 @@ def registry(**changed: Any) -> AgentRegistry:
 
 
 def sample(count: int, seed: int = 1) -> pl.DataFrame:
-    dice = np.random.default_rng(seed)
+    rng = np.random.default_rng(seed)
     return pl.DataFrame(
         {
-            "ident": dice.permutation(np.arange(count, dtype=np.uint64) * 977 + 5),
-            "home": dice.integers(0, NODES, count),
-            "region": dice.integers(0, 4, count),
-            "capability": dice.integers(0, CAPABILITIES, count),
-            "lease_until_ns": dice.integers(1, 60 * SECOND_NS, count),
+            "ident": rng.permutation(np.arange(count, dtype=np.uint64) * 977 + 5),
+            "home": rng.integers(0, NODES, count),
+            "region": rng.integers(0, 4, count),
+            "capability": rng.integers(0, CAPABILITIES, count),
+            "lease_until_ns": rng.integers(1, 60 * SECOND_NS, count),
             "version": np.ones(count, dtype=np.int64),
         }
     )
@@ -347,12 +347,12 @@ def test_a_record_takes_less_than_50_bytes() -> None:
 def test_each_row_is_where_its_list_says() -> None:
     """After growth, and moves between many small lists."""
     store = RecordStore(capabilities=200, regions=2, shards=1, shard_key=0)
-    dice = np.random.default_rng(3)
+    rng = np.random.default_rng(3)
     for number in range(8_000):
         ident = number % 4_000
         row = store.row_of(ident)
         row = store.take_row(ident) if row < 0 else row
-        capability = int(dice.integers(0, 200) ** 2 // 200)
+        capability = int(rng.integers(0, 200) ** 2 // 200)
         store.put(row, AgentRecord(ident, 0, ident % 2, capability, 5, 1))
     assert sum(map(len, store._lists.values())) == len(store) == 4_000
     for rows in store._lists.values():

@@ -76,7 +76,7 @@ class NearMissAttempt:
         self._network = network
         self._leader_of = leader_of
         self._seeds = seeds
-        self._die = die = Random(seeds[0])
+        self._rng = rng = Random(seeds[0])
         self.liars = self._draw_liars()
         self.nodes = {me: network.node(me) for me in range(network.size) if me not in self.liars}
         """The honest validators."""
@@ -84,16 +84,16 @@ class NearMissAttempt:
         self._observer = observer if network.chained else DagObserver(network.node(0))
         self._adviser: WatchedNode | None = None
         """A copy of the liar that runs the protocol's code, and whose messages the liar may use."""
-        if self.liars and (not network.chained or die.random() < 0.35) and not splits_votes:
+        if self.liars and (not network.chained or rng.random() < 0.35) and not splits_votes:
             self._adviser = network.node(self.liars[0])
-        self._courier = Courier(die, self.signed, range(network.size))
+        self._courier = Courier(rng, self.signed, range(network.size))
         self._listener = network.node(self.liars[0]) if self.liars else None
         self._liar = None
         if self._listener is not None:
             core = self._listener.core
-            self._liar = FreeLiar(die, core, network.phases, self.signed, self._courier)
+            self._liar = FreeLiar(rng, core, network.phases, self.signed, self._courier)
         self._faults = [Step(1, kind, (me,)) for me in self.liars for kind in (BYZANTINE, SCRIPTED)]
-        self._is_hasty = not network.chained and die.random() < 0.8
+        self._is_hasty = not network.chained and rng.random() < 0.8
         self._manners: list[Deed] = [(BUNDLES, None), *[(HASTY, None)] * self._is_hasty]
         self._faults += [Step(1, kind) for kind, _ in self._manners]
         self._direct: dict[int, list[Letter]] = {}
@@ -103,7 +103,7 @@ class NearMissAttempt:
         self._commits: dict[bytes, PossibleCommit] = {}
         self._last_step = LAST_STEP if network.chained else 3 * LAST_STEP // 2
         if splits_votes:
-            self._last_step = die.randint(2, LAST_STEP // 3)
+            self._last_step = rng.randint(2, LAST_STEP // 3)
         self._hopeful_at = 0
         """The last step at which a block was hidden, or a rival of it gained an honest signer."""
         self._quiet = 0
@@ -117,30 +117,30 @@ class NearMissAttempt:
 
     def _draw_liars(self) -> tuple[int, ...]:
         network = self._network
-        die = self._die
-        if not (network.model.byzantine and network.tolerated) or die.random() < 0.08:
+        rng = self._rng
+        if not (network.model.byzantine and network.tolerated) or rng.random() < 0.08:
             return ()
         first = network.first_leader
         order = network.rotation()
         early = [order[(order.index(first) + turn) % len(order)] for turn in (0, 0, 1, 1, 2)]
-        candidates = [*early, die.choice(network.fallible)]
-        return (die.choice([me for me in candidates if me in network.fallible]),)
+        candidates = [*early, rng.choice(network.fallible)]
+        return (rng.choice([me for me in candidates if me in network.fallible]),)
 
     def _draw_habits(self) -> None:
-        die = self._die
-        self._hides = die.choice((0.4, 0.9, 1))
-        self._hurries = die.choice((0, 0, 0.1, 0.3))
-        self._restarts = die.choice((0, 0, 0.1, 0.3)) if self._network.forgets else 0
-        self._anticipates = die.choice((0, 0, 0.3))
-        self._relents = die.choice((0, 0, 0.3))
-        self._forges = 1 if self._adviser is None else die.choice((0, 0.5))
+        rng = self._rng
+        self._hides = rng.choice((0.4, 0.9, 1))
+        self._hurries = rng.choice((0, 0, 0.1, 0.3))
+        self._restarts = rng.choice((0, 0, 0.1, 0.3)) if self._network.forgets else 0
+        self._anticipates = rng.choice((0, 0, 0.3))
+        self._relents = rng.choice((0, 0, 0.3))
+        self._forges = 1 if self._adviser is None else rng.choice((0, 0.5))
 
     def play(self) -> str:
         """Play until a violation, which is returned, or until none is near."""
         courier = self._courier
         while True:
             if courier.step and courier.step in self._seeds:
-                self._die.seed(self._seeds[courier.step])
+                self._rng.seed(self._seeds[courier.step])
                 if self._liar is not None:
                     self._liar.draw_habits()
                 courier.draw_habits()
@@ -189,7 +189,7 @@ class NearMissAttempt:
         return ""
 
     def _draw_deeds(self) -> dict[int, list[Deed]]:
-        die = self._die
+        rng = self._rng
         courier = self._courier
         honest = list(self.nodes)
         if courier.round == 1:
@@ -197,14 +197,14 @@ class NearMissAttempt:
         kind = ""
         least = 1
         is_just_hidden = courier.hidden is not None and courier.step == self._hopeful_at + 1
-        if self._network.forgets and is_just_hidden and die.random() < 0.4:
+        if self._network.forgets and is_just_hidden and rng.random() < 0.4:
             kind = "restart"
             least = len(honest) - 1
-        elif self._restarts and not courier.sides and die.random() < self._restarts:
+        elif self._restarts and not courier.sides and rng.random() < self._restarts:
             kind = "restart"
-        elif courier.hidden is None and self._network.chained and die.random() < self._hurries:
+        elif courier.hidden is None and self._network.chained and rng.random() < self._hurries:
             kind = "early"
-        struck = die.sample(honest, die.randint(least, len(honest))) if kind else []
+        struck = rng.sample(honest, rng.randint(least, len(honest))) if kind else []
         self._faults += [Step(courier.round, kind, (me,)) for me in struck]
         return {me: [(kind, None)] for me in struck}
 
@@ -286,17 +286,17 @@ class NearMissAttempt:
 
     def _take_turns(self, liar: FreeLiar) -> None:
         """Let the liar propose where honest validators expect it to, and sometimes earlier."""
-        die = self._die
+        rng = self._rng
         step = self._courier.step
         places = [(node.core.view, node.core.epoch) for node in self.nodes.values()]
         for view, height in dict.fromkeys([*places, *liar.led]):
             following = (1, height + 1) if height else (view + 1, 0)
-            is_next_due = die.random() < (0.7 if (view, height) in liar.led else self._anticipates)
+            is_next_due = rng.random() < (0.7 if (view, height) in liar.led else self._anticipates)
             for place in [(view, height), following][: 1 + is_next_due]:
                 if place not in self._turns and self._leader_of(*place) in self.liars:
                     # The reports that end a view take a round to reach the liar.
-                    wait = die.choice((1, 1, 2, 3)) if place[0] > 1 else 0
-                    self._turns[place] = step + wait if die.random() < self._forges else -1
+                    wait = rng.choice((1, 1, 2, 3)) if place[0] > 1 else 0
+                    self._turns[place] = step + wait if rng.random() < self._forges else -1
         for place, due in self._turns.items():
             if 0 <= due <= step and place not in liar.led:
                 liar.lead(*place)
@@ -329,7 +329,7 @@ class NearMissAttempt:
             self._divide(rivals[0], commit)
             return
         is_free = courier.hidden is None or self._is_public(courier.hidden)
-        if is_free and not self._is_public(commit.block) and self._die.random() < self._hides:
+        if is_free and not self._is_public(commit.block) and self._rng.random() < self._hides:
             courier.hide(commit.block)
             self._hopeful_at = courier.step
             self.features.setdefault(self._hiding(commit.block), courier.step)
@@ -340,15 +340,15 @@ class NearMissAttempt:
         return informed > max(1, self._network.tolerated)
 
     def _divide(self, one: PossibleCommit, other: PossibleCommit) -> None:
-        die = self._die
+        rng = self._rng
         sides = {}
-        for place, me in enumerate(die.sample(list(self.nodes), len(self.nodes))):
+        for place, me in enumerate(rng.sample(list(self.nodes), len(self.nodes))):
             preferred = (one, other) if place % 2 else (other, one)
             sides[me] = next(
                 (each for each in preferred if longer(each.chain, self.nodes[me].chain)), one
             )
         if all(each is other for each in sides.values()):
-            sides[die.choice(list(sides))] = one
+            sides[rng.choice(list(sides))] = one
         self._courier.divide(sides)
         self._last_step = self._courier.step + _STEPS_TO_FORK
         self.features.setdefault((OPPOSED,), self._courier.step)
@@ -404,7 +404,7 @@ class NearMissAttempt:
         is_busy = self._direct or is_leading or courier.mail.is_due(courier.step)
         has_timers = any({*node.timers} - {REPAIR} for node in self.nodes.values())
         is_stuck = self._quiet > 2 or self._is_hasty or not has_timers
-        if not is_busy and (is_stuck or self._die.random() < self._relents):
+        if not is_busy and (is_stuck or self._rng.random() < self._relents):
             is_busy = courier.release(secrets_too=is_stuck)
         if is_busy:
             courier.round += 1

@@ -21,8 +21,8 @@ class Courier:
     rival could be decided too, each of two sides receives the evidence for one of them.
     """
 
-    def __init__(self, die: Random, signed: SignedSoFar, receivers: Sequence[int]) -> None:
-        self._die = die
+    def __init__(self, rng: Random, signed: SignedSoFar, receivers: Sequence[int]) -> None:
+        self._rng = rng
         self._signed = signed
         self._receivers = list(receivers)
         self.mail = HeldMail()
@@ -37,17 +37,17 @@ class Courier:
 
     def draw_habits(self) -> None:
         """Draw the probabilities of the adversary's moves, which then stay for a while."""
-        die = self._die
+        rng = self._rng
         self._disturbs: dict[Phase, float] = {}
         self._laggards = self._few()
-        self._disturbs_rivals = die.choice((0, 0, 0.15, 0.4))
-        self._noise = die.choice((0, 0, 0.1, 0.3))
-        self._secrecy = die.choice((0.85, 1, 1))
+        self._disturbs_rivals = rng.choice((0, 0, 0.15, 0.4))
+        self._noise = rng.choice((0, 0, 0.1, 0.3))
+        self._secrecy = rng.choice((0.85, 1, 1))
 
     def _few(self) -> list[int]:
         """Draw as many honest validators as a quorum can do without, and at least one."""
         honest = [me for me in self._receivers if me not in self._signed.liars]
-        return self._die.sample(honest, self._die.randint(1, self._signed.spare))
+        return self._rng.sample(honest, self._rng.randint(1, self._signed.spare))
 
     def is_secret(self, statement: Statement) -> bool:
         return self._signed.extends(statement.subject, self.hidden)
@@ -56,7 +56,7 @@ class Courier:
         """Hold back the messages about a block that have not arrived, and those to come."""
         self.hidden = block
         secrets = [each for each in self._fates if self.is_secret(each)]
-        kept = [each for each in secrets if self._die.random() < max(0.9, self._secrecy)]
+        kept = [each for each in secrets if self._rng.random() < max(0.9, self._secrecy)]
         for statement in kept:
             self._fates[statement] = dict.fromkeys(self._receivers, HELD)
         self.mail.set_due(HELD, lambda parcel: parcel.statement in kept)
@@ -71,12 +71,12 @@ class Courier:
         """Let some held messages arrive, and return whether there were any."""
         held = self.mail.waiting
         if public := [each for each in held if not self.is_secret(each.statement)]:
-            self.mail.release_some(self._die, public, self._die.choice((0.3, 0.5, 1)))
+            self.mail.release_some(self._rng, public, self._rng.choice((0.3, 0.5, 1)))
         elif held and secrets_too:
             # A report can end a view, whereas a vote only helps the hidden block.
             reports = [each for each in held if each.word.value != each.statement.subject]
-            newest = reports[-(len(self._receivers) ** 2) :] if self._die.random() < 0.7 else []
-            self.mail.release_some(self._die, newest or held, self._die.choice((0, 0, 0.5)))
+            newest = reports[-(len(self._receivers) ** 2) :] if self._rng.random() < 0.7 else []
+            self.mail.release_some(self._rng, newest or held, self._rng.choice((0, 0, 0.5)))
         return bool(public or (held and secrets_too))
 
     def carry(self, word: Word, statement: Statement, to: int) -> None:
@@ -102,8 +102,8 @@ class Courier:
             self._fates[statement] = self._fate(statement)
         due = self._fates[statement][to]
         noise = self._noise if self.hidden is None else self._noise / 2
-        if noise and self._die.random() < noise:
-            return max(due, self.step + self._die.randint(2, 6))
+        if noise and self._rng.random() < noise:
+            return max(due, self.step + self._rng.randint(2, 6))
         return due
 
     def _due_on_side(self, statement: Statement, to: int) -> int:
@@ -111,21 +111,21 @@ class Courier:
         return 0 if side and side.is_helped_by(statement.subject, self._signed) else HELD
 
     def _fate(self, statement: Statement) -> dict[int, int]:
-        die = self._die
+        rng = self._rng
         receivers = self._receivers
-        if self.is_secret(statement) and die.random() < self._secrecy:
+        if self.is_secret(statement) and rng.random() < self._secrecy:
             return dict.fromkeys(receivers, HELD)
         is_proposal = issubclass(statement.phase, BlockWord)
         if statement.phase not in self._disturbs:
             rates = (0.2, 0.6, 1) if is_proposal else (0, 0, 0.3, 0.6, 0.9)
-            self._disturbs[statement.phase] = die.choice(rates)
+            self._disturbs[statement.phase] = rng.choice(rates)
         rate = self._disturbs[statement.phase] if self.hidden is None else self._disturbs_rivals
-        if die.random() >= rate:
+        if rng.random() >= rate:
             return dict.fromkeys(receivers, 0)
         # A block that a bare quorum backs is the easiest to overturn.
-        if die.random() < (0.7 if is_proposal else 0.25):
-            missed = self._laggards if die.random() < 0.6 else self._few()
+        if rng.random() < (0.7 if is_proposal else 0.25):
+            missed = self._laggards if rng.random() < 0.6 else self._few()
         else:
-            missed = die.sample(receivers, die.randint(1, len(receivers)))
-        late = die.choice((HELD, HELD, HELD, self.step + die.randint(2, 6)))
+            missed = rng.sample(receivers, rng.randint(1, len(receivers)))
+        late = rng.choice((HELD, HELD, HELD, self.step + rng.randint(2, 6)))
         return {me: late if me in missed else 0 for me in receivers}

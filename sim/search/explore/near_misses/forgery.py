@@ -44,14 +44,14 @@ class Forgery:
 
     def __init__(
         self,
-        die: Random,
+        rng: Random,
         signed: SignedSoFar,
         core: Any,
         certificates: Sequence[Certificate],
         favourite: Block,
         hidden: BlockId | None,
     ) -> None:
-        self._die = die
+        self._rng = rng
         self._signed = signed
         self._core = core
         self._certificates = certificates
@@ -63,17 +63,17 @@ class Forgery:
 
     def value(self, holds: Any, view: int, height: int) -> Any:
         """Return a value of a type for a message of a view and height."""
-        die = self._die
+        rng = self._rng
         kinds = get_args(holds)
         favourite = self._favourite
         is_open = favourite.height >= max(1, height)
         if get_origin(holds) is UnionType:
-            if NoneType in kinds and not is_open and die.random() < 0.7:
+            if NoneType in kinds and not is_open and rng.random() < 0.7:
                 return None
-            return self.value(die.choice(kinds), view, height)
+            return self.value(rng.choice(kinds), view, height)
         if holds is int:
             claims = (favourite.view, favourite.view, favourite.height, max(0, view - 1), view, 0)
-            return die.choice(claims) if is_open else 0
+            return rng.choice(claims) if is_open else 0
         if holds is bytes:
             return favourite.id if is_open else NIL
         if holds is Certificate:
@@ -83,37 +83,37 @@ class Forgery:
         if kinds[1:] == (Ellipsis,) and all(map(_is_phase, _options(kinds[0]))):
             return self.quorum(_options(kinds[0]), view, height)
         if kinds[1:] == (Ellipsis,):
-            return tuple(self.value(kinds[0], view, height) for _ in range(die.randrange(3)))
+            return tuple(self.value(kinds[0], view, height) for _ in range(rng.randrange(3)))
         return tuple(self.value(kind, view, height) for kind in kinds) if kinds else None
 
     def _certificate(self) -> Certificate:
         known = self._certificates
-        if known and self._die.random() < 0.25:
-            return self._die.choice([*known, *known[-3:]])
+        if known and self._rng.random() < 0.25:
+            return self._rng.choice([*known, *known[-3:]])
         own = [each for each in known if each.value == self._favourite.id]
         return (
-            self._die.choice(own)
+            self._rng.choice(own)
             if own
             else Certificate(self._ballot, 0, 0, self._signed.genesis.id)
         )
 
     def quorum(self, phases: tuple[Phase, ...], view: int, height: int) -> tuple[Word, ...]:
         """Return about a quorum of signed messages, the first of which is the liar's own."""
-        die = self._die
-        flaw = die.choice(_LIST_FLAWS)
+        rng = self._rng
+        flaw = rng.choice(_LIST_FLAWS)
         heard = self._received(phases)
         # Protocols number the messages that end a view by that view, or by the next.
-        recent = die.sample([(height, max(0, view - 1)), (height, view)], 2)
+        recent = rng.sample([(height, max(0, view - 1)), (height, view)], 2)
         place = max(recent, key=lambda each: len(heard.get(each, ())))
         if flaw == "stale" and heard:
-            place = die.choice(list(heard))
+            place = rng.choice(list(heard))
         words = heard.pop(place, [])
         silent = [each for each in words if not self._tells(each)]
         own = self._own(silent, phases, place)
         voters = self._core.electorate
         chosen = [own, *(words if flaw in ("none", "stale") else silent)]
         if flaw == "repeated":
-            chosen = die.choice((chosen, chosen[:1])) * voters.quorum
+            chosen = rng.choice((chosen, chosen[:1])) * voters.quorum
             return tuple(chosen[: voters.quorum])
         if flaw == "foreign":
             chosen += [word for each in heard.values() for word in each if not self._tells(word)]
@@ -127,9 +127,9 @@ class Forgery:
     def _own(self, others: list[Word], phases: tuple[Phase, ...], place: tuple[int, int]) -> Word:
         """Return a message of the liar that agrees with one of some others, or is made up."""
         me = self._core.me
-        if others and self._die.random() < 0.5:
-            return self._die.choice(others)._replace(by=me)
-        phase = type(others[0]) if others else self._die.choice(phases)
+        if others and self._rng.random() < 0.5:
+            return self._rng.choice(others)._replace(by=me)
+        phase = type(others[0]) if others else self._rng.choice(phases)
         height, view = place
         # A phase may quote messages of its own kind, so this recursion needs an end.
         value = () if quotes_messages(phase.holds) else self.value(phase.holds, view, height)
@@ -143,7 +143,7 @@ class Forgery:
                 words = [w._replace(proof=()) for w in tally.by.values() if w.by != self._core.me]
                 found.setdefault((height, view), []).extend(words)
         for words in found.values():
-            self._die.shuffle(words)
+            self._rng.shuffle(words)
             words.sort(key=self._tells)
         return found
 

@@ -28,9 +28,9 @@ class FreeLiar:
     """Acts for the validator `core`, which only listens. `phases` are those of the protocol."""
 
     def __init__(
-        self, die: Random, core: Any, phases: Sequence[Phase], signed: SignedSoFar, courier: Courier
+        self, rng: Random, core: Any, phases: Sequence[Phase], signed: SignedSoFar, courier: Courier
     ) -> None:
-        self._die = die
+        self._rng = rng
         self._core = core
         self._phases = phases
         self._signed = signed
@@ -51,17 +51,17 @@ class FreeLiar:
 
     def draw_habits(self) -> None:
         """Draw the probabilities of the liar's moves, which then stay for a while."""
-        die = self._die
-        self._agrees = die.choice((0.5, 0.8, 1, 1))
-        self._contradicts = die.choice((0, 0, 0.3, 0.8))
-        self._equivocates = die.choice((0.3, 0.7, 1))
-        self._replays = die.choice((0, 0.2, 0.6))
+        rng = self._rng
+        self._agrees = rng.choice((0.5, 0.8, 1, 1))
+        self._contradicts = rng.choice((0, 0, 0.3, 0.8))
+        self._equivocates = rng.choice((0.3, 0.7, 1))
+        self._replays = rng.choice((0, 0.2, 0.6))
 
     def _chance(self, probability: float) -> bool:
-        return self._die.random() < probability
+        return self._rng.random() < probability
 
     def _some(self) -> list[int]:
-        return self._die.sample(self._honest, self._die.randint(1, len(self._honest)))
+        return self._rng.sample(self._honest, self._rng.randint(1, len(self._honest)))
 
     def _send(self, draft: Word, to: Sequence[int], *, at_once: bool = False) -> bool:
         """Sign and send a message, and return whether the liar had its contents."""
@@ -73,7 +73,7 @@ class FreeLiar:
 
     def _forgery(self, favourite: Block) -> Forgery:
         known = list(self._known.values())
-        return Forgery(self._die, self._signed, self._core, known, favourite, self._courier.hidden)
+        return Forgery(self._rng, self._signed, self._core, known, favourite, self._courier.hidden)
 
     def _blocks(self) -> list[Block]:
         """Return the blocks that it can name, mostly without those that it is hiding."""
@@ -84,7 +84,7 @@ class FreeLiar:
         return known
 
     def _recent(self, blocks: list[Block]) -> Block:
-        return self._die.choice([*blocks, *blocks[-2:], *blocks[-2:]])
+        return self._rng.choice([*blocks, *blocks[-2:], *blocks[-2:]])
 
     # Answers to honest messages
 
@@ -180,7 +180,7 @@ class FreeLiar:
             return
         block = word.value
         if block.others:
-            others = self._die.sample(block.others, len(block.others) - self._die.randrange(2))
+            others = self._rng.sample(block.others, len(block.others) - self._rng.randrange(2))
             block = replace(block, others=tuple(others))
         first, second = self._sides(2)
         self._send(word, first, at_once=True)
@@ -190,10 +190,10 @@ class FreeLiar:
 
     def _sides(self, count: int) -> list[list[int]]:
         """Divide the honest validators into one or two groups, and perhaps leave one out."""
-        order = self._die.sample(self._honest, len(self._honest))
+        order = self._rng.sample(self._honest, len(self._honest))
         if self._courier.hidden is None and self._chance(0.25):
             order.pop()
-        cut = self._die.randrange(1, len(order))
+        cut = self._rng.randrange(1, len(order))
         return [order[:cut], order[cut:]] if count > 1 else [order]
 
     def _propose_new(self, draft: Word, to: list[int]) -> None:
@@ -255,7 +255,7 @@ class FreeLiar:
         below = [b for b in blocks if (b.height == height - 2 if height else b.view < view - 1)]
         phase = next(each for each in self._phases if issubclass(each, BlockWord))
         if below:
-            block = self._child(self._die.choice(below), *place)
+            block = self._child(self._rng.choice(below), *place)
             if forged := self._signer.sign(phase(*place, block, self._me), is_new_block=True):
                 self._courier.carry_forged(forged, [])
                 return [forged.word.value]
@@ -268,5 +268,5 @@ class FreeLiar:
         proof += [each for each in known if each.value in (NIL, YES)][-2:]
         reports = [each.phase for each in self._signed.words if each.phase.holds is not Block]
         if reports and self._chance(0.3):
-            proof += forgery.quorum((self._die.choice(reports[-3:]),), view, height)
+            proof += forgery.quorum((self._rng.choice(reports[-3:]),), view, height)
         return tuple(proof)

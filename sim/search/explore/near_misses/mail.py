@@ -76,10 +76,10 @@ class HeldMail:
         for parcel in filter(is_meant, self.waiting):
             parcel.due = step
 
-    def release_some(self, die: Random, parcels: list[Parcel], share: float) -> None:
+    def release_some(self, rng: Random, parcels: list[Parcel], share: float) -> None:
         """Release a share of the different messages among some parcels, and at least one."""
         messages = list(dict.fromkeys((each.statement, each.word.by) for each in parcels))
-        chosen = die.sample(messages, max(1, round(share * len(messages))))
+        chosen = rng.sample(messages, max(1, round(share * len(messages))))
         self.set_due(0, lambda each: (each.statement, each.word.by) in chosen)
 
     def steps(self) -> Iterator[Step]:

@@ -51,10 +51,10 @@ class NearMiss(NamedTuple):
 class NearMissSearch:
     """Plays schedules on one network, and keeps the ways to the rarest kinds of states."""
 
-    def __init__(self, network: SmallNetwork, die: Random, coverage: RuleCoverage) -> None:
+    def __init__(self, network: SmallNetwork, rng: Random, coverage: RuleCoverage) -> None:
         self.network = network
-        self._die = die
-        self._die_of_splits = Random(repr(die.getstate()))
+        self._rng = rng
+        self._rng_of_splits = Random(repr(rng.getstate()))
         self._played = 0
         self._coverage = coverage
         self._observer = ChainObserver(network)
@@ -68,8 +68,8 @@ class NearMissSearch:
         network = self.network
         self._played += 1
         splits = network.chained and not self._played % _SPLIT_EVERY
-        die = self._die_of_splits if splits else self._die
-        seeds = {0: die.getrandbits(40)} if splits else self._draw_seeds()
+        rng = self._rng_of_splits if splits else self._rng
+        seeds = {0: rng.getrandbits(40)} if splits else self._draw_seeds()
         observer = self._observer
         attempt = NearMissAttempt(network, observer, self._leader_of, seeds, splits_votes=splits)
         self._coverage.watch([node.core for node in attempt.nodes.values()])
@@ -78,8 +78,8 @@ class NearMissSearch:
             self._remember(seeds, attempt)
         schedule = attempt.schedule()
         work = attempt.work
-        if not broke and (splits or die.random() < _HEALED):
-            ending = self._crashes(attempt, die)
+        if not broke and (splits or rng.random() < _HEALED):
+            ending = self._crashes(attempt, rng)
             schedule += ending
             healed = attempt.healed(ending)
             broke = network.outcome(healed)
@@ -91,16 +91,16 @@ class NearMissSearch:
         return NearMiss(schedule, broke, work, rival_phases(attempt.signed.certificates.values()))
 
     def _draw_seeds(self) -> Seeds:
-        die = self._die
-        if not self._starts or die.random() > _CONTINUED:
-            return {0: die.getrandbits(40)}
+        rng = self._rng
+        if not self._starts or rng.random() > _CONTINUED:
+            return {0: rng.getrandbits(40)}
         stages = list(dict.fromkeys(each[0] for each in self._starts))
-        (stage,) = die.choices(stages, [_STAGES[each] for each in stages])
+        (stage,) = rng.choices(stages, [_STAGES[each] for each in stages])
         features = [each for each in self._starts if each[0] == stage]
-        (feature,) = die.choices(features, [1 / self._seen[each] for each in features])
-        seeds, step = die.choice(self._starts[feature])
-        step = max(1, step + 1 - die.choice((0, 0, 1, 2, 3)))
-        return {at: seed for at, seed in seeds.items() if at < step} | {step: die.getrandbits(40)}
+        (feature,) = rng.choices(features, [1 / self._seen[each] for each in features])
+        seeds, step = rng.choice(self._starts[feature])
+        step = max(1, step + 1 - rng.choice((0, 0, 1, 2, 3)))
+        return {at: seed for at, seed in seeds.items() if at < step} | {step: rng.getrandbits(40)}
 
     def _remember(self, seeds: Seeds, attempt: NearMissAttempt) -> None:
         for feature, step in attempt.features.items():
@@ -110,13 +110,13 @@ class NearMissSearch:
                 starts.append((seeds, step))
                 del starts[:-_STARTS_KEPT]
 
-    def _crashes(self, attempt: NearMissAttempt, die: Random) -> Schedule:
+    def _crashes(self, attempt: NearMissAttempt, rng: Random) -> Schedule:
         """Crash the liar at the heal, or else as many validators as the protocol tolerates."""
         network = self.network
-        faulty = list(attempt.liars) or die.sample(network.fallible, network.tolerated)
+        faulty = list(attempt.liars) or rng.sample(network.fallible, network.tolerated)
         if not attempt.liars or network.model.crashes_with_equivocation:
             others = [me for me in range(network.size) if me not in faulty]
-            faulty += network.may_crash(die.sample(others, len(others)))
+            faulty += network.may_crash(rng.sample(others, len(others)))
         return tuple(Step(attempt.round + 1, "down", (me,)) for me in faulty)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from sim.search.draws import Die, Settings
+from sim.search.draws import Rng, Settings
 from sim.search.explore.programs.trials import ProgramUnderTest
 from sim.world.network.links import DELAY, DROP, LinkRule, NodeGroup, partition
 
@@ -30,27 +30,27 @@ def span(at_ns: int, until_ns: int) -> Settings:
     return {"at": f"{at_ns} ns", "until": f"{until_ns} ns"}
 
 
-def disorder(tested: ProgramUnderTest, die: Die, size: int, until_ns: int) -> list[Settings]:
+def disorder(tested: ProgramUnderTest, rng: Rng, size: int, until_ns: int) -> list[Settings]:
     """Draw the faults that delay, reorder or duplicate some messages on all links of a run."""
     faults: list[Settings] = []
-    if (delay_us := _delay_ns(tested, die) // _US) and die.chance(30):
-        if tested.is_ordered or die.chance(50):
-            share = die.pick(("2 %", "10 %"))
+    if (delay_us := _delay_ns(tested, rng) // _US) and rng.chance(30):
+        if tested.is_ordered or rng.chance(50):
+            share = rng.pick(("2 %", "10 %"))
             faults.append({"kind": "link_delay", "amount": f"{delay_us} us", "probability": share})
         else:
-            share = die.pick(("30 %", "100 %"))
+            share = rng.pick(("30 %", "100 %"))
             late = {"within": f"{delay_us} us", "probability": share}
             faults.append({"kind": "link_reordering", **late})
-    if not tested.is_ordered and die.chance(25):
-        faults.append({"kind": "link_duplication", "probability": die.pick(("30 %", "100 %"))})
+    if not tested.is_ordered and rng.chance(25):
+        faults.append({"kind": "link_duplication", "probability": rng.pick(("30 %", "100 %"))})
     # A named fault strikes the same messages whatever faults are added or removed.
     everywhere = {"from": {"ids": list(range(size))}, **span(0, until_ns)}
     return [fault | {"name": fault["kind"]} | everywhere for fault in faults]
 
 
-def _delay_ns(tested: ProgramUnderTest, die: Die) -> int:
+def _delay_ns(tested: ProgramUnderTest, rng: Rng) -> int:
     """Draw an extra delay, from that of a few messages to that of a few timeouts."""
-    delay_ns = _MS * die.pick((3 * tested.delay_ms, tested.beat_ms // 2, 2 * tested.beat_ms))
+    delay_ns = _MS * rng.pick((3 * tested.delay_ms, tested.beat_ms // 2, 2 * tested.beat_ms))
     if tested.model.delay_bound_ns is None:
         return delay_ns
     # A message takes at most twice the mean delay by itself, and two faults may delay it.
@@ -61,25 +61,25 @@ def _delay_ns(tested: ProgramUnderTest, die: Die) -> int:
 class Cuts:
     """Makes cuts among the `size` validators of a run. Each lasts until `heal_ns` at most."""
 
-    def __init__(self, tested: ProgramUnderTest, die: Die, size: int, heal_ns: int) -> None:
+    def __init__(self, tested: ProgramUnderTest, rng: Rng, size: int, heal_ns: int) -> None:
         self._tested = tested
-        self._die = die
+        self._rng = rng
         self._everyone = range(size)
         self._heal_ns = heal_ns
 
     def drawn(self, now_ns: int, node: int, peer: int) -> Cut | None:
         """Draw a cut, most often around `node` or the `peer` to which it has sent a message."""
-        die = self._die
+        rng = self._rng
         everyone = self._everyone
-        if self._tested.model.delay_bound_ns is not None or die.chance(15):
-            return self._delay(now_ns, die.pick((node, node, peer)))
-        if node != peer and die.chance(10):
+        if self._tested.model.delay_bound_ns is not None or rng.chance(15):
+            return self._delay(now_ns, rng.pick((node, node, peer)))
+        if node != peer and rng.chance(10):
             return self._broken_link(now_ns, node, peer)
-        some = die.some(everyone, 1, len(everyone) // 2)
+        some = rng.some(everyone, 1, len(everyone) // 2)
         pair = sorted({node, peer})
         apart = [[each] for each in everyone[1:]]
-        groups = die.pick(([[node]], [[node]], [[peer]], [pair], [some], [some], apart))
-        return self.partition(now_ns, groups, one_way=len(groups) == 1 and die.chance(15))
+        groups = rng.pick(([[node]], [[node]], [[peer]], [pair], [some], [some], apart))
+        return self.partition(now_ns, groups, one_way=len(groups) == 1 and rng.chance(15))
 
     def partition(self, now_ns: int, groups: list[list[int]], *, one_way: bool = False) -> Cut:
         """Separate some groups from each other and from the remaining validators."""
@@ -101,10 +101,10 @@ class Cuts:
 
     def _delay(self, now_ns: int, node: int) -> Cut | None:
         """Delay the messages from a validator, or those to it, so that they arrive outdated."""
-        delay_us = _delay_ns(self._tested, self._die) // _US
+        delay_us = _delay_ns(self._tested, self._rng) // _US
         if not delay_us:
             return None
-        end = self._die.pick(("from", "from", "to"))
+        end = self._rng.pick(("from", "from", "to"))
         fault = {"kind": "link_delay", end: {"ids": [node]}, "amount": f"{delay_us} us"}
         slow = NodeGroup(nodes=(node,))
         rule = LinkRule(

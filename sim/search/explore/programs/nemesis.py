@@ -21,7 +21,7 @@ from simpy.events import URGENT
 from sim.engine.build import Replicate
 from sim.engine.programs.core import WRITE_NS, ProgramCore
 from sim.engine.programs.wire import Json, KeptProcesses
-from sim.search.draws import Die, Settings, time_text
+from sim.search.draws import Rng, Settings, time_text
 from sim.search.explore.programs.link_faults import Cut, Cuts, disorder, span
 from sim.search.explore.programs.trials import (
     COMMIT,
@@ -65,28 +65,28 @@ class Nemesis:
 
     def __init__(self, tested: ProgramUnderTest, seed: int, number: int) -> None:
         self._tested = tested
-        self._die = die = Die(Chance(seed, number).stream("explore/programs"))
-        self._size = die.pick(tested.sizes)
+        self._rng = rng = Rng(Chance(seed, number).stream("explore/programs"))
+        self._size = rng.pick(tested.sizes)
         beat_ms = tested.beat_ms
         may_lie = tested.model.byzantine and tested.model.tolerated(self._size) > 0
-        has_twins = may_lie and die.chance(70)
+        has_twins = may_lie and rng.chance(70)
         self._mix = self._drawn_mix(has_twins=has_twins)
-        heal_ms = beat_ms * die.pick((12, 20) if self._mix.is_chase else (5, 8, 12, 20))
+        heal_ms = beat_ms * rng.pick((12, 20) if self._mix.is_chase else (5, 8, 12, 20))
         self._heal_ns = heal_ms * _MS
         self._calm_ms = heal_ms + beat_ms
         # Timers that double during the faults may be as long as the faults afterwards.
         within_ms = max(tested.commit_within_ms, 4 * heal_ms + 30 * beat_ms)
-        rate = f"{max(0.001, die.pick((2, 4, 10)) * 1_000 / beat_ms):.3g} /s"
+        rate = f"{max(0.001, rng.pick((2, 4, 10)) * 1_000 / beat_ms):.3g} /s"
         end_ms = self._calm_ms + within_ms + beat_ms
-        self.plain = tested.scenario(self._size, die.whole(1, 999), rate, end_ms)
+        self.plain = tested.scenario(self._size, rng.whole(1, 999), rate, end_ms)
         live = {"commit_within": time_text(within_ms), "after": time_text(self._calm_ms)}
         self.plain["expect"].append({"liveness": live})
         if has_twins:
             self.plain["adversaries"] = [self._twins(heal_ms)]
-        self.faults = disorder(tested, die, self._size, self._heal_ns)
+        self.faults = disorder(tested, rng, self._size, self._heal_ns)
         self.labels = Counter(dict.fromkeys(tested.labels, 0))
         """The labels that the program has shown, and how many episodes each has ended."""
-        self._cuts = Cuts(tested, die, self._size, self._heal_ns)
+        self._cuts = Cuts(tested, rng, self._size, self._heal_ns)
         self._cut: Cut | None = None
         self._up_ns = [0] * self._size
         self._sent = [0] * self._size
@@ -100,24 +100,24 @@ class Nemesis:
         tested = self._tested
         beside_twins = _BESIDE_TWINS if has_twins else ()
         if tested.model.delay_bound_ns is not None:  # Its only cuts are short delays.
-            return _FaultMix(self._die.pick((0, 90)), 0)
-        mix = self._die.pick((*_MIXES, *_CHASES, *beside_twins))
+            return _FaultMix(self._rng.pick((0, 90)), 0)
+        mix = self._rng.pick((*_MIXES, *_CHASES, *beside_twins))
         return mix if tested.protocol.get("restarts", True) else mix._replace(restart_percent=0)
 
     def _twins(self, heal_ms: int) -> Settings:
-        die = self._die
+        rng = self._rng
         tested = self._tested
         everyone = range(self._size)
         most = tested.model.tolerated(self._size)
-        doubled = die.some(everyone, most, most)
-        cut = tested.model.delay_bound_ns is None and die.chance(70)
+        doubled = rng.some(everyone, most, most)
+        cut = tested.model.delay_bound_ns is None and rng.chance(70)
         attack = {"kind": "twins", "nodes": {"ids": doubled}, "cut": cut, "end": time_text(heal_ms)}
         others = [each for each in everyone if each not in doubled]
-        if die.chance(60) or len(others) < 2:
+        if rng.chance(60) or len(others) < 2:
             # New sides for each phase, each round, or each timeout.
             turns_ms = (tested.delay_ms, 3 * tested.delay_ms, tested.beat_ms, 2 * tested.beat_ms)
-            return attack | {"turn": time_text(max(10, die.pick(turns_ms)))}
-        first = die.some(others, 1, len(others) - 1)
+            return attack | {"turn": time_text(max(10, rng.pick(turns_ms)))}
+        first = rng.some(others, 1, len(others) - 1)
         return attack | {"sides": [{"ids": first}, {"ids": [e for e in others if e not in first]}]}
 
     def run(
@@ -146,25 +146,25 @@ class Nemesis:
         self._replicate = replicate
         self._rules = replicate.transport.links.rules
         self._begin_episode(0)
-        if self._die.chance(30):  # The first leader is chosen under faults too.
-            self._end_episode(_MS, self._die.pick(range(self._size)))
+        if self._rng.chance(30):  # The first leader is chosen under faults too.
+            self._end_episode(_MS, self._rng.pick(range(self._size)))
         return self._listen
 
     def _begin_episode(self, now_ns: int) -> None:
         """Choose the label that ends an episode, and the time at which it ends without it."""
-        die = self._die
+        rng = self._rng
         beat_ms = self._tested.beat_ms
         if self._mix.is_chase:
             # Most often, a validator is cut off when it alone knows of a decision or a proposal.
             known = list(self.labels)
             to_all = self._tested.labels_to_all or known
-            self._awaited = die.pick(die.pick(([COMMIT], [COMMIT], to_all, to_all, to_all, known)))
-            self._skipped = int(die.chance(10))
-            lasting_ms = die.whole(4 * beat_ms, _LONGEST_EPISODE_BEATS * beat_ms)
+            self._awaited = rng.pick(rng.pick(([COMMIT], [COMMIT], to_all, to_all, to_all, known)))
+            self._skipped = int(rng.chance(10))
+            lasting_ms = rng.whole(4 * beat_ms, _LONGEST_EPISODE_BEATS * beat_ms)
         else:
-            self._awaited = die.pick(list(self.labels)) if die.chance(70) else ""
-            self._skipped = die.pick((0, 0, 0, 1, 2, 5))
-            lasting_ms = die.whole(2 * beat_ms if self._awaited else beat_ms // 4 + 1, 3 * beat_ms)
+            self._awaited = rng.pick(list(self.labels)) if rng.chance(70) else ""
+            self._skipped = rng.pick((0, 0, 0, 1, 2, 5))
+            lasting_ms = rng.whole(2 * beat_ms if self._awaited else beat_ms // 4 + 1, 3 * beat_ms)
         self._end_episode((now_ns // _MS + lasting_ms) * _MS)
 
     def _end_episode(self, at_ns: int, node: int | None = None, peer: int | None = None) -> None:
@@ -201,8 +201,8 @@ class Nemesis:
         lags_ns = [_US, WRITE_NS // 2, 3 * self._tested.delay_ms * _MS]
         if self._mix.is_chase:
             lags_ns = [*[_US] * 5, WRITE_NS // 2]
-        lag_ns = self._die.pick(lags_ns)
-        if self._mix.is_chase and peer is not None and lag_ns > _US and self._die.chance(70):
+        lag_ns = self._rng.pick(lags_ns)
+        if self._mix.is_chase and peer is not None and lag_ns > _US and self._rng.chance(70):
             node = peer  # The message is on its way, so its receiver is the one that acts next.
         self._end_episode(-(-self._replicate.env.now // _US) * _US + lag_ns, node, peer)
 
@@ -211,29 +211,29 @@ class Nemesis:
         if end.episode != self._episode:
             return
         self._episode += 1
-        die = self._die
+        rng = self._rng
         now_ns = self._replicate.env.now
         everyone = range(self._size)
         # Whoever has sent the most is likely to lead.
         node = max(everyone, key=self._sent.__getitem__) if end.node is None else end.node
         self._sent = [0] * self._size
-        if self._cut is None or self._mix.is_chase or die.chance(85):
-            self._replace_cut(now_ns, node, die.pick(everyone) if end.peer is None else end.peer)
+        if self._cut is None or self._mix.is_chase or rng.chance(85):
+            self._replace_cut(now_ns, node, rng.pick(everyone) if end.peer is None else end.peer)
         self._apply_link_rules(now_ns)
-        if die.chance(self._mix.restart_percent):
+        if rng.chance(self._mix.restart_percent):
             for rank, each in enumerate(self._restarting(node)):
-                self._restart(each, now_ns + rank * die.whole(0, self._tested.delay_ms) * _MS)
+                self._restart(each, now_ns + rank * rng.whole(0, self._tested.delay_ms) * _MS)
         self._begin_episode(now_ns)
 
     def _restarting(self, node: int) -> list[int]:
         """Draw the validators that restart after `node` has ended an episode."""
         everyone = list(range(self._size))
-        some = self._die.some(everyone, 1, self._size)
+        some = self._rng.some(everyone, 1, self._size)
         if not self._mix.is_chase:
-            return self._die.pick(([node], [node], some, everyone))
+            return self._rng.pick(([node], [node], some, everyone))
         # The one that is cut off relies on promises, which the others may forget.
         others = [each for each in everyone if each != node]
-        return self._die.pick((others, others, others, [node], some))
+        return self._rng.pick((others, others, others, [node], some))
 
     def _replace_cut(self, now_ns: int, node: int, peer: int) -> None:
         """End the current cut, and perhaps begin another."""
@@ -242,7 +242,7 @@ class Nemesis:
         self._cut = None
         if self._mix.is_chase:
             self._cut = self._cuts.partition(now_ns, [[node]])
-        elif self._die.chance(self._mix.cut_percent):
+        elif self._rng.chance(self._mix.cut_percent):
             self._cut = self._cuts.drawn(now_ns, node, peer)
         if self._cut is not None:
             self.faults.append(self._cut.fault)
@@ -256,9 +256,9 @@ class Nemesis:
         self._replicate.transport.links = LinkRules(rules, self._replicate.regions)
 
     def _restart(self, node: int, at_ns: int) -> None:
-        most_ms = self._die.pick((1, self._tested.delay_ms, self._tested.beat_ms))
+        most_ms = self._rng.pick((1, self._tested.delay_ms, self._tested.beat_ms))
         # No two restarts fall on one instant, where their order would depend on the list of faults.
-        until_ns = at_ns + self._die.whole(1, most_ms) * _MS + (1 + node) * _US
+        until_ns = at_ns + self._rng.whole(1, most_ms) * _MS + (1 + node) * _US
         if self._up_ns[node] < at_ns and until_ns < self._heal_ns:
             self._up_ns[node] = until_ns
             self.faults.append({"kind": "crash", "nodes": {"ids": [node]}} | span(at_ns, until_ns))

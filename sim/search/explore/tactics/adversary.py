@@ -54,23 +54,23 @@ _MOST_TIMERS = 60
 """The longest attack, in multiples of the protocol's first timer."""
 
 
-def opening(die: Random, network: SmallNetwork) -> Schedule:
+def opening(rng: Random, network: SmallNetwork) -> Schedule:
     """Draw the first steps of a schedule, which say who is Byzantine and who has a twin."""
     if not (network.model.byzantine and network.tolerated):
         return ()
     # Within a synchrony bound, the network alone can do little.
-    if network.most_delay is None and die.random() < 0.35 / network.tolerated:
+    if network.most_delay is None and rng.random() < 0.35 / network.tolerated:
         return ()
-    liars = die.sample(network.fallible, network.tolerated)
-    if network.first_leader in {*network.fallible} - {*liars} and die.random() < 0.2:
+    liars = rng.sample(network.fallible, network.tolerated)
+    if network.first_leader in {*network.fallible} - {*liars} and rng.random() < 0.2:
         liars[0] = network.first_leader
     schedule = tuple(Step(1, BYZANTINE, (me,)) for me in liars)
-    if network.shape.has_batches and die.random() < 0.7:
-        schedule += (Step(1, WITHHOLDS, (liars[0],), die.choice((0, 0, 1))),)
-    elif die.random() < 0.2:
+    if network.shape.has_batches and rng.random() < 0.7:
+        schedule += (Step(1, WITHHOLDS, (liars[0],), rng.choice((0, 0, 1))),)
+    elif rng.random() < 0.2:
         # A twin starts from genesis, so it must be there from the start to keep up.
         history = History(dict(enumerate(network.nodes())))
-        schedule += tuple(TwinsTactic(die, history, _powers(network, tuple(liars))).divided(1))
+        schedule += tuple(TwinsTactic(rng, history, _powers(network, tuple(liars))).divided(1))
     return schedule
 
 
@@ -84,14 +84,14 @@ class Adversary:
 
     def __init__(
         self,
-        die: Random,
+        rng: Random,
         network: SmallNetwork,
         pool: BehaviourPool,
         execution: Execution,
         start: int,
         views: float,
     ) -> None:
-        self._die = die
+        self._rng = rng
         self._network = network
         self._execution = execution
         self._pool = pool
@@ -102,7 +102,7 @@ class Adversary:
         self._tactics: list[Tactic] = []
         self._height = self._lifted = 0
         self._seen: set[int] = set()
-        self._haste = die.choice((0, 0, 0.1, 1))
+        self._haste = rng.choice((0, 0, 0.1, 1))
         """The probability per round of cutting off those who alone have committed."""
         self._collusion = 0.35 if len(self._liars) > 1 else 0.08
         """The probability that all liars tell the same victims the same lie."""
@@ -122,7 +122,7 @@ class Adversary:
             self._height = len(execution.chain)
             self._seen = {view for _, view in [*history.views][-1:]}
             self._begin()
-            if self._liars and self._network.model.crash_percent and self._die.random() < 0.2:
+            if self._liars and self._network.model.crash_percent and self._rng.random() < 0.2:
                 yield from self._crash(history.round + 1, self._liars)
         if any(view not in self._seen for _, view in history.entered):
             # A view in which nobody has voted offers little, and so does one round of a DAG.
@@ -134,7 +134,7 @@ class Adversary:
         if (
             ahead
             and not self._cut_off
-            and self._die.random() < (0.7 if self._views < 0 else self._haste)
+            and self._rng.random() < (0.7 if self._views < 0 else self._haste)
         ):
             yield from self._cut_off_from_the_rest(ahead)
         if (
@@ -183,11 +183,11 @@ class Adversary:
 
     def _cut_off_from_the_rest(self, ahead: tuple[int, ...]) -> Iterator[Step]:
         """Begin the last move of every fork: the rest go on, and do not learn of a commit."""
-        die = self._die
+        rng = self._rng
         history = self._history
         network = self._network
         self._cut_off = True
-        self._views = die.choice((2, 3, 5))
+        self._views = rng.choice((2, 3, 5))
         self._tactics = [each for each in self._tactics if isinstance(each, Falsehoods)]
         final = self._execution.chain[-1]
         has_rival = any(
@@ -197,95 +197,95 @@ class Adversary:
         may_take_over = self._liars and network.has_rules and network.chained
         powers = _powers(network, self._liars)
         probability = 0.15 if has_rival else 0.6
-        if may_take_over and die.random() < probability:
-            self._tactics = [Takeover(die, history, powers, final)]
+        if may_take_over and rng.random() < probability:
+            self._tactics = [Takeover(rng, history, powers, final)]
             self._views = network.size + 1
-        elif may_take_over and network.has_claims and die.random() < probability:
-            self._tactics = [FalseReports(die, history, powers)]
+        elif may_take_over and network.has_claims and rng.random() < probability:
+            self._tactics = [FalseReports(rng, history, powers)]
         yield Step(history.round, "apart", ahead)
         if history.certified and self._tactics and network.chained:
             # If its vote has not reached the rest, a liar can deny them the deciding quorum.
             slot = history.certified[-1].slot
             yield from (send(history.round, slot, me, None, "nil") for me in self._liars)
-        if network.forgets and die.random() < 0.5:
+        if network.forgets and rng.random() < 0.5:
             yield from (Step(history.round + 1, "restart", (me,)) for me in range(network.size))
 
     def _begin(self) -> None:
         """Pick the tactics that the protocol's fault model allows."""
-        die = self._die
+        rng = self._rng
         network = self._network
         kinds = list[type[Tactic]]()
         is_bounded = network.most_delay is not None
-        draw = die.random()
+        draw = rng.random()
         if is_bounded or draw < (0.65 if network.chained else 0.9):
             kinds.append(Deliveries if network.chained else SlowBlocks)
         if not is_bounded and draw > (0.6 if network.chained else 0.85):
             kinds.append(Partitions)
-        if not is_bounded and die.random() < (0.5 if network.forgets else 0.08):
+        if not is_bounded and rng.random() < (0.5 if network.forgets else 0.08):
             kinds.append(Restarts)
         if any(step.kind == "twin" for step in self._execution.schedule):
             kinds = [
                 TwinsTactic,
-                *(each for each in kinds if each is not Partitions and die.random() < 0.5),
+                *(each for each in kinds if each is not Partitions and rng.random() < 0.5),
             ]
         elif self._liars:
-            kinds.append(Falsehoods if network.has_rules and die.random() < 0.88 else Habits)
-            if is_bounded and network.chained and die.random() < 0.4:
+            kinds.append(Falsehoods if network.has_rules and rng.random() < 0.88 else Habits)
+            if is_bounded and network.chained and rng.random() < 0.4:
                 kinds = [Staggering]
-            elif network.has_rules and network.chained and die.random() < self._collusion:
-                kinds = [Collusion, *(each for each in kinds if die.random() < 0.5)]
-        if not (network.chained or is_bounded or TwinsTactic in kinds) and die.random() < 0.6:
-            kinds = [Anchors, *(e for e in kinds if e is Falsehoods and die.random() < 0.4)]
+            elif network.has_rules and network.chained and rng.random() < self._collusion:
+                kinds = [Collusion, *(each for each in kinds if rng.random() < 0.5)]
+        if not (network.chained or is_bounded or TwinsTactic in kinds) and rng.random() < 0.6:
+            kinds = [Anchors, *(e for e in kinds if e is Falsehoods and rng.random() < 0.4)]
             self._haste = 0
             self._views = max(self._views, 2)
         is_free = network.chained and not is_bounded and TwinsTactic not in kinds
-        if is_free and die.random() < (_TWO_QUORUMS if self._height == 0 else _TWO_QUORUMS / 2):
-            kinds = [TwoQuorums, *(e for e in kinds if e in _BESIDE_IT and die.random() < 0.4)]
+        if is_free and rng.random() < (_TWO_QUORUMS if self._height == 0 else _TWO_QUORUMS / 2):
+            kinds = [TwoQuorums, *(e for e in kinds if e in _BESIDE_IT and rng.random() < 0.4)]
             self._haste = 1
             self._views = 6
-        elif is_free and self._liars and network.has_rules and die.random() < 0.1:
-            kinds = [SecondProposal if network.forgets and die.random() < 0.7 else PrivateChain]
+        elif is_free and self._liars and network.has_rules and rng.random() < 0.1:
+            kinds = [SecondProposal if network.forgets and rng.random() < 0.7 else PrivateChain]
             self._views = network.size + 1
         if self._withholds and network.chained:
             # The liar needs a turn as leader in order to propose its batch.
-            kinds = [Omissions, *(each for each in kinds if die.random() < 0.2)]
+            kinds = [Omissions, *(each for each in kinds if rng.random() < 0.2)]
             self._haste = 0
             self._views = self._most_blocks = 2 * network.size
         may_wait = self._liars and network.has_rules and network.shape.has_long_timers
-        self._is_patient = bool(may_wait) and die.random() < 0.4
+        self._is_patient = bool(may_wait) and rng.random() < 0.4
         if self._is_patient:
             kinds = []
             self._haste = 0
             self._views = self._most_blocks = network.size
         powers = _powers(network, self._liars)
-        self._tactics = [kind(die, self._history, powers) for kind in kinds]
+        self._tactics = [kind(rng, self._history, powers) for kind in kinds]
 
     def _end(self, number: int) -> Iterator[Step]:
         """Heal the network, and decide what the faulty validators do from then on."""
-        die = self._die
+        rng = self._rng
         network = self._network
-        draw = self._die.random()
+        draw = self._rng.random()
         yield Step(number, STABLE)
-        faulty = self._liars or die.sample(network.fallible, network.tolerated)
+        faulty = self._liars or rng.sample(network.fallible, network.tolerated)
         if self._is_patient:
             yield from self._single_out(number)
             return
         if self._liars and draw < (0.5 if self._history.secret(network.tolerated) else 0.25):
             yield Step(number, ONGOING, self._liars[:1], self._pool.draw())
             yield from (Step(number, "down", (me,)) for me in self._liars[1:])
-            if die.random() < 0.5:
+            if rng.random() < 0.5:
                 yield Step(number, "oldest_first")
         elif draw < 0.85 or self._withholds:
             yield from (Step(number, "down", (me,)) for me in sorted(faulty))
         yield from self._crash(number, faulty)
-        if network.most_lag and die.random() < (0.9 if network.shape.has_long_timers else 0.3):
+        if network.most_lag and rng.random() < (0.9 if network.shape.has_long_timers else 0.3):
             # A message that is late already must not be delayed beyond the bound.
             yield self._slow_links(number + (network.most_delay or 0))
 
     def _single_out(self, number: int) -> Iterator[Step]:
         """Let one honest validator alone learn what the liar knows, and slow that one down."""
         everyone = tuple(range(self._network.size))
-        victim = self._die.choice([me for me in everyone if me not in self._liars])
+        victim = self._rng.choice([me for me in everyone if me not in self._liars])
         claims = [each.__name__ for each in self._network.phases if each.holds is not bytes]
         behaviours = self._pool.against(victim, claims)
         yield Step(number, ONGOING, self._liars[:1], behaviours)
@@ -297,17 +297,17 @@ class Adversary:
         network = self._network
         down = faulty_of(self._execution.schedule)
         others = [me for me in range(network.size) if me not in faulty]
-        if network.model.crash_percent and down <= {*faulty} and self._die.random() < 0.8:
-            self._die.shuffle(others)
+        if network.model.crash_percent and down <= {*faulty} and self._rng.random() < 0.8:
+            self._rng.shuffle(others)
             yield from (Step(number, "down", (me,)) for me in network.may_crash(others))
 
     def _slow_links(self, number: int) -> Step:
         """Delay all messages, those from or to some validators, or those from some to the rest."""
-        die = self._die
+        rng = self._rng
         everyone = tuple(range(self._network.size))
-        some = tuple(sorted(die.sample(everyone, die.randint(1, len(everyone) - 1))))
+        some = tuple(sorted(rng.sample(everyone, rng.randint(1, len(everyone) - 1))))
         rest = tuple(me for me in everyone if me not in some)
         links = (everyone, everyone), (some, everyone), (everyone, some), (some, rest)
-        by, to = die.choice(links)
+        by, to = rng.choice(links)
         most = self._network.most_lag
-        return Step(number, SLOW, by, (to, die.choice((most, die.randint(1, most)))))
+        return Step(number, SLOW, by, (to, rng.choice((most, rng.randint(1, most)))))

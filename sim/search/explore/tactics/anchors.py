@@ -26,15 +26,15 @@ class Anchors(Tactic):
     those few then carry the support. Timers expire at once, so nobody waits for a late block.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
         rules = powers.rules
         self._spare = rules.weight(self.everyone) - rules.quorum
         """The weight of the blocks of a round that a validator can do without."""
         certified = [each for each in phases_of(type(rules)) if each.holds is Certificate]
         self._phases = [each.__name__ for each in certified]
-        self._rate = die.choice((0.3, 0.5, 0.8))
-        self._lateness = die.choice((1, 1, 1, 2, 4))
+        self._rate = rng.choice((0.3, 0.5, 0.8))
+        self._lateness = rng.choice((1, 1, 1, 2, 4))
         self._carriers: list[tuple[int, list[int]]] = []
         """For each anchor that is followed, its round and the proposers that carry its support."""
         self._begun = False
@@ -49,19 +49,19 @@ class Anchors(Tactic):
             if said.role == PROPOSAL:
                 phase = (*self._phases, said.slot.phase)[0]
                 view = said.slot.view
-                rounds = self.die.randint(1, self._lateness)
+                rounds = self.rng.randint(1, self._lateness)
                 for by, missing in self._left_out(view).items():
                     yield delay(number, Slot(phase, view, 0), [by], sorted(missing), rounds)
 
     def _left_out(self, view: int) -> dict[int, list[int]]:
         """Return for each proposer the validators that go on without its block of a round."""
-        die = self.die
+        rng = self.rng
         rules = self.powers.rules
         # If the leader of a round is revealed only later, any block may become an anchor.
-        leaders = getattr(rules, "leaders_of", lambda _: ())(view) or [die.choice(self.everyone)]
+        leaders = getattr(rules, "leaders_of", lambda _: ())(view) or [rng.choice(self.everyone)]
         followed = [each for each in self._carriers if view < each[0] + _ROUNDS_FOLLOWED]
         followed += [(view, [leader]) for leader in leaders if self.chance(self._rate)]
-        die.shuffle(followed)
+        rng.shuffle(followed)
         self._carriers = [(first, self._next_carriers(carriers)) for first, carriers in followed]
         found: dict[int, list[int]] = {}
         for me in self.everyone:
@@ -71,7 +71,7 @@ class Anchors(Tactic):
                 if me in hearing:
                     wanted.update(carriers)
                     continue
-                for by in die.sample(carriers, len(carriers)):
+                for by in rng.sample(carriers, len(carriers)):
                     if by not in {*wanted, *missed} and rules.weight([*missed, by]) <= self._spare:
                         missed.append(by)
             for by in missed:
@@ -80,11 +80,11 @@ class Anchors(Tactic):
 
     def _next_carriers(self, carriers: list[int]) -> list[int]:
         """Draw one validator, or about f or a quorum of them. Mostly the `carriers` come first."""
-        die = self.die
+        rng = self.rng
         size = self.history.size
         faults = self.powers.tolerated
-        order = die.sample(self.everyone, size)
+        order = rng.sample(self.everyone, size)
         if len(carriers) == 1 or self.chance(0.5):
             order.sort(key=lambda me: me not in carriers)
         quorum = size - faults
-        return order[: die.choice((1, faults, faults + 1, quorum - 1, quorum, quorum, quorum))]
+        return order[: rng.choice((1, faults, faults + 1, quorum - 1, quorum, quorum, quorum))]

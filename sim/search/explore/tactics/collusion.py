@@ -21,11 +21,11 @@ class Collusion(Tactic):
     If the proposer is Byzantine, the block is a rival that only the victims receive.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
-        self._victims = [die.choice(self.honest)] if self.chance(0.6) else self.side(self.honest)
-        self._backs_honest = die.choice((0, 0.3, 1))
-        self._hurries = die.choice((0, 0, 0.5))
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
+        self._victims = [rng.choice(self.honest)] if self.chance(0.6) else self.side(self.honest)
+        self._backs_honest = rng.choice((0, 0.3, 1))
+        self._hurries = rng.choice((0, 0, 0.5))
         plain = [each.__name__ for each in phases_of(type(powers.rules)) if each.holds is bytes]
         self._phases = plain if self.chance(0.6) else [e for e in plain if self.chance(0.5)]
 
@@ -34,7 +34,7 @@ class Collusion(Tactic):
             if said.role == PROPOSAL:
                 yield from self._back(said)
             elif said.role == REPORT and said.value == YES and self.chance(self._hurries):
-                later = said.slot._replace(view=said.slot.view + self.die.choice((1, 1, 2, 5)))
+                later = said.slot._replace(view=said.slot.view + self.rng.choice((1, 1, 2, 5)))
                 yield send(said.round, later, self.powers.liars, self._victims, None)
 
     def _back(self, proposal: Said) -> Iterator[Step]:

@@ -54,12 +54,12 @@ def inflated(value: Any, view: int) -> Any:
 class Falsehoods(Tactic):
     """Falsifies the messages of the Byzantine validators, phase by phase."""
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
-        self._conceals = die.choice((0, 0.6, 1, 1))
-        self._invents = die.choice((0, 0, 0.3, 0.8))
-        self._equivocates = die.choice((0, 0.5, 1))
-        self._withholds = die.choice((0, 0, 0.3))
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
+        self._conceals = rng.choice((0, 0.6, 1, 1))
+        self._invents = rng.choice((0, 0, 0.3, 0.8))
+        self._equivocates = rng.choice((0, 0.5, 1))
+        self._withholds = rng.choice((0, 0, 0.3))
         self._agrees = self.chance(0.7 if self._equivocates else 0.3)
         self._in_chorus = len(powers.liars) > 1 and self.chance(0.6)
         """Whether all liars falsify their votes and reports in the same way."""
@@ -114,8 +114,8 @@ class Falsehoods(Tactic):
         word = said.message
         to = self.some(self.but(me)) if said.to is None and self.chance(0.5) else None
         if self.chance(self._withholds):
-            late = self.die.randint(1, 3 * self.powers.timer_rounds)
-            yield self.die.choice(
+            late = self.rng.randint(1, 3 * self.powers.timer_rounds)
+            yield self.rng.choice(
                 (drop(number, slot, [me], to), delay(number, slot, [me], to, late))
             )
         elif said.role == PROPOSAL:
@@ -134,7 +134,7 @@ class Falsehoods(Tactic):
         if not self.chance(max(self._equivocates, self._invents)):
             return
         history = self.history
-        die = self.die
+        rng = self.rng
         block = said.value
         to = self.side(self.but(said.by))
         proof = None
@@ -152,7 +152,7 @@ class Falsehoods(Tactic):
             to = self.but(said.by) if self.chance(0.6) else to
         if self.chance(0.15):
             proof = name_of(history, said.message.proof) if proof is None else proof
-            number = history.round + die.randint(1, 2 * self.powers.timer_rounds)
+            number = history.round + rng.randint(1, 2 * self.powers.timer_rounds)
             yield send(number, said.slot, said.by, to, value, proof)
         else:
             yield replace(history.round, said.slot, said.by, to, value, proof)
@@ -175,9 +175,9 @@ class Falsehoods(Tactic):
         history = self.history
         word = said.message
         slot = said.slot
-        draw = self.die.random()
+        draw = self.rng.random()
         if draw < 0.15:
-            views, heights = self.die.choice(((1, 0), (1, 0), (2, 0), (-1, 0), (50, 0), (0, 1)))
+            views, heights = self.rng.choice(((1, 0), (1, 0), (2, 0), (-1, 0), (50, 0), (0, 1)))
             moved = Slot(slot.phase, max(0, slot.view + views), slot.height + heights)
             value = None if word.value == YES else name_of(history, word.value)
             yield send(
@@ -196,14 +196,14 @@ class Falsehoods(Tactic):
 
     def false_value(self, holds: Any, true: Any, slot: Slot) -> Any:
         """Draw false contents of the type `holds`. `true` is None if there is no true value."""
-        die = self.die
+        rng = self.rng
         history = self.history
         kinds = get_args(holds)
         if get_origin(holds) is UnionType:
-            return self.false_value(die.choice(kinds), None, slot)
+            return self.false_value(rng.choice(kinds), None, slot)
         if holds is int:
-            near = (true or 0) + die.choice((-1, 1))
-            return max(0, die.choice((0, near, slot.view - 1, slot.view, slot.view + 1, _FAR)))
+            near = (true or 0) + rng.choice((-1, 1))
+            return max(0, rng.choice((0, near, slot.view - 1, slot.view, slot.view + 1, _FAR)))
         if holds is bytes:
             others = [each for each in history.proposals if each != true]
             return block_name(history, self._recent(others, b"")) if self.chance(0.8) else "nil"
@@ -213,8 +213,8 @@ class Falsehoods(Tactic):
             return self._false_list(kinds[0], true or (), slot)
         if kinds:
             # Fields often depend on each other, like a view and the block of that view.
-            count = die.randint(1, len(kinds)) if true else len(kinds)
-            chosen = die.sample(range(len(kinds)), count)
+            count = rng.randint(1, len(kinds)) if true else len(kinds)
+            chosen = rng.sample(range(len(kinds)), count)
             return tuple(
                 self.false_value(kind, true and true[at], slot) if at in chosen else "same"
                 for at, kind in enumerate(kinds)
@@ -228,19 +228,19 @@ class Falsehoods(Tactic):
         """Draw a list that is too short, repeats one item, is another quorum, or is out of date."""
         words = self._words(getattr(kind, "__name__", ""))
         views = sorted({(word.height, word.view) for word in words})
-        view = self.die.choice(views[-4:] or [(0, 0)])
+        view = self.rng.choice(views[-4:] or [(0, 0)])
         of_view = [word for word in words if (word.height, word.view) == view]
         own = [each for each in (*of_view, *true) if getattr(each, "by", -1) in self.powers.liars]
-        one = self.die.choice([*true, *own[-1:] * len(true)] or [None])
+        one = self.rng.choice([*true, *own[-1:] * len(true)] or [None])
         options = [
-            tuple(self.die.sample(true, max(0, len(true) - self.die.randint(1, 2)))),
-            (one,) * self.die.choice((1, len(true), len(true))) if true else (),
-            tuple(self.die.sample(of_view, min(len(of_view), len(true)))),
-            tuple(self.die.sample(of_view, min(len(of_view), len(true)))),
+            tuple(self.rng.sample(true, max(0, len(true) - self.rng.randint(1, 2)))),
+            (one,) * self.rng.choice((1, len(true), len(true))) if true else (),
+            tuple(self.rng.sample(of_view, min(len(of_view), len(true)))),
+            tuple(self.rng.sample(of_view, min(len(of_view), len(true)))),
         ]
         if self.chance(0.2):
             return (*["same"] * (len(true) - 1), self.false_value(kind, None, slot))
-        return name_of(self.history, self.die.choice(options))
+        return name_of(self.history, self.rng.choice(options))
 
     def _words(self, phase: str) -> list[Any]:
         slots = self.history.said.items()
@@ -259,7 +259,7 @@ class Falsehoods(Tactic):
 
     def _recent(self, options: list[Any], oldest: Any) -> Any:
         """Draw one of the options, mostly from the last few, or else `oldest`."""
-        back = int(self.die.expovariate(0.4))
+        back = int(self.rng.expovariate(0.4))
         return options[-1 - back] if back < len(options) else oldest
 
 
@@ -271,9 +271,9 @@ class Habits(Tactic):
 
     def steps(self) -> Iterator[Step]:
         if self.history.entered and self.chance(0.3):
-            me = self.die.choice(self.powers.liars)
-            lie = self.die.choice(_HABITS)
-            victim = (self.die.choice(self.but(me)),) if lie in AGAINST_ONE else ()
+            me = self.rng.choice(self.powers.liars)
+            lie = self.rng.choice(_HABITS)
+            victim = (self.rng.choice(self.but(me)),) if lie in AGAINST_ONE else ()
             yield Step(self.history.round + 1, lie, (me, *victim))
 
 

@@ -18,8 +18,8 @@ class PrivateChain(Falsehoods):
     Nobody has voted for that chain, so only validators that do not check the parent accept it.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
         self._agrees = True
         self._on_tip = ""
 
@@ -45,7 +45,7 @@ class SecondProposal(Tactic):
         for said in self.history.fresh:
             if said.role == PROPOSAL and said.by in self.powers.liars:
                 victims = self.some(self.honest)
-                number = said.round + self.die.choice((2, 2, 3))
+                number = said.round + self.rng.choice((2, 2, 3))
                 twin = block_name(self.history, said.value.id).replace("block of", "twin of")
                 yield from (Step(number, "restart", (me,)) for me in victims)
                 yield send(number, said.slot, said.by, victims, twin)

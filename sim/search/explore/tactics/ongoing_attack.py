@@ -101,8 +101,8 @@ class BehaviourPool:
     `roles` has the role of each phase. `has_rules` says that the protocol is written as `Rules`.
     """
 
-    def __init__(self, die: Random, size: int, roles: dict[str, str], *, has_rules: bool) -> None:
-        self._die = die
+    def __init__(self, rng: Random, size: int, roles: dict[str, str], *, has_rules: bool) -> None:
+        self._rng = rng
         self._size = size
         self._acts = {
             phase: [act for act in _ACTS[role] if has_rules or act not in _OF_WORDS]
@@ -111,21 +111,21 @@ class BehaviourPool:
         self._best: list[tuple[int, tuple[Behaviour, ...]]] = []
 
     def draw(self) -> tuple[Behaviour, ...]:
-        die = self._die
-        draw = self._die.random()
+        rng = self._rng
+        draw = self._rng.random()
         if self._best and draw < 0.25:
-            behaviours = {behaviour.phase: behaviour for behaviour in die.choice(self._best)[1]}
-            changed = die.sample([*self._acts], die.randint(0, 1))
+            behaviours = {behaviour.phase: behaviour for behaviour in rng.choice(self._best)[1]}
+            changed = rng.sample([*self._acts], rng.randint(0, 1))
         else:
             behaviours = {phase: self._passive(phase) for phase in self._acts}
-            changed = [*self._acts] if draw < 0.45 else die.sample([*self._acts], 1)
+            changed = [*self._acts] if draw < 0.45 else rng.sample([*self._acts], 1)
         for phase in changed:
-            behaviours[phase] = self._behaviour(phase, die.choice(self._acts[phase]))
+            behaviours[phase] = self._behaviour(phase, rng.choice(self._acts[phase]))
         votes = [phase for phase, acts in self._acts.items() if "last_moment" in acts]
         if votes and draw > 0.65:
             # Known livelocks hand a certificate to one validator, too late for it to tell others.
             behaviours = {phase: self._passive(phase) for phase in self._acts}
-            phase = die.choice((votes[0], *votes))
+            phase = rng.choice((votes[0], *votes))
             behaviours[phase] = self._behaviour(phase, "last_moment")
         return tuple(behaviour for behaviour in behaviours.values() if behaviour.act)
 
@@ -135,28 +135,28 @@ class BehaviourPool:
         The attacker reports that it knows nothing, so leaders reach a quorum without the victim.
         `claims` are the phases whose messages have fields.
         """
-        die = self._die
+        rng = self._rng
         behaviours = []
         for phase, acts in self._acts.items():
             if "inflated" in acts:
-                act = "blank" if phase in claims else die.choice(("", "silent"))
+                act = "blank" if phase in claims else rng.choice(("", "silent"))
             elif "last_moment" in acts:
-                act = die.choice(("silent", "silent", "silent", "only", "last_moment"))
+                act = rng.choice(("silent", "silent", "silent", "only", "last_moment"))
             else:
-                act = die.choice(("afterwards", "afterwards", "only"))
+                act = rng.choice(("afterwards", "afterwards", "only"))
             behaviours.append(Behaviour(phase, act, -1 - victim, 1))
         return tuple(behaviour for behaviour in behaviours if behaviour.act)
 
     def _behaviour(self, phase: str, act: str) -> Behaviour:
-        die = self._die
-        turns = die.choice((0, 0, 0, 0, 0, 1, 1, 2, self._size - 1, -1 - die.randrange(self._size)))
-        return Behaviour(phase, act, turns, die.choice((1, 1, 2, 3, 8, 11)))
+        rng = self._rng
+        turns = rng.choice((0, 0, 0, 0, 0, 1, 1, 2, self._size - 1, -1 - rng.randrange(self._size)))
+        return Behaviour(phase, act, turns, rng.choice((1, 1, 2, 3, 8, 11)))
 
     def _passive(self, phase: str) -> Behaviour:
         """Draw a behaviour that helps nobody: silence or, in a report, a claim to know nothing."""
         is_report = "inflated" in self._acts[phase]
         return Behaviour(
-            phase, "blank" if is_report and self._die.random() < 0.5 else "silent", 0, 1
+            phase, "blank" if is_report and self._rng.random() < 0.5 else "silent", 0, 1
         )
 
     def learn(self, ongoing: OngoingAttack) -> None:

@@ -34,9 +34,9 @@ class Takeover(Falsehoods):
     """
 
     def __init__(
-        self, die: Random, history: History, powers: AdversaryPowers, final: bytes
+        self, rng: Random, history: History, powers: AdversaryPowers, final: bytes
     ) -> None:
-        super().__init__(die, history, powers)
+        super().__init__(rng, history, powers)
         self._conceals = 1
         self._invents = 0
         self._withholds = 0
@@ -87,7 +87,7 @@ class Takeover(Falsehoods):
     def _justification(self, said: Said) -> Any:
         """Return the contents of a leader's report: true, false, or silent on the final block."""
         word = said.message
-        draw = self.die.random()
+        draw = self.rng.random()
         if word.value == YES or draw < 0.1:
             return "same"
         if draw < 0.4:
@@ -98,14 +98,14 @@ class Takeover(Falsehoods):
         """Go back to the state before the final block, and leave its witnesses out of lists."""
         kinds = get_args(holds)
         if isinstance(true, Certificate) and (earlier := self._certificates_of_parent()):
-            return self.die.choice(earlier)
+            return self.rng.choice(earlier)
         if type(true) is not tuple or get_origin(holds) is not tuple:
             return blank(holds, true)
         if kinds[-1] is not Ellipsis:
             return tuple(self._denial(*each, slot) for each in zip(kinds, true, strict=True))
         rest = tuple(each for each in true if getattr(each, "by", -1) not in self._witnesses)
         options = true, rest, rest, (rest * len(true))[: len(true)]
-        chosen = name_of(self.history, self.die.choice(options))
+        chosen = name_of(self.history, self.rng.choice(options))
         return chosen if self.chance(0.7) else self._false_list(kinds[0], true, slot)
 
 
@@ -116,8 +116,8 @@ class FalseReports(Falsehoods):
     checks a report only in part may then prefer it to the true ones.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
         self._agrees = True
 
     def _lie(self, said: Said) -> Iterator[Step]:
@@ -128,7 +128,7 @@ class FalseReports(Falsehoods):
 
     def false_value(self, holds: Any, true: Any, slot: Slot) -> Any:
         if get_origin(holds) is UnionType:  # Other tactics claim to know nothing.
-            holds = self.die.choice([each for each in get_args(holds) if each is not NoneType])
+            holds = self.rng.choice([each for each in get_args(holds) if each is not NoneType])
             true = None
         return super().false_value(holds, true, slot)
 
@@ -138,5 +138,5 @@ class FalseReports(Falsehoods):
         held = [each.slot for each in certified if any(me in liars for me in each.holders)]
         same_view = [slot for slot in held if slot.view == certified[-1].slot.view]
         if same_view and self.chance(0.6):
-            return certificate_name(self.die.choice(same_view[-4:]))
+            return certificate_name(self.rng.choice(same_view[-4:]))
         return super()._certificate()

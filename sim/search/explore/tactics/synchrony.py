@@ -22,8 +22,8 @@ class Staggering(Tactic):
     The Byzantine validators send nothing else, so they do not give their own equivocation away.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
         self._bound = 1 + (powers.most_delay or 0)
         """The bound on delays, in rounds."""
         self._slows = self._bound > 1 and self.chance(0.8)
@@ -48,17 +48,17 @@ class Staggering(Tactic):
 
     def _equivocate(self, said: Said) -> Iterator[Step]:
         """Send one block to some, its twin to others within two bounds, and the rest nothing."""
-        die = self.die
+        rng = self.rng
         number = self.history.round
         slot = said.slot
-        order = die.sample(self.honest, len(self.honest))
-        cut = die.randint(1, len(order) - 1)
-        end = die.randint(cut, len(order)) if self.chance(0.2) else die.randint(cut + 1, len(order))
+        order = rng.sample(self.honest, len(self.honest))
+        cut = rng.randint(1, len(order) - 1)
+        end = rng.randint(cut, len(order)) if self.chance(0.2) else rng.randint(cut + 1, len(order))
         first = self._late() if self.chance(0.4) else 0
         if first:
             yield delay(number, slot, [said.by], sorted(order[:cut]), first)
         if rivals := sorted(order[cut:end]):
-            rounds = first + die.randint(0, 2 * self._bound)
+            rounds = first + rng.randint(0, 2 * self._bound)
             yield replace(number, slot, said.by, rivals, "twin", rounds=rounds or None)
         if order[end:]:
             yield drop(number, slot, [said.by], sorted(order[end:]))
@@ -72,9 +72,9 @@ class Staggering(Tactic):
             to = vote.by if vote.to is None else vote.to
             if not self._tells_voters:
                 number = number + self._late()
-                to = self.die.choice(self.honest)
+                to = self.rng.choice(self.honest)
             name = block_name(history, vote.value)
             yield from (send(number, vote.slot, me, [to], name) for me in self.powers.liars)
 
     def _late(self) -> int:
-        return self.die.randint(0, 5 * self._bound)
+        return self.rng.randint(0, 5 * self._bound)

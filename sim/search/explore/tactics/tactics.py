@@ -39,8 +39,8 @@ class AdversaryPowers:
 class Tactic:
     """A source of faults. `steps` is called after the validators have acted in a round."""
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        self.die = die
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        self.rng = rng
         self.history = history
         self.powers = powers
         self.everyone = list(range(history.size))
@@ -50,29 +50,29 @@ class Tactic:
         raise NotImplementedError
 
     def chance(self, probability: float) -> bool:
-        return self.die.random() < probability
+        return self.rng.random() < probability
 
     def but(self, *left_out: int) -> list[int]:
         return [me for me in self.everyone if me not in left_out]
 
     def some(self, nodes: Sequence[int]) -> list[int]:
         """Draw at least one of the validators, and not all if there are several."""
-        return sorted(self.die.sample(nodes, self.die.randint(1, max(1, len(nodes) - 1))))
+        return sorted(self.rng.sample(nodes, self.rng.randint(1, max(1, len(nodes) - 1))))
 
     def side(self, nodes: Sequence[int]) -> list[int]:
         """Draw one side of a division of the validators, mostly a half."""
-        half = (len(nodes) + self.die.randrange(2)) // 2
-        return sorted(self.die.sample(nodes, half)) if self.chance(0.6) else self.some(nodes)
+        half = (len(nodes) + self.rng.randrange(2)) // 2
+        return sorted(self.rng.sample(nodes, half)) if self.chance(0.6) else self.some(nodes)
 
 
 class Partitions(Tactic):
     """Shows a quorum of votes to one validator, and cuts off whoever alone has a certificate."""
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
-        self._eager = die.choice((0.4, 0.7, 1.0))
-        self._noise = die.choice((0, 0, 0.15, 0.3))
-        self._kinds = die.choice((("unheard",), ("apart",), ("unheard", "apart")))
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
+        self._eager = rng.choice((0.4, 0.7, 1.0))
+        self._noise = rng.choice((0, 0, 0.15, 0.3))
+        self._kinds = rng.choice((("unheard",), ("apart",), ("unheard", "apart")))
         self._hides_blocks = self.chance(0.3)
         self._cut: tuple[str, tuple[int, ...]] = ("", ())
         self._since = history.round
@@ -89,7 +89,7 @@ class Partitions(Tactic):
 
     def _next(self) -> tuple[str, tuple[int, ...]] | None:
         history = self.history
-        die = self.die
+        rng = self.rng
         (kind, nodes) = self._cut
         if self._halves and not kind:
             return "apart", tuple(self.side(self.everyone))
@@ -97,17 +97,17 @@ class Partitions(Tactic):
             self._since = history.round  # Let it last for as long as something happens.
             return None
         if kind == "alone_hears":
-            return die.choice(self._kinds), nodes
+            return rng.choice(self._kinds), nodes
         first = {me for each in history.formed for me in each.holders}
         if self._hides_blocks:
             first |= {said.by for said in history.fresh if said.role == PROPOSAL}
         if len(first) == 1 and nodes != tuple(first) and self.chance(self._eager):
-            return die.choice(self._kinds), tuple(first)
+            return rng.choice(self._kinds), tuple(first)
         votes = [said for said in history.fresh if said.role == VOTE and said.to is None]
         if len(votes) > 1 and self.chance(self._eager / 2):
-            return "alone_hears", (die.choice(self.everyone),)
+            return "alone_hears", (rng.choice(self.everyone),)
         if history.fresh and self.chance(self._noise):
-            return die.choice(("unheard", "deaf", "apart")), (die.choice(self.everyone),)
+            return rng.choice(("unheard", "deaf", "apart")), (rng.choice(self.everyone),)
         if nodes and history.round > self._since + 5 * self.powers.timer_rounds:
             return "heal", ()
         return None
@@ -116,22 +116,22 @@ class Partitions(Tactic):
 class Deliveries(Tactic):
     """Decides for each phase of each view who receives its messages, and how late."""
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
         self._rates = {
-            PROPOSAL: die.choice((0, 0.3, 0.6)),
-            VOTE: die.choice((0.25, 0.5, 0.8)),
-            REPORT: die.choice((0, 0, 0.2, 0.5)),
+            PROPOSAL: rng.choice((0, 0.3, 0.6)),
+            VOTE: rng.choice((0.25, 0.5, 0.8)),
+            REPORT: rng.choice((0, 0, 0.2, 0.5)),
         }
-        self._hides: float = die.choice((0, 0.7, 1, 1))
-        self._late = die.choice((0, 0, 0, 0.3, 1))
-        self._by_sender = die.choice((0, 0.3, 1))
-        self._with_liars = die.choice((0, 0, 0.3, 1)) if powers.liars and history.has_rules else 0
+        self._hides: float = rng.choice((0, 0.7, 1, 1))
+        self._late = rng.choice((0, 0, 0, 0.3, 1))
+        self._by_sender = rng.choice((0, 0.3, 1))
+        self._with_liars = rng.choice((0, 0, 0.3, 1)) if powers.liars and history.has_rules else 0
         self._hides_views = self.chance(0.25)
         self._bare = 0.6
         """How often a proposal reaches just a quorum, and a quorum of votes just one validator."""
         if self.chance(0.4):
-            self._rates = {PROPOSAL: die.choice((0.3, 0.7)), VOTE: 0.85, REPORT: 0}
+            self._rates = {PROPOSAL: rng.choice((0.3, 0.7)), VOTE: 0.85, REPORT: 0}
             self._hides = 1
             self._late = 0
             self._bare = 0.9
@@ -172,9 +172,9 @@ class Deliveries(Tactic):
 
     def _of(self, said: Said) -> Iterator[Step]:
         """Disturb the slot that a message opens."""
-        die = self.die
+        rng = self.rng
         slot = said.slot
-        draw = self.die.random()
+        draw = self.rng.random()
         missed = self._missed.get(slot[1:]) if said.role == VOTE else None
         if missed and self.chance(0.6):
             # Whoever missed the votes of one phase also misses those of the next.
@@ -186,25 +186,25 @@ class Deliveries(Tactic):
         if len(senders) > 1 and said.role != VOTE and draw < 0.4:
             # Each receiver gets another quorum first.
             for to in self.everyone if said.to is None else [said.to]:
-                yield from self._withhold(slot, [die.choice(self.but(to))], [to], late=True)
+                yield from self._withhold(slot, [rng.choice(self.but(to))], [to], late=True)
         elif said.role == PROPOSAL:
             others = [me for me in self.honest if me != said.by]
-            by = die.choice(senders)
-            few = sorted(die.sample(others, min(len(others), max(1, self.powers.tolerated))))
+            by = rng.choice(senders)
+            few = sorted(rng.sample(others, min(len(others), max(1, self.powers.tolerated))))
             if self.chance(0.6):
                 few = self._supporters_of_a_rival(said.value.id, others) or few
-            missed = few if self.chance(self._bare) else die.choice((self.some(others), others))
+            missed = few if self.chance(self._bare) else rng.choice((self.some(others), others))
             yield from self._withhold(slot, [by], missed)
         elif said.role == VOTE and said.to is None and self.chance(self._with_liars):
             yield from self._show_to_one(slot, [me for me in senders if me in self.honest])
         elif said.role == REPORT or self.chance(self._by_sender):
-            by = die.choice(senders)
+            by = rng.choice(senders)
             yield from self._withhold(slot, [by], self.but(by) if draw < 0.8 else self._few(by))
         else:
             proposal = self.history.proposals.get(said.value)
             likely = senders + ([proposal.by] if proposal else [])
-            one = [die.choice(likely if len(senders) > 1 and draw < 0.5 else self.everyone)]
-            reached = one if draw < self._bare else die.choice(([], self.some(self.everyone)))
+            one = [rng.choice(likely if len(senders) > 1 and draw < 0.5 else self.everyone)]
+            reached = one if draw < self._bare else rng.choice(([], self.some(self.everyone)))
             self._missed[slot[1:]] = self.but(*reached)
             yield from self._withhold(slot, None, self.but(*reached))
 
@@ -213,7 +213,7 @@ class Deliveries(Tactic):
 
         Some protocols start a timer only at a quorum of votes, so losing all would just halt them.
         """
-        one = self.die.choice(voters if len(voters) > 1 else self.honest)
+        one = self.rng.choice(voters if len(voters) > 1 else self.honest)
         yield from self._withhold(slot, [one], self.but(one))
         for liar in self.powers.liars:
             yield replace(self.history.round, slot, liar, self.but(one), "nil")
@@ -241,9 +241,9 @@ class Deliveries(Tactic):
         most = self.powers.most_delay
         if most is not None and any(me in self.honest for me in by or self.everyone):
             if most:
-                yield delay(number, slot, by, to, self.die.choice((most, most, 1)))
+                yield delay(number, slot, by, to, self.rng.choice((most, most, 1)))
         elif self.chance(self._late) if late is None else late:
-            rounds = self.die.choice((1, 2) if late else (1, 2, 3, 4, 6, 9, 14, 22))
+            rounds = self.rng.choice((1, 2) if late else (1, 2, 3, 4, 6, 9, 14, 22))
             yield delay(number, slot, by, to, rounds)
         else:
             yield drop(number, slot, by, to)
@@ -255,31 +255,31 @@ class SlowBlocks(Tactic):
     A commit rule errs when validators see different support for a leader, which this brings about.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
-        self._rate = die.choice((0.4, 0.7, 1))
-        self._follows = die.choice((0.3, 0.7))
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
+        self._rate = rng.choice((0.4, 0.7, 1))
+        self._follows = rng.choice((0.3, 0.7))
         self._reached: list[int] = []
         self._phases: list[str] = []
 
     def steps(self) -> Iterator[Step]:
-        die = self.die
+        rng = self.rng
         timer = self.powers.timer_rounds
         for said in self.history.opened:
             if said.role != VOTE and said.slot.phase not in self._phases:
                 self._phases += [said.slot.phase] * (1 if said.role == PROPOSAL else 4)
             if said.role != PROPOSAL or not self.chance(self._rate):
                 continue
-            by = die.choice(
+            by = rng.choice(
                 self._reached if self._reached and self.chance(self._follows) else self.everyone
             )
             missed = self.but(by) if self.chance(0.25) else self.some(self.but(by))
             self._reached = self.but(*missed)
             # If blocks are certified, the proposer needs votes, so hold back what follows them.
-            phase = die.choice(self._phases)
+            phase = rng.choice(self._phases)
             most = self.powers.most_delay if by in self.honest else None
             rounds = (
-                die.choice((1, 2, timer + 2, 2 * timer + 2, 5 * timer)) if most is None else most
+                rng.choice((1, 2, timer + 2, 2 * timer + 2, 5 * timer)) if most is None else most
             )
             if rounds:
                 yield delay(said.round, Slot(phase, said.slot.view, 0), [by], missed, rounds)
@@ -292,11 +292,11 @@ def _has_proof(said: Said) -> bool:
 class Restarts(Tactic):
     """Restarts validators just after they have signed a message or obtained a certificate."""
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
-        self._rates = {role: die.choice((0, 0.1, 0.4)) for role in (PROPOSAL, VOTE, REPORT)}
-        self._when_certified = die.choice((0, 0.3, 0.7))
-        self._early = die.choice((0, 0, 0.15))
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
+        self._rates = {role: rng.choice((0, 0.1, 0.4)) for role in (PROPOSAL, VOTE, REPORT)}
+        self._when_certified = rng.choice((0, 0.3, 0.7))
+        self._early = rng.choice((0, 0, 0.15))
         self._taken: set[tuple[int, int]] = set()
 
     def steps(self) -> Iterator[Step]:
@@ -305,9 +305,9 @@ class Restarts(Tactic):
         if history.formed and self.chance(self._when_certified):
             chosen += [("restart", me) for me in self.everyone if self.chance(0.7)]
         if history.fresh and self.chance(self._early):
-            chosen.append(("early", self.die.choice(self.everyone)))
+            chosen.append(("early", self.rng.choice(self.everyone)))
         for kind, me in chosen:
-            number = history.round + self.die.choice((1, 1, 1, 2, 3))
+            number = history.round + self.rng.choice((1, 1, 1, 2, 3))
             if (number, me) not in self._taken and me in self.honest:
                 self._taken.add((number, me))
                 yield Step(number, kind, (me,))
@@ -319,10 +319,10 @@ class TwinsTactic(Tactic):
     Source: Bano et al., "Twins: BFT systems made robust", arXiv:2004.10617.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
         rates = ((0.0, 0.0), (0.5, 0.0), (1.0, 0.0), (0.0, 0.3), (0.0, 1.0))
-        self._per_view, self._per_round = die.choice(rates)
+        self._per_view, self._per_round = rng.choice(rates)
         self._cuts = powers.most_delay is None and self.chance(0.7)
 
     def steps(self) -> Iterator[Step]:

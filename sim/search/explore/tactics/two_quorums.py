@@ -23,13 +23,13 @@ class TwoQuorums(Tactic):
     A single liar may get a twin, so that each side has a copy which knows only that side.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
         self._apart: list[int] = []
         self._has_twin = len(powers.liars) == 1 and self.chance(0.6)
         self._is_twin_apart = False
-        self._turns = die.choice((1, 1, 2, 3))
-        self._votes = die.choice(_ROUNDS_OF_VOTES)
+        self._turns = rng.choice((1, 1, 2, 3))
+        self._votes = rng.choice(_ROUNDS_OF_VOTES)
 
     def steps(self) -> Iterator[Step]:
         history = self.history
@@ -45,7 +45,7 @@ class TwoQuorums(Tactic):
         self._votes -= bool(votes)
         if self._turns and not self._votes:
             self._turns = self._turns - 1
-            self._votes = self.die.choice(_ROUNDS_OF_VOTES)
+            self._votes = self.rng.choice(_ROUNDS_OF_VOTES)
             yield from self._take_turns(active, votes)
 
     def _take_turns(self, active: list[int], votes: list[Said]) -> Iterator[Step]:
@@ -58,7 +58,7 @@ class TwoQuorums(Tactic):
         yield from self._cut()
 
     def _few(self, among: list[int], first: list[int]) -> list[int]:
-        drawn = dict.fromkeys([*first, *self.die.sample(among, len(among))])
+        drawn = dict.fromkeys([*first, *self.rng.sample(among, len(among))])
         return sorted([*drawn][: max(1, self.powers.tolerated)])
 
     def _cut(self) -> Iterator[Step]:

@@ -19,17 +19,17 @@ class Omissions(Tactic):
     Validators that do not notice the gap may then vouch for a batch that they have never seen.
     """
 
-    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
-        super().__init__(die, history, powers)
-        self._rate = die.choice((0, 0.5, 1))
+    def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(rng, history, powers)
+        self._rate = rng.choice((0, 0.5, 1))
 
     def steps(self) -> Iterator[Step]:
         for said in self.history.fresh:
             word = said.message
             is_list = isinstance(word, Word) and Ellipsis in get_args(word.holds)
             if is_list and said.by in self.powers.liars and word.value and self.chance(self._rate):
-                first = self.die.choice(
-                    (1, len(word.value) - 1, self.die.randrange(len(word.value)))
+                first = self.rng.choice(
+                    (1, len(word.value) - 1, self.rng.randrange(len(word.value)))
                 )
                 kept = name_of(self.history, word.value[first:])
                 yield replace(said.round, said.slot, said.by, None, kept)

@@ -183,10 +183,12 @@ MOVED = {
     "sim.study.validation.published_quirks": "sim.experiments.published_quirks",
     "sim.study.validation.rows": "sim.experiments.validation.rows",
     "sim.study.validation.worlds": "sim.experiments.validation.systems",
+    "sim.world.agents.kernels.shelf": "sim.world.agents.kernels.offline_store",
     "sim.world.agents.plane": "sim.world.agents.model",
     "sim.world.cloud.deployer": "sim.export.deploy.render",
     "sim.world.cloud.inspection": "sim.export.deploy.checks",
     "sim.world.network.graph_files": "sim.readers.graph.files",
+    "sim.world.routing.kernels.malice": "sim.world.routing.kernels.byzantine",
 }
 """For each old path, the modules that hold its names today, separated by spaces."""
 

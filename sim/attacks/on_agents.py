@@ -1,7 +1,7 @@
 """Attacks on agents and on their directory (the registry or the DHT).
 
-These attacks control no consensus votes. Each one yields an `assault`: a value that tells the agent
-model which agents or nodes are malicious and what they do. The engine switches it on and off, and
+These attacks control no consensus votes. Each one has `parameters`, which tell the agent model
+which agents or nodes are malicious and what they do. The engine switches the attack on and off, and
 the agent model carries it out.
 
 A gateway is the validator through which an agent sends and receives.
@@ -30,11 +30,11 @@ from sim.world.agents.kinds import LOOKUP_ID, MESSAGE, REGISTRATION, TRANSACTION
 from sim.world.agents.parameters import (
     DENY,
     STALE_LIE,
-    Assault,
-    Chosen,
+    AttackParameters,
+    DhtAttack,
     Flood,
     Lies,
-    Malice,
+    RowSelection,
     Withholding,
 )
 from sim.world.routing.parameters import DROP, POISON
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from sim.world.network.tables import NetworkTables
 
 Lying: TypeAlias = Literal["drop", "misroute"]
-MALICE = {"drop": DROP, "misroute": POISON}
+BEHAVIOUR_CODES = {"drop": DROP, "misroute": POISON}
 """The agent model's code for each way in which malicious DHT nodes treat queries."""
 
 # Message sizes to use if the workload has no traffic of that kind; the workload's defaults.
@@ -63,19 +63,19 @@ class AgentContext(NamedTuple):
     tables: NetworkTables
     select: Callable[[Selection], tuple[int, ...]]
 
-    def chosen(self, selection: AgentSelection | NodeSelection) -> Chosen:
+    def row_selection(self, selection: AgentSelection | NodeSelection) -> RowSelection:
         """Translate a scenario's selection of agents or DHT nodes into the agent model's form."""
         if isinstance(selection, AgentIds):
-            return Chosen(numbers=tuple(sorted(selection.ids)))
+            return RowSelection(numbers=tuple(sorted(selection.ids)))
         if isinstance(selection, RandomAgents):
-            return Chosen(random=selection.random)
+            return RowSelection(random=selection.random)
         if isinstance(selection, AgentShare):
-            return Chosen(share_ppm=selection.share_ppm)
+            return RowSelection(share_ppm=selection.share_ppm)
         if isinstance(selection, InRegion):
-            return Chosen(region=self.tables.index(selection.region))
+            return RowSelection(region=self.tables.index(selection.region))
         if isinstance(selection, NearKey):
-            return Chosen(near=selection.near, random=selection.nodes)
-        return Chosen(hosts=tuple(sorted(selection.gateways)))
+            return RowSelection(near=selection.near, random=selection.nodes)
+        return RowSelection(hosts=tuple(sorted(selection.gateways)))
 
 
 @settings
@@ -94,7 +94,7 @@ class AgentAttack:
     kind: str
     """Selects the variant."""
 
-    def assault(self, context: AgentContext) -> Assault:
+    def parameters(self, context: AgentContext) -> AttackParameters:
         """Return the behaviour that the agent model carries out while the attack is active."""
         raise NotImplementedError
 
@@ -125,7 +125,7 @@ class AgentSpam(AgentAttack):
     """The agents that receive the messages or are looked up. Transactions have no receiver.
     Default: any agent."""
 
-    def assault(self, context: AgentContext) -> Flood:
+    def parameters(self, context: AgentContext) -> Flood:
         load = context.agents.workload
         kind, flow, usual_bytes = {
             "messages": (MESSAGE, load.messages, MESSAGE_BYTES),
@@ -133,11 +133,11 @@ class AgentSpam(AgentAttack):
             "transactions": (TRANSACTION, load.transactions, TRANSACTION_BYTES),
         }[self.what]
         return Flood(
-            who=context.chosen(self.agents),
+            who=context.row_selection(self.agents),
             kind=kind,
             rate_nhz=self.rate_nhz,
             size_bytes=self.size_bytes or (usual_bytes if flow is None else flow.size_bytes),
-            to=None if self.target is None else context.chosen(self.target),
+            to=None if self.target is None else context.row_selection(self.target),
         )
 
 
@@ -165,9 +165,9 @@ class RegistrationFlood(AgentAttack):
     """Use only the identities whose record lies in this shard, as an attacker that generates its
     own identities could. This applies to the `one_hop` directory. Default: all its identities."""
 
-    def assault(self, context: AgentContext) -> Flood:
+    def parameters(self, context: AgentContext) -> Flood:
         return Flood(
-            who=context.chosen(self.agents),
+            who=context.row_selection(self.agents),
             kind=REGISTRATION,
             rate_nhz=self.rate_nhz,
             size_bytes=self.size_bytes or context.registration_bytes,
@@ -189,8 +189,10 @@ class LookupDrop(AgentAttack):
     """The DHT nodes that the attacker controls."""
     then: ClassVar[Lying] = "drop"
 
-    def assault(self, context: AgentContext) -> Malice:
-        return Malice(who=context.chosen(self.nodes), malice=MALICE[self.then])
+    def parameters(self, context: AgentContext) -> DhtAttack:
+        return DhtAttack(
+            who=context.row_selection(self.nodes), behaviour=BEHAVIOUR_CODES[self.then]
+        )
 
 
 @settings
@@ -209,8 +211,10 @@ class LookupMisroute(AgentAttack):
     """The DHT nodes that the attacker controls."""
     then: ClassVar[Lying] = "misroute"
 
-    def assault(self, context: AgentContext) -> Malice:
-        return Malice(who=context.chosen(self.nodes), malice=MALICE[self.then])
+    def parameters(self, context: AgentContext) -> DhtAttack:
+        return DhtAttack(
+            who=context.row_selection(self.nodes), behaviour=BEHAVIOUR_CODES[self.then]
+        )
 
 
 @settings
@@ -236,11 +240,11 @@ class Eclipse(AgentAttack):
     """How malicious nodes treat a query about a victim: `drop` leaves it unanswered, and `misroute`
     refers to other malicious nodes, which answer in place of the record's owner."""
 
-    def assault(self, context: AgentContext) -> Malice:
-        return Malice(
-            who=context.chosen(self.nodes),
-            malice=MALICE[self.then],
-            victims=context.chosen(self.victims),
+    def parameters(self, context: AgentContext) -> DhtAttack:
+        return DhtAttack(
+            who=context.row_selection(self.nodes),
+            behaviour=BEHAVIOUR_CODES[self.then],
+            victims=context.row_selection(self.victims),
             adjacent=True,
         )
 
@@ -264,10 +268,10 @@ class TablePoisoning(AgentAttack):
     """How malicious nodes treat a query: `drop` leaves it unanswered, and `misroute` refers to
     other malicious nodes."""
 
-    def assault(self, context: AgentContext) -> Malice:
-        return Malice(
-            who=context.chosen(self.nodes),
-            malice=MALICE[self.then],
+    def parameters(self, context: AgentContext) -> DhtAttack:
+        return DhtAttack(
+            who=context.row_selection(self.nodes),
+            behaviour=BEHAVIOUR_CODES[self.then],
             planted_ppm=self.contacts_ppm,
         )
 
@@ -291,7 +295,7 @@ class LyingHost(AgentAttack):
     """The false answer: `stale` returns the version before the newest, and `deny` claims that there
     is no record."""
 
-    def assault(self, context: AgentContext) -> Lies:
+    def parameters(self, context: AgentContext) -> Lies:
         return Lies(
             nodes=context.select(self.hosts), lie=STALE_LIE if self.lie == "stale" else DENY
         )
@@ -313,5 +317,5 @@ class WithholdBatches(AgentAttack):
     relays: Selection
     """The validators whose forwarding of batches the attacker controls."""
 
-    def assault(self, context: AgentContext) -> Withholding:
+    def parameters(self, context: AgentContext) -> Withholding:
         return Withholding(nodes=context.select(self.relays))

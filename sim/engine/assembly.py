@@ -392,10 +392,10 @@ def build_horizon(touched: list[int]) -> Callable[[int], int]:
 
 
 def build_agent_model(resolved: ResolvedScenario) -> AgentModel | None:
-    assaults = tuple(attack.assault for attack in resolved.agent_attacks)
+    attacks = tuple(attack.parameters for attack in resolved.agent_attacks)
     strangers = strangers_of(resolved)
     parameters = agent_parameters(
-        resolved.scenario, resolved.tables, resolved.census, resolved.costs, assaults, strangers
+        resolved.scenario, resolved.tables, resolved.census, resolved.costs, attacks, strangers
     )
     if parameters is None:
         return None

@@ -41,7 +41,7 @@ from sim.world.routing.nodes import (
     agents,
     build,
     declare,
-    with_malice,
+    with_behaviours,
     with_states,
 )
 from sim.world.routing.parameters import RoutingParameters
@@ -124,8 +124,8 @@ def world(count: int, chance: Chance, wires: NetworkTables, **settings: Any) -> 
     zone = site * ZONES + rounds % ZONES
     member = np.arange(count)
     far = member * 7919 % 1000 < FAR_PERMILLE
-    people = agents(member % HOSTS, np.where(far, FAR_ACCESS_NS, NEAR_ACCESS_NS))
-    return build(RoutingParameters(**settings), people, site, wires, chance, host_zone=zone)
+    members = agents(member % HOSTS, np.where(far, FAR_ACCESS_NS, NEAR_ACCESS_NS))
+    return build(RoutingParameters(**settings), members, site, wires, chance, host_zone=zone)
 
 
 def ask(bundle: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: int = 0) -> Any:
@@ -215,9 +215,9 @@ def depth(plan: StudySize) -> pl.DataFrame:
     for replicate, bits, k in product(range(plan.first, plan.replicates), sizes, contacts):
         n = 1 << bits
         ids = np.arange(n, dtype=np.uint64) << np.uint64(64 - bits)
-        people = agents(np.zeros(n), np.zeros(n))
+        members = agents(np.zeros(n), np.zeros(n))
         chance = Chance(plan.seed, replicate)
-        bundle = build(RoutingParameters(k=k), people, [0], wires, chance, ids=ids)
+        bundle = build(RoutingParameters(k=k), members, [0], wires, chance, ids=ids)
         rng = chance.stream(f"dht/{bits}")
         keys = bundle.node["ident"][rng.integers(0, n, plan.lookups)].copy()
         out = ask(bundle, rng.integers(0, n, plan.lookups), keys)
@@ -350,7 +350,7 @@ def attack(plan: StudySize) -> pl.DataFrame:
     """
     rows = []
     wires = network()
-    for replicate, style, malice, paths in product(
+    for replicate, style, behaviour, paths in product(
         range(plan.first, plan.replicates), WAYS, (routing.DROP, routing.POISON), PATHS
     ):
         chance = Chance(plan.seed, replicate)
@@ -362,8 +362,13 @@ def attack(plan: StudySize) -> pl.DataFrame:
         keys = random_keys(rng, plan.lookups)
         for percent in MALICIOUS_PERCENT:
             bad = rank * 100 < plan.nodes * percent
-            bundle = with_malice(bundle, np.where(bad, malice, routing.HONEST))
-            point = {"style": style, "malice": malice, "paths": paths, "malicious_percent": percent}
+            bundle = with_behaviours(bundle, np.where(bad, behaviour, routing.HONEST))
+            point = {
+                "style": style,
+                "malice": behaviour,
+                "paths": paths,
+                "malicious_percent": percent,
+            }
             rows.append({**point, "replicate": replicate, **counts(ask(bundle, sources, keys))})
             if percent == 0:
                 law = np.bincount(ask(bundle, sources, keys)["depth"])

@@ -18,12 +18,12 @@ from sim.experiments.axes import plain_numbers
 from sim.experiments.base import PlainAnswer, short_table
 from sim.plots.style import COLOURS, FAINT, INK, draw_curve, draw_points, new_figure, style
 from sim.world.routing.parameters import (
+    BEHAVIOURS,
     DROP,
     HIERARCHICAL,
     ITERATIVE,
     KADEMLIA,
     KINDS,
-    MALICE,
     POISON,
     RECURSIVE,
     STYLES,
@@ -244,20 +244,20 @@ def show_churn(data: pl.DataFrame) -> TextTable:
 def draw_attack(data: pl.DataFrame) -> Figure:
     """Draw lookups' success and delay against the share of malicious nodes, by disjoint paths."""
     figure, panels = new_figure(_caption(data), 2, 4, (12.0, 5.2))
-    columns = [(way, malice) for way in WAYS for malice in (POISON, DROP)]
-    for (way, malice), found, delay in zip(columns, panels[:4], panels[4:], strict=True):
-        part = data.filter(style=way, malice=malice)
+    columns = [(way, behaviour) for way in WAYS for behaviour in (POISON, DROP)]
+    for (way, behaviour), found, delay in zip(columns, panels[:4], panels[4:], strict=True):
+        part = data.filter(style=way, malice=behaviour)
         for colour, (paths, label) in zip(COLOURS, DRAWN_PATHS.items(), strict=False):
             of = part.filter(paths=paths)
             draw_curve(found, means(of, "malicious_percent", SUCCESS), colour, label)
             seconds = means(of.filter(pl.col("found") > 0), "malicious_percent", DELAY_MS / 1e3)
             draw_curve(delay, seconds, colour, label)
-        if (way, malice) == (RECURSIVE, POISON):
+        if (way, behaviour) == (RECURSIVE, POISON):
             theory = means(part.filter(paths=1), "malicious_percent", pl.col("expected_ppm") / 1e4)
             x, y = [x for x, _ in theory], [i.estimate for _, i in theory]
             found.plot(x, y, "--", color=INK, lw=1, label="1 path, theory")
         found.set(ylim=(0, 102), ylabel="found (% of lookups)")
-        found.set_title(f"{STYLES[way]}, {MALICE[malice]}")
+        found.set_title(f"{STYLES[way]}, {BEHAVIOURS[behaviour]}")
         delay.set(xlabel="malicious nodes (%)", ylabel="delay of successful lookups (s)")
         delay.set_ylim(bottom=0)
     figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=5)
@@ -268,13 +268,13 @@ def show_attack(data: pl.DataFrame) -> TextTable:
     rows = []
     keys = ("style", "malice", "malicious_percent")
     wanted = data.filter(pl.col("malicious_percent").is_in([10, 20, 30, 50])).sort(*keys)
-    for (way, malice, percent), part in wanted.group_by(*keys, maintain_order=True):
+    for (way, behaviour, percent), part in wanted.group_by(*keys, maintain_order=True):
         found = [plus_minus(mean(part.filter(paths=paths), SUCCESS), 1) for paths in DRAWN_PATHS]
         theory = ""
-        if (way, malice) == (RECURSIVE, POISON):
+        if (way, behaviour) == (RECURSIVE, POISON):
             expected = mean(part.filter(paths=1), pl.col("expected_ppm") / 1e4)
             theory = f"{expected.estimate:.1f}"
-        names = STYLES[int(str(way))], MALICE[int(str(malice))], f"{percent} %"
+        names = STYLES[int(str(way))], BEHAVIOURS[int(str(behaviour))], f"{percent} %"
         rows.append((*names, *found, theory))
     heads = ("style", "attack", "malicious", *DRAWN_PATHS.values(), "1 path, theory")
     return TextTable(heads, rows, labels=2)

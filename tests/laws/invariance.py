@@ -14,7 +14,7 @@ from tests.laws.lawbook import Claims, law
 
 _NEW_NAMES = dict(zip(CITIES, ("zeta", "mu", "alpha"), strict=True))
 """They reverse the alphabetical order."""
-_DEEDS = (
+_ACTION_TABLES = (
     *("messages", "commits", "certificates", "views", "rejections"),
     *("stations", "machines", "traffic", "samples"),
 )
@@ -89,7 +89,7 @@ def an_attack_that_does_nothing_changes_nothing(case: Case, rng: Rng) -> Claims:
     attack = {"kind": rng.pick(("silent", "equivocate", "double_vote")), "nodes": nodes}
     other = case.edited("idle_attack", _with_late(draft, "adversaries", attack))
     names = {*case.probe.table_digests, *other.probe.table_digests}
-    yield from _same_tables(case, other, but=names.difference(_DEEDS))
+    yield from _same_tables(case, other, but=names.difference(_ACTION_TABLES))
 
 
 @law(12)

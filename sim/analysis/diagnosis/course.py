@@ -36,7 +36,7 @@ UNABLE = {"kms_outage": "could not sign", "full_disk": "could not write to disk"
 _SECTIONS = {"fault": "faults", "adversary": "adversaries"}
 
 
-class Spell(NamedTuple):
+class ActivePeriod(NamedTuple):
     """A period in which a fault or an attack was in force on some validators, or on none.
 
     `kind` is the recorded kind, which for a table of incidents or a rollout says what it did.
@@ -82,10 +82,10 @@ class RunCourse:
         self.size = len(self.regions)
         self._faults = few(recorded.table("faults"))
         self._injections = list(self._on_links())
-        self.spells = sorted(self._spells(), key=lambda spell: (spell.from_ns, spell))
+        self.periods = sorted(self._periods(), key=lambda period: (period.from_ns, period))
         self.rules = [each for each in self._rules() if each[1].verdict != DUPLICATE]
         self._spans = [
-            np.array([[each.from_ns, each.to_ns] for each in self.spells]).reshape(-1, 2),
+            np.array([[each.from_ns, each.to_ns] for each in self.periods]).reshape(-1, 2),
             np.array([[rule.start_ns, rule.end_ns] for _, rule in self.rules]).reshape(-1, 2),
         ]
         self._members: dict[NodeGroup, Mask] = {}
@@ -97,16 +97,16 @@ class RunCourse:
         for sender, receiver in () if graph is None else graph.edges:
             self.edges[sender, receiver] = True
 
-    def spells_between(self, from_ns: int, to_ns: int) -> list[Spell]:
-        """Return the spells that were in force at some time of a period, its ends included."""
+    def periods_between(self, from_ns: int, to_ns: int) -> list[ActivePeriod]:
+        """Return the periods that overlap the time from `from_ns` to `to_ns`, both included."""
         starts, ends = self._spans[0].T
-        return [self.spells[i] for i in np.flatnonzero((starts <= to_ns) & (from_ns < ends))]
+        return [self.periods[i] for i in np.flatnonzero((starts <= to_ns) & (from_ns < ends))]
 
     def rules_at(self, time_ns: int) -> list[tuple[Cause, LinkRule]]:
         """Return the link rules in force. Twins cut links only while they are active."""
         starts, ends = self._spans[1].T
         due = (self.rules[i] for i in np.flatnonzero((starts <= time_ns) & (time_ns < ends)))
-        active = {spell.cause for spell in self.spells_between(time_ns, time_ns)}
+        active = {period.cause for period in self.periods_between(time_ns, time_ns)}
         return [
             (cause, rule)
             for cause, rule in due
@@ -217,7 +217,7 @@ class RunCourse:
             cause = Cause("faults", each.index, self.scenario.faults[each.index].kind)
             yield from ((cause, rule) for rule in each.fault.link_rules(each))
 
-    def _spells(self) -> Iterator[Spell]:
+    def _periods(self) -> Iterator[ActivePeriod]:
         """Yield the recorded periods of faults and attacks, except those that only affect links."""
         cutting = (each for each in self._injections if each.fault.link_rules(each))
         on_links = {(each.index, each.kind, each.target, each.at_ns) for each in cutting}
@@ -228,7 +228,7 @@ class RunCourse:
         )
         rows = self._faults.filter(pl.col("kind") != "partition")
         grouped = rows.group_by("source", "index", "kind", "target", "node").agg(begun, ended)
-        together: dict[Spell, list[int]] = {}
+        together: dict[ActivePeriod, list[int]] = {}
         for source, index, kind, target, node, begins, ends in grouped.iter_rows():
             section = _SECTIONS[source]
             cause = Cause(section, index, getattr(self.scenario, section)[index].kind)
@@ -240,7 +240,7 @@ class RunCourse:
                 # A validator whose standby is promoted runs again, although its outage goes on.
                 back = [at for who, at in promoted if who == node and at > from_ns]
                 until_ns = min([to_ns, *back]) if does in DOWN_KINDS else to_ns
-                nodes = together.setdefault(Spell(cause, does, (), from_ns, until_ns), [])
+                nodes = together.setdefault(ActivePeriod(cause, does, (), from_ns, until_ns), [])
                 nodes.extend([node] if node >= 0 else [])
-        for spell, nodes in together.items():
-            yield spell._replace(nodes=tuple(sorted(nodes)))
+        for period, nodes in together.items():
+            yield period._replace(nodes=tuple(sorted(nodes)))

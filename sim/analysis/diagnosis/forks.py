@@ -42,11 +42,13 @@ class ForkEvidence:
         weights, quorums = course.weights([from_ns])
         self._weights: F64 = weights[0]
         self._quorum = float(quorums[0])
-        self._spells = course.spells_between(0, at_ns)
+        self._periods = course.periods_between(0, at_ns)
         self._links = course.links(from_ns) | course.links((from_ns + at_ns) // 2)
 
     def _nodes(self, *causes: Cause) -> list[int]:
-        return sorted({n for spell in self._spells if spell.cause in causes for n in spell.nodes})
+        return sorted(
+            {n for period in self._periods if period.cause in causes for n in period.nodes}
+        )
 
     def suspects(self) -> list[Cause]:
         """Return all entries that had begun: first the attacks, each by its weight."""
@@ -63,7 +65,7 @@ class ForkEvidence:
             who = validators_text(nodes, self._weights[nodes].sum())
             if cause.kind in _WORDS or cause.section == "adversaries":
                 return f"{who} {_WORDS.get(cause.kind, 'departed from the protocol')}"
-            if any(spell.is_down for spell in self._spells if spell.cause == cause):
+            if any(period.is_down for period in self._periods if period.cause == cause):
                 return f"{who} had been down"
         is_cut = cause in self._links and not self._links[cause].passes.all()
         return "links between validators were cut" if is_cut else ""

@@ -105,17 +105,17 @@ class RunLimits:
     @cached_property
     def _longest_full(self) -> tuple[ClassLoad, int, int] | None:
         """The resource that was saturated for the most steps in a row, and from when to when."""
-        spells = []
+        periods = []
         step_s = self.account.step_s
         for load in self.loads:
             if load.peak_ppm >= SATURATED_PPM and load.station not in ("block", "flow"):
                 used = np.array(self.account.series(load.station, load.lane))
                 is_full = used * PPM >= SATURATED_PPM
                 edges = np.flatnonzero(np.diff(is_full, prepend=False, append=False)) * step_s
-                spells += [(load.name, int(a), int(b)) for a, b in edges.reshape(-1, 2)]
-        if not spells:
+                periods += [(load.name, int(a), int(b)) for a, b in edges.reshape(-1, 2)]
+        if not periods:
             return None
-        name, first, end = max(spells, key=lambda spell: spell[2] - spell[1])
+        name, first, end = max(periods, key=lambda period: period[2] - period[1])
         then = (load for load in machine_loads(self.account, first, end) if load.name == name)
         from_ns = first * SECOND_NS
         to_ns = min(end * SECOND_NS, self.account.ended_ns)

@@ -14,7 +14,7 @@ import numpy as np
 from scipy.sparse.csgraph import connected_components
 
 from sim.analysis.diagnosis.conduct import Conduct
-from sim.analysis.diagnosis.course import UNABLE, EffectOnLinks, Mask, RunCourse, Spell
+from sim.analysis.diagnosis.course import UNABLE, ActivePeriod, EffectOnLinks, Mask, RunCourse
 from sim.analysis.diagnosis.wording import Cause, instant_text, shares_text, validators_text
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.stats.intervals import F64
@@ -65,7 +65,7 @@ class Situation:
         self.weights: F64 = weights[0]
         self.quorum = float(quorums[0])
         self._timer_ns = course.recorded.timer_ns
-        self._spells = _joined(course.spells_between(at_ns, at_ns))
+        self._periods = _joined(course.periods_between(at_ns, at_ns))
         self.links = course.links(at_ns)
 
     def who(self, nodes: Sequence[int]) -> str:
@@ -78,25 +78,29 @@ class Situation:
         return mask
 
     def _observation(
-        self, nodes: Sequence[int], words: str, spell: Spell | None = None, factor: float = 1
+        self,
+        nodes: Sequence[int],
+        words: str,
+        period: ActivePeriod | None = None,
+        factor: float = 1,
     ) -> Observation:
         clause = f"{self.who(nodes)} {words.format('were' if nodes[1:] else 'was')}"
         harm = factor * float(self.weights[list(nodes)].sum())
-        return Observation(clause, harm, tuple(nodes), None if spell is None else spell.span_ns)
+        return Observation(clause, harm, tuple(nodes), None if period is None else period.span_ns)
 
     # -- the network as a whole ---------------------------------------------------------------
 
     @cached_property
     def down(self) -> Mask:
         """The validators that are not running."""
-        return self._mask([node for each in self._spells if each.is_down for node in each.nodes])
+        return self._mask([node for each in self._periods if each.is_down for node in each.nodes])
 
     @cached_property
     def silent(self) -> Mask:
         """The validators with weight that ran under a fault or an attack, and sent no votes."""
-        silent = self._mask([n for s in self._spells if s.kind in UNABLE for n in s.nodes])
-        for spell in self._spells:
-            silent |= self._mask(spell.nodes) & (self._taking_part(spell.nodes) == 0)
+        silent = self._mask([n for s in self._periods if s.kind in UNABLE for n in s.nodes])
+        for period in self._periods:
+            silent |= self._mask(period.nodes) & (self._taking_part(period.nodes) == 0)
         mask: Mask = silent & ~self.down & (self.weights > 0)
         return mask
 
@@ -183,40 +187,40 @@ class Situation:
 
     def is_in_force(self, cause: Cause) -> bool:
         """Return whether an entry acts at this time."""
-        return cause in self.links or any(spell.cause == cause for spell in self._spells)
+        return cause in self.links or any(period.cause == cause for period in self._periods)
 
     def observations(self, cause: Cause) -> list[Observation]:
         """Return what the records show on the validators and the links of an entry."""
-        spells = [spell for spell in self._spells if spell.cause == cause]
-        found = [each for spell in spells for each in self._absent(spell)]
+        periods = [period for period in self._periods if period.cause == cause]
+        found = [each for period in periods for each in self._absent(period)]
         if cause in self.links:
             found += self._on_links(cause, self.links[cause])
-        spells = spells or _joined(self._earlier(cause))
-        for spell in spells:
-            found = found or list(self._jailed(spell))[:1] or self._most_telling(spell)
+        periods = periods or _joined(self._earlier(cause))
+        for period in periods:
+            found = found or list(self._jailed(period))[:1] or self._most_telling(period)
         return found
 
-    def _most_telling(self, spell: Spell) -> list[Observation]:
-        found = list(self._measured(spell))[:1]
-        if spell.to_ns > self.conduct.from_ns:
+    def _most_telling(self, period: ActivePeriod) -> list[Observation]:
+        found = list(self._measured(period))[:1]
+        if period.to_ns > self.conduct.from_ns:
             return found
-        # It was measured after the spell, so the times of the spell are not its times.
+        # It was measured after the period, so the times of the period are not its times.
         return [each._replace(span_ns=None) for each in found]
 
-    def _earlier(self, cause: Cause) -> list[Spell]:
-        return [each for each in self._course.spells_between(0, self.at_ns) if each.cause == cause]
+    def _earlier(self, cause: Cause) -> list[ActivePeriod]:
+        return [each for each in self._course.periods_between(0, self.at_ns) if each.cause == cause]
 
-    def _members(self, spell: Spell) -> list[int]:
-        return [node for node in spell.nodes if self.weights[node]]
+    def _members(self, period: ActivePeriod) -> list[int]:
+        return [node for node in period.nodes if self.weights[node]]
 
-    def _absent(self, spell: Spell) -> Iterator[Observation]:
-        if (nodes := self._members(spell)) and (spell.is_down or spell.kind in UNABLE):
-            yield self._observation(nodes, UNABLE.get(spell.kind, "{} down"), spell)
+    def _absent(self, period: ActivePeriod) -> Iterator[Observation]:
+        if (nodes := self._members(period)) and (period.is_down or period.kind in UNABLE):
+            yield self._observation(nodes, UNABLE.get(period.kind, "{} down"), period)
 
-    def _jailed(self, spell: Spell) -> Iterator[Observation]:
+    def _jailed(self, period: ActivePeriod) -> Iterator[Observation]:
         """Yield the loss of the weight of validators that were punished."""
         punished = self._course.recorded.punished_ns
-        nodes = [n for n in spell.nodes if n in punished and not self.weights[n]]
+        nodes = [n for n in period.nodes if n in punished and not self.weights[n]]
         if nodes:
             at_ns = max(punished[node] for node in nodes)
             share = sum(map(self._last_weight, nodes))
@@ -232,30 +236,32 @@ class Situation:
         shares = self._course.weights(before_ns[-2:])[0][:, node]
         return next((float(share) for share in shares[::-1] if share), 0.0)
 
-    def _measured(self, spell: Spell) -> Iterator[Observation]:
-        """Yield what was unusual about the validators of a spell, the most telling first."""
-        nodes = [node for node in self._members(spell) if not self.down[node]]
+    def _measured(self, period: ActivePeriod) -> Iterator[Observation]:
+        """Yield what was unusual about the validators of a period, the most telling first."""
+        nodes = [node for node in self._members(period) if not self.down[node]]
         if not nodes:
             return
-        factor = 1 if spell.to_ns > self.at_ns else _SLIGHT
+        factor = 1 if period.to_ns > self.at_ns else _SLIGHT
         wait = self.longest_wait(nodes)
         if wait is not None and wait[0] != "transactions":
-            yield wait[1]._replace(harm=factor * wait[1].harm, span_ns=spell.span_ns)
+            yield wait[1]._replace(harm=factor * wait[1].harm, span_ns=period.span_ns)
         shares = self._taking_part(nodes)
         if mute := [node for node in nodes if not shares[node]]:
             signed = self.conduct.copies("signed", "proposed")[mute].any()
-            yield self._observation(mute, "sent no votes" if signed else "{} silent", spell, factor)
+            yield self._observation(
+                mute, "sent no votes" if signed else "{} silent", period, factor
+            )
         others = ~self._mask(nodes) & ~self.down
         if others.any() and self.conduct.floods(nodes, others):
-            yield self._observation(nodes, "sent far more messages than the others", spell, factor)
+            yield self._observation(nodes, "sent far more messages than the others", period, factor)
         if slack := [node for node in nodes if shares[node] < _MISSING]:
             sent = shares_text(shares[slack].mean())[0]
             words = f"sent only {sent} as many votes or timeouts as the others"
-            yield self._observation(slack, words, spell, factor)
+            yield self._observation(slack, words, period, factor)
         if wait is not None:
-            yield wait[1]._replace(harm=_SLIGHT * wait[1].harm, span_ns=spell.span_ns)
+            yield wait[1]._replace(harm=_SLIGHT * wait[1].harm, span_ns=period.span_ns)
         if leaders := [node for node in nodes if self.conduct.copies("led")[node]]:
-            yield self._observation(leaders, "led views that timed out", spell, _SLIGHT)
+            yield self._observation(leaders, "led views that timed out", period, _SLIGHT)
 
     def _on_links(self, cause: Cause, effect: EffectOnLinks) -> Iterator[Observation]:
         passes, delays, span_ns = effect
@@ -295,12 +301,12 @@ class Situation:
         return list(np.flatnonzero((best == 0) & (self.weights > 0)).tolist())
 
 
-def _joined(spells: Sequence[Spell]) -> list[Spell]:
-    """Return one spell for each cause and kind, with all its validators and its latest start."""
-    found: dict[tuple[Cause, str], Spell] = {}
-    for spell in spells:
-        known = found.get((spell.cause, spell.kind), spell)
-        found[spell.cause, spell.kind] = spell._replace(
-            nodes=tuple(sorted({*known.nodes, *spell.nodes}))
+def _joined(periods: Sequence[ActivePeriod]) -> list[ActivePeriod]:
+    """Return one period for each cause and kind, with all its validators and its latest start."""
+    found: dict[tuple[Cause, str], ActivePeriod] = {}
+    for period in periods:
+        known = found.get((period.cause, period.kind), period)
+        found[period.cause, period.kind] = period._replace(
+            nodes=tuple(sorted({*known.nodes, *period.nodes}))
         )
     return list(found.values())

@@ -171,8 +171,8 @@ class StallEvidence:
         is_acting = cause.section == "resource" or part.is_in_force(cause)
         if wait is not None and is_acting:
             return [wait[1]]
-        spells = (s for s in self._course.spells_between(0, self._to_ns) if s.cause == cause)
-        nodes = sorted({node for spell in spells for node in spell.nodes})
+        periods = (s for s in self._course.periods_between(0, self._to_ns) if s.cause == cause)
+        nodes = sorted({node for period in periods for node in period.nodes})
         if not nodes:
             return []
         if cause.section == "adversaries":
@@ -193,7 +193,7 @@ class StallEvidence:
         """Return when a cause began to hold up the chain, or 0 if the records do not say."""
         if all(each.span_ns is None for each in self.observations(cause)):
             return 0
-        spans = [each.span_ns for each in self._course.spells if each.cause == cause]
+        spans = [each.span_ns for each in self._course.periods if each.cause == cause]
         spans += [(rule.start_ns, rule.end_ns) for by, rule in self._course.rules if by == cause]
         return min((start_ns for start_ns, end_ns in spans if end_ns > self._from_ns), default=0)
 

@@ -30,9 +30,9 @@ def absent_at_the_end(course: RunCourse) -> dict[Cause, tuple[str, list[int]]]:
     last_ns = course.recorded.end_ns - 1
     end = Situation(course, last_ns, Conduct(course.size, 0, 0, ()))
     absent: dict[Cause, tuple[str, list[int]]] = {}
-    for spell in course.spells_between(last_ns, last_ns):
-        if spell.is_down and spell.nodes:
-            absent.setdefault(spell.cause, ("down", []))[1].extend(spell.nodes)
+    for period in course.periods_between(last_ns, last_ns):
+        if period.is_down and period.nodes:
+            absent.setdefault(period.cause, ("down", []))[1].extend(period.nodes)
     for cause, effect in end.links.items():
         is_cut_off = (effect.passes * effect.passes.T > 0) @ end.weights < end.quorum - ROUNDING
         if course.has_graph and end.groups and not effect.passes.all():

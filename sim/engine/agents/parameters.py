@@ -62,7 +62,7 @@ def agent_parameters(
     tables: NetworkTables,
     census: Census,
     costs: CostModel,
-    assaults: tuple[model.Assault, ...] = (),
+    attacks: tuple[model.AttackParameters, ...] = (),
     strangers: tuple[int, ...] = (),
 ) -> model.AgentParameters | None:
     """Return the agent model's parameters, or None for a scenario without agents.
@@ -123,7 +123,7 @@ def agent_parameters(
         most_bits_per_s=_most_bits_per_s(network, hardware),
         metered=network.lanes == "shared",
         sample_ppm=_sample_ppm(scenario.record),
-        assaults=assaults,
+        attacks=attacks,
         longitudes_udeg=tuple(longitude_udeg(scenario, region) for region in tables.regions),
     )
 

@@ -9,12 +9,12 @@ import numpy as np
 from sim.engine.agents.busy_lanes import BusyLanes, Unfinished
 from sim.record.tables.recorder import Sink
 from sim.world.agents.directory_settings import Directory
-from sim.world.agents.kinds import DELIVERED, KINDS, QUESTIONS, REASONS, STATION_CLASSES
+from sim.world.agents.kinds import DELIVERED, KINDS, QUERY_KINDS, REASONS, STATION_CLASSES
 from sim.world.agents.tables import COPY_KINDS, REGIONS, Drained
 
 VOCABULARIES = {
     "kind": (*KINDS, *COPY_KINDS),
-    "question": QUESTIONS,
+    "question": QUERY_KINDS,
     "reason": ("", *REASONS),
     "station": STATION_CLASSES,
 }

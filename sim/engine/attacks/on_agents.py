@@ -20,7 +20,7 @@ from sim.protocol.validator import Validator
 from sim.record.tables.recorder import Sink
 from sim.scenario.model import Scenario
 from sim.world.agents.kinds import GRID_NS
-from sim.world.agents.parameters import Assault
+from sim.world.agents.parameters import AttackParameters
 from sim.world.chance import Chance
 from sim.world.network.links import FOREVER_NS
 from sim.world.network.tables import NetworkTables
@@ -31,7 +31,7 @@ class TimedAgentAttack(NamedTuple):
 
     place: int
     attack: AgentAttack
-    assault: Assault
+    parameters: AttackParameters
     """The behaviour that the agent model carries out while the attack is active."""
     start_ns: int
     end_ns: int
@@ -56,7 +56,7 @@ def agent_attacks(
             timed = TimedAgentAttack(
                 place,
                 attack,
-                attack.assault(context),
+                attack.parameters(context),
                 attack.start_ns,
                 FOREVER_NS if attack.end_ns is None else attack.end_ns,
                 trigger_of(attack.when, chance, purpose),

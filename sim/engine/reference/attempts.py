@@ -47,7 +47,7 @@ class AttemptsReference:
     def run(self, m: Message) -> Steps:
         """Send an attempt, and follow it to its end."""
         m.sent_ns = self.env.now
-        m.lease_ns = int(self.model.people.lease_until_ns[m.source])
+        m.lease_ns = int(self.model.population.lease_until_ns[m.source])
         self.under_way[m] = None
         try:
             yield from self.model.attempt(m)

@@ -35,7 +35,7 @@ class DhtReference:
         self.iterative = dht.routing.style == ITERATIVE
         self.request_bytes = dht.routing.rpc_bytes
         self.gateways_route = dht.nodes == DHT_GATEWAYS
-        self.nodes = DhtNodes(model.p, model.network, model.people, model.keys, model.chance)
+        self.nodes = DhtNodes(model.p, model.network, model.population, model.keys, model.chance)
         self.paths = Paths(self.nodes.bundle)
 
     def attack(self, on: Collection[int]) -> None:
@@ -106,7 +106,7 @@ class DhtReference:
             home = -1
         else:
             key = paths.agent_key(query.key)
-            home = int(nodes.askers.home_region[int(self.model.people.region[query.key])])
+            home = int(nodes.askers.home_region[int(self.model.population.region[query.key])])
         return paths.route(source, key, home, now, query.ident, query.attempt)
 
     def look(self, boundary_ns: int) -> None:

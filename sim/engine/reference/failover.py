@@ -50,7 +50,7 @@ class FailoverReference:
     def __init__(self, model: Reference) -> None:
         self.model = model
         self.p = model.p
-        self.people = model.people
+        self.population = model.population
         self.neighbours = model.registry.neighbours
         self.searches: dict[int, GatewaySearch] = {}
         self.counts: dict[str, list[tuple[int, int, int]]] = {}
@@ -69,14 +69,14 @@ class FailoverReference:
         """The gateways that agents want to leave."""
         self.failed_ns = [0 for _ in self.nodes]
         """The last step boundary at which each node was among those."""
-        pairs = zip(self.people.home.tolist(), self.people.secondary.tolist(), strict=True)
+        pairs = zip(self.population.home.tolist(), self.population.secondary.tolist(), strict=True)
         self.first_gateways: list[tuple[int, int]] = list(pairs)
 
     def detour_ns(self, agent: int, gateway: int) -> int:
         """Return the delay that a gateway in a distant region adds to an agent's access link."""
         if self.p.failover is None:
             return 0
-        return self.neighbours.detour_ns[int(self.people.region[agent])][gateway]
+        return self.neighbours.detour_ns[int(self.population.region[agent])][gateway]
 
     # -- judging the gateways -----------------------------------------------------------------
 
@@ -124,9 +124,9 @@ class FailoverReference:
         return self._would_be_failed(agent, failures) and self.model.online(agent)
 
     def _would_be_failed(self, agent: int, failures: Failures) -> bool:
-        gateway = int(self.people.home[agent])
+        gateway = int(self.population.home[agent])
         if gateway in failures.silent and failures.falls_back:
-            gateway = int(self.people.secondary[agent])
+            gateway = int(self.population.secondary[agent])
         return gateway in failures.silent | failures.useless
 
     def count(self, boundary_ns: int) -> None:
@@ -162,7 +162,7 @@ class FailoverReference:
 
     def _wait_rows(self, failures: Failures, time_ns: int) -> list[tuple[int, ...]]:
         """Return the rows of `service_waits` for the time step that began at `time_ns`."""
-        region = self.people.region.tolist()
+        region = self.population.region.tolist()
         for agent in list(self.waiting_since_ns):
             if not self._would_be_failed(agent, failures):
                 del self.waiting_since_ns[agent]
@@ -184,28 +184,28 @@ class FailoverReference:
 
     def move(self, agent: int, gateway: int) -> None:
         """Make the gateway at which an agent has registered its home, unless that fails it too."""
-        people = self.people
+        population = self.population
         now_ns = self.model.env.now
         if self.failed_ns[gateway] == now_ns:
             self.model.ledgers.note("move_declined")
             return
         first_home, first_secondary = self.first_gateways[agent]
         if self.p.failback_ns and gateway == first_home:
-            people.secondary[agent] = first_secondary
+            population.secondary[agent] = first_secondary
             self.model.ledgers.registry(now_ns, gateway, tables.FAILED_BACK)
         else:
             region = self.p.node_region[gateway]
-            left = int(people.home[agent])
+            left = int(population.home[agent])
             known_down = self.model.registry.known_down
-            people.secondary[agent] = self.neighbours.after(region, gateway, left, known_down)
+            population.secondary[agent] = self.neighbours.after(region, gateway, left, known_down)
             self.model.ledgers.registry(now_ns, gateway, tables.FAILED_OVER)
-        people.home[agent] = gateway
+        population.home[agent] = gateway
 
     def _wants_back(self, agent: int) -> bool:
         """Return whether an online agent's first home has worked long enough for it to return."""
         home = self.first_gateways[agent][0]
         worked_ns = self.model.env.now - self.failed_ns[home]
-        is_away = self.people.home[agent] != home and self.model.online(agent)
+        is_away = self.population.home[agent] != home and self.model.online(agent)
         return is_away and worked_ns >= (self.p.failback_ns or kinds.NEVER)
 
     def look(self, boundary_ns: int) -> None:
@@ -235,7 +235,7 @@ class FailoverReference:
 
     def _register(self, agent: int, search: GatewaySearch, step: int) -> None:
         """Send a registration to a random gateway of the next region in the agent's order."""
-        groups = self.neighbours.refuges[int(self.people.region[agent])]
+        groups = self.neighbours.refuges[int(self.population.region[agent])]
         group = groups[search.sent % len(groups)]
         bits = kinds.ID_INDEX_BITS
         ident = kinds.FAILOVER_ID_BIT | agent << bits | step % (1 << bits)

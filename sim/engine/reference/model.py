@@ -98,8 +98,8 @@ class Reference:
         self.network = network
         self.chance = chance
         self.keys = keys = draws.keys_of(chance)
-        self.people = draw_population(parameters, network, keys)
-        self.workload = WorkloadDraws(parameters, self.people, keys, chance)
+        self.population = draw_population(parameters, network, keys)
+        self.workload = WorkloadDraws(parameters, self.population, keys, chance)
         nodes = range(len(parameters.node_region))
         self.links = ReferenceLinks(parameters, network)
         self.flows = FlowsReference(flow_limits(parameters, network).tolist())
@@ -244,7 +244,7 @@ class Reference:
     def _count_connected(self) -> None:
         """Count each online agent at the first of its two gateways that is up."""
         for agent in filter(self.online, range(self.p.agents)):
-            gateways = (int(self.people.home[agent]), int(self.people.secondary[agent]))
+            gateways = (int(self.population.home[agent]), int(self.population.secondary[agent]))
             if up := [gateway for gateway in gateways if not self.down[gateway]]:
                 self.ledgers.machine(self.env.now, up[0], tables.CONNECTED, 1)
 
@@ -256,11 +256,11 @@ class Reference:
                 self.ledgers.machine(self.env.now, target, tables.RECEIVED_BYTES, size)
 
     def online(self, agent: int) -> bool:
-        return bool(self.people.session[agent] & 1)
+        return bool(self.population.session[agent] & 1)
 
     def _number(self, agent: int) -> int:
-        number = int(self.people.sequence[agent])
-        self.people.sequence[agent] += 1
+        number = int(self.population.sequence[agent])
+        self.population.sequence[agent] += 1
         return number
 
     # -- workload -----------------------------------------------------------------------------
@@ -300,9 +300,9 @@ class Reference:
 
     def address(self, m: Message) -> None:
         """Fill in the regions under which a message is counted."""
-        m.source_region = m.target_region = int(self.people.region[m.source])
+        m.source_region = m.target_region = int(self.population.region[m.source])
         if m.kind in (MESSAGE, kinds.LOOKUP_ID):
-            m.target_region = int(self.people.region[m.target])
+            m.target_region = int(self.population.region[m.target])
 
     def _conclude(self, m: Message) -> bool:
         """End an attempt that has got through. Return whether it is the first of its request."""
@@ -335,7 +335,7 @@ class Reference:
 
     def attempt(self, m: Message) -> Steps:
         """Take an attempt through all stages. Raises Lost."""
-        second = self.people.secondary if m.attempt % 2 else self.people.home
+        second = self.population.secondary if m.attempt % 2 else self.population.home
         gateway = m.refuge if m.refuge >= 0 else int(second[m.source])
         yield from self._access(m, "access", m.source, gateway)
         yield self.stations.ingress[gateway].serve(job(m, self.p.ingress))
@@ -344,7 +344,7 @@ class Reference:
         if m.kind == kinds.TRANSACTION:
             yield self.payload.join(gateway, m)
         elif m.kind == MESSAGE:
-            receivers = self.people.secondary if _asks_secondary(m) else self.people.home
+            receivers = self.population.secondary if _asks_secondary(m) else self.population.home
             host = int(receivers[m.target])
             if host != gateway:
                 yield from self._locate(gateway, m)
@@ -387,7 +387,7 @@ class Reference:
 
     def _meets_receiver(self, m: Message, host: int) -> bool:
         """Return whether a message's receiver is online. Raises Lost if it has moved away."""
-        serving = (int(self.people.home[m.target]), int(self.people.secondary[m.target]))
+        serving = (int(self.population.home[m.target]), int(self.population.secondary[m.target]))
         if self.p.moves and host not in serving:
             raise Lost(kinds.MOVED)
         return self.online(m.target)
@@ -395,7 +395,7 @@ class Reference:
     def _access(self, m: Message, way: str, agent: int, gateway: int) -> Steps:
         if way == "last":
             self.ledgers.machine(self.env.now, gateway, tables.TO_USERS_BYTES, m.size)
-        last_mile = self.p.access[int(self.people.access[agent])]
+        last_mile = self.p.access[int(self.population.access[agent])]
         if below(mix(self.keys[f"{way}_loss"], m.ident, m.attempt), last_mile.loss_ppb):
             raise Lost(kinds.ACCESS_LOSS)
         bits = mix(self.keys[f"{way}_delay"], m.ident, m.attempt)
@@ -411,7 +411,7 @@ class Reference:
         return -(-body * t.ratio_ppm // PPM) + t.signature_bytes
 
     def _registered(self, agent: int) -> bool:
-        return self.env.now < int(self.people.lease_until_ns[agent])
+        return self.env.now < int(self.population.lease_until_ns[agent])
 
     def _admit(self, job: QueuedJob, node: int) -> int | None:
         """Check a message's registration on arrival, its quota, and the gateway's limit (GCRA)."""
@@ -502,7 +502,10 @@ class Reference:
             return False
         if not answer.found:
             return self._registered(m.target)
-        return answer.home not in (self.people.home[m.target], self.people.secondary[m.target])
+        return answer.home not in (
+            self.population.home[m.target],
+            self.population.secondary[m.target],
+        )
 
     def _resolve_instant(self, asked: list[tuple[Message, int, simpy.Event]]) -> None:
         directory = self.p.directory

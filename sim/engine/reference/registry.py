@@ -121,15 +121,15 @@ class RegistryReference:
 
     def _consider_move(self, m: Message, gateway: int) -> None:
         """If the sender's home gateway is known to be down, make `gateway` its new home."""
-        people = self.model.people
+        population = self.model.population
         agent = m.source
         if not self.d.re_home or agent in self.moving:
             return
-        home = int(people.home[agent])
-        second = int(people.secondary[agent])
+        home = int(population.home[agent])
+        second = int(population.secondary[agent])
         if not self.known_down[home] or gateway != second or gateway == home:
             return
-        if self.env.now < int(people.lease_until_ns[agent]):
+        if self.env.now < int(population.lease_until_ns[agent]):
             self.moving[agent] = None
             query = Query(agent, m, self.env.now)
             query.kind = RE_HOME
@@ -285,7 +285,7 @@ class RegistryReference:
 
     def _read(self, query: Query, host: int, witnesses: list[int]) -> None:
         """Answer with the newest version held by any of the replicas listed in `witnesses`."""
-        people = self.model.people
+        population = self.model.population
         agent = query.key
         is_denied = all(self.lies[node] == DENY for node in witnesses)
         if query.kind == kinds.LOOKUP_CAPABILITY:
@@ -293,7 +293,8 @@ class RegistryReference:
             self.model.ledgers.registry(self.env.now, host, tables.STALE, int(is_denied))
             return
         lease, home, second = (
-            int(column[agent]) for column in (people.lease_until_ns, people.home, people.secondary)
+            int(column[agent])
+            for column in (population.lease_until_ns, population.home, population.secondary)
         )
         lie = self.lies[host]
         if self.p.recorded:
@@ -349,9 +350,12 @@ class RegistryReference:
 
     def _apply(self, write: Write) -> None:
         query = write.query
-        people = self.model.people
+        population = self.model.population
         agent = write.query.key
-        now = tuple(int(c[agent]) for c in (people.lease_until_ns, people.home, people.secondary))
+        now = tuple(
+            int(c[agent])
+            for c in (population.lease_until_ns, population.home, population.secondary)
+        )
         if self.p.recorded:
             record = self.records[agent]
             record.before = (now[0], now[1], now[2])
@@ -361,16 +365,16 @@ class RegistryReference:
             record.missed = write.missed
             record.confirmed = write.confirmed
         if query.kind == RE_HOME:
-            region = int(people.region[agent])
-            people.home[agent] = query.gateway
-            people.secondary[agent] = self.neighbours.after(
+            region = int(population.region[agent])
+            population.home[agent] = query.gateway
+            population.secondary[agent] = self.neighbours.after(
                 region, query.gateway, now[1], self.known_down
             )
             self.moving.pop(agent, None)
             self.model.ledgers.registry(self.env.now, query.gateway, tables.RE_HOMED)
         else:
             lease = self.d.lease_ns
-            people.lease_until_ns[agent] = write.time_ns + lease if lease else NEVER
+            population.lease_until_ns[agent] = write.time_ns + lease if lease else NEVER
             self.wronged_ns.pop(agent, None)
         if query.fails_over:
             self.model.failover.move(agent, query.gateway)
@@ -390,7 +394,7 @@ class RegistryReference:
         p = self.p
         after = repaired(self.hosts, self.base, p.gateways, p.node_region, down=down)
         records = [0] * len(after)
-        for agent, lease in enumerate(model.people.lease_until_ns.tolist()):
+        for agent, lease in enumerate(model.population.lease_until_ns.tolist()):
             records[self.shard_of(agent)] += boundary_ns < lease
         for move in hand_over(self.hosts, after, records, self.d.record_bytes, down=down):
             model.ledgers.registry(self.env.now, move.target, tables.TAKEN_OVER)
@@ -461,16 +465,16 @@ class RegistryReference:
             self.model.ledgers.registry(self.env.now, write.node, tables.LOST_WRITE)
             if write.query.kind == RE_HOME:
                 self.moving.pop(write.query.key, None)
-        people = self.model.people
+        population = self.model.population
         for agent in range(self.p.agents):
             shard = self.shard_of(agent)
             if left.get(shard) == []:
-                if self.env.now < int(people.lease_until_ns[agent]):
+                if self.env.now < int(population.lease_until_ns[agent]):
                     self.wronged_ns.setdefault(agent, self.env.now)
                     self.model.ledgers.registry(
                         self.env.now, self.hosts[shard][0], tables.LOST_WRITE
                     )
-                people.lease_until_ns[agent] = 0
+                population.lease_until_ns[agent] = 0
                 if self.records:
                     self.records[agent].coordinator = EVERYONE
                     self.records[agent].missed = 0
@@ -494,7 +498,7 @@ class RegistryReference:
 
     def _make_anew(self, left: dict[int, list[int]], change: CopiesLost) -> None:
         records = [0] * len(self.hosts)
-        for agent, lease in enumerate(self.model.people.lease_until_ns.tolist()):
+        for agent, lease in enumerate(self.model.population.lease_until_ns.tolist()):
             records[self.shard_of(agent)] += self.env.now < lease
         for shard, copies in left.items():
             for host in self.hosts[shard] if copies else ():
@@ -508,16 +512,16 @@ class RegistryReference:
 
     def _roll_back(self, agent: int) -> None:
         record = self.records[agent]
-        people = self.model.people
+        population = self.model.population
         self.model.ledgers.registry(self.env.now, record.coordinator, tables.LOST_WRITE)
         record.coordinator = EVERYONE
         record.missed = 0
         lease, home, second = record.before
-        if lease < int(people.lease_until_ns[agent]):
+        if lease < int(population.lease_until_ns[agent]):
             self.wronged_ns.setdefault(agent, self.env.now)
-        people.lease_until_ns[agent] = lease
-        people.home[agent] = home
-        people.secondary[agent] = second
+        population.lease_until_ns[agent] = lease
+        population.home[agent] = home
+        population.secondary[agent] = second
 
     def links_changed(self, change: LinkChange) -> None:
         """Replicate the writes that a blocked link has delayed, if that link is open again."""

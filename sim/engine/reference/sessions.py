@@ -28,14 +28,14 @@ class SessionsReference:
         self.model = model
         self.p = model.p
         self.env = model.env
-        self.people = model.people
+        self.population = model.population
         self.version = [0] * self.p.agents
         self.tables = session_tables(self.p.sessions).whole.tolist() if self.p.sessions else None
         for agent in range(self.p.agents if self.p.sessions else 0):
             self.watch(agent)
 
     def watch(self, agent: int) -> None:
-        toggle_ns = int(self.people.session[agent]) >> 1
+        toggle_ns = int(self.population.session[agent]) >> 1
         version = self.version[agent]
         event = at_priority(self.env, 0, toggle_ns - self.env.now)
         event.callbacks.append(lambda _: self._toggle(agent, version))
@@ -44,14 +44,14 @@ class SessionsReference:
         if version != self.version[agent]:
             return
         online = not self.model.online(agent)
-        number = int(self.people.toggles[agent])
-        self.people.toggles[agent] += 1
+        number = int(self.population.toggles[agent])
+        self.population.toggles[agent] += 1
         if self.tables is None:
-            self.people.session[agent] = (1 << 62) | 1
+            self.population.session[agent] = (1 << 62) | 1
         else:
             table = self.tables[online]
             length = draws.duration_ns(table, mix(self.model.keys["session"], agent, number))
-            self.people.session[agent] = (self.env.now + length) << 1 | online
+            self.population.session[agent] = (self.env.now + length) << 1 | online
             self.watch(agent)
         if online:
             self._returned(agent)
@@ -70,7 +70,7 @@ class SessionsReference:
                 event.succeed(True)
         sessions = self.p.sessions
         if sessions and sessions.renew_within_ns:
-            number = int(self.people.toggles[agent])
+            number = int(self.population.toggles[agent])
             ident = kinds.RETURN_ID_BIT | agent << kinds.ID_INDEX_BITS | number
             wait = mix(self.model.keys["return_"], agent, number) % sessions.renew_within_ns
             send_ns = now + GRID_NS + wait
@@ -82,12 +82,14 @@ class SessionsReference:
         now = self.env.now
         key = self.model.keys["disconnect"]
         for agent in range(self.p.agents):
-            inside = change.region is None or self.people.region[agent] == change.region
-            inside = inside and (change.homes is None or self.people.home[agent] in change.homes)
+            inside = change.region is None or self.population.region[agent] == change.region
+            inside = inside and (
+                change.homes is None or self.population.home[agent] in change.homes
+            )
             struck = scaled(mix(key, agent, now), PPM) < change.share_ppm
             if inside and struck and self.model.online(agent):
                 spread = mix(key, agent, now + 1) % change.spread_ns if change.spread_ns else 0
-                self.people.session[agent] = (change.back_ns + spread) << 1
+                self.population.session[agent] = (change.back_ns + spread) << 1
                 self.version[agent] += 1
                 self.watch(agent)
                 if change.register_bytes:
@@ -95,8 +97,8 @@ class SessionsReference:
 
     def _forget(self, agent: int, back_ns: int, size: int) -> None:
         """Cancel an agent's registration. It registers again once it is back."""
-        self.people.lease_until_ns[agent] = 0
-        number = int(self.people.toggles[agent])
+        self.population.lease_until_ns[agent] = 0
+        number = int(self.population.toggles[agent])
         ident = kinds.RECONNECT_ID_BIT | agent << kinds.ID_INDEX_BITS | number
         message = Message(ident, kinds.REGISTRATION, agent, -1, size, back_ns + GRID_NS)
         self.env.process(self.model.drawn(message))

@@ -3,8 +3,7 @@
 In each round, it handles all messages that have arrived, in a fixed order, and then the timers that
 are due. As in the driver, a timer replaces the previous one of the same name.
 
-A core is a validator's protocol state machine. In the code, letters are the messages that arrive in
-a round, deeds are the faults injected in it, and lies are Byzantine actions.
+A core is a validator's protocol state machine, and a lie is a Byzantine action.
 """
 
 from __future__ import annotations
@@ -50,9 +49,9 @@ from sim.protocol.words import Again, BlockWord, Certificate, Word, parts
 from sim.scenario.sections.lockstep import Lockstep
 from sim.world.crypto.signing import Signatures
 
-Letter: TypeAlias = tuple[int, Message]
+Envelope: TypeAlias = tuple[int, Message]
 """A message with its sender."""
-Deed: TypeAlias = tuple[str, Any]
+RoundAction: TypeAlias = tuple[str, Any]
 """A fault of one validator, with its victim, the peers of a twin, or None."""
 _TICK = (0, 0, "(round)")
 _MARKS: Final = Signatures(None, 0)
@@ -91,24 +90,26 @@ class RoundNode:
         self.batches: ScriptedBatches | None = None
         self._is_twin = False
 
-    def play(self, number: int, letters: list[Letter], deeds: Sequence[Deed] = ()) -> list[Any]:
+    def play(
+        self, number: int, envelopes: list[Envelope], actions: Sequence[RoundAction] = ()
+    ) -> list[Any]:
         """Run one round. Return the messages sent, including to itself, and the observations."""
         out: list[Any] = []
         second: list[Any] = []
-        if not self.is_scripted and ("scripted", None) in deeds:
+        if not self.is_scripted and ("scripted", None) in actions:
             self.is_scripted = True
             self.timers = {}
             self.core.heard.eager = True  # It keeps the votes beyond a quorum too.
             out.append(Corrupted())
         if self.is_scripted:
-            self._listen(letters, out)
+            self._listen(envelopes, out)
             return out
         if number == 1:
             self._take(Started(), number, out)
-        for does, victim in deeds:
+        for does, victim in actions:
             if does == "restart":
                 self.timers = {}
-                letters = []
+                envelopes = []
                 self._take(Restarted(self.disk), number, out)
             elif does == "early":
                 dues = [due for name, (due, _) in self.timers.items() if name != REPAIR]
@@ -129,19 +130,19 @@ class RoundNode:
                 self.lies += ((does, victim),)
                 out.append(Corrupted())
         if self.twin is None:
-            self._handle(number, letters, out)
+            self._handle(number, envelopes, out)
             return out
         peers = self.peers
-        self._handle(number, [each for each in letters if each[0] not in peers], out)
-        self.twin._handle(number, [each for each in letters if each[0] in peers], second)
+        self._handle(number, [each for each in envelopes if each[0] not in peers], out)
+        self.twin._handle(number, [each for each in envelopes if each[0] in peers], second)
         rest = [i for i in range(self.size) if i not in peers and i != self.core.me]
         sent = [each for each in second if type(each) in (Send, Broadcast, Certificate, Certified)]
         return _addressed(out, rest) + _addressed(sent, peers)
 
-    def _listen(self, letters: list[Letter], out: list[Any]) -> None:
+    def _listen(self, envelopes: list[Envelope], out: list[Any]) -> None:
         """Store what arrives without applying the rules, and answer requests for blocks."""
         core = self.core
-        for sender, message in self._in_order(letters):
+        for sender, message in self._in_order(envelopes):
             if isinstance(message, BlocksRequest):
                 most = core.parameters.sync_blocks
                 reply = core.blocks.reply(message.wanted, message.above_height, most)
@@ -175,13 +176,13 @@ class RoundNode:
         twin._take(Started(), number, out)
         return twin
 
-    def _handle(self, number: int, letters: list[Letter], out: list[Any]) -> None:
-        ordered = self._in_order(letters)
+    def _handle(self, number: int, envelopes: list[Envelope], out: list[Any]) -> None:
+        ordered = self._in_order(envelopes)
         for sender, message in _bundled(ordered) if self.bundles else ordered:
             self._take(received(sender, message), number, out)
             if self.lies and ("two_faced", sender) in self.lies:
                 out += [Send(sender, each) for each in lies.echo(self.core.me, message)]
-        if self.is_hasty and letters:
+        if self.is_hasty and envelopes:
             for name in [each for each in self.timers if each != REPAIR]:
                 self.timers[name] = (0, self.timers[name][1])
         self._expire(number, out)
@@ -192,17 +193,17 @@ class RoundNode:
         number = -((self.ahead_ns - due_ns) // self.round_ns)
         return number if self.twin is None else min(number, self.twin.next_round())
 
-    def _in_order(self, letters: list[Letter]) -> list[Letter]:
+    def _in_order(self, envelopes: list[Envelope]) -> list[Envelope]:
         """Order messages by sender, cyclically from this validator, and then by content."""
-        if len(letters) < 2:
-            return letters
+        if len(envelopes) < 2:
+            return envelopes
         me = self.core.me
         size = self.size
-        keys: list[Any] = [((by - me) % size, type(each).__name__) for by, each in letters]
+        keys: list[Any] = [((by - me) % size, type(each).__name__) for by, each in envelopes]
         if len(set(keys)) < len(keys):
-            pairs = zip(keys, letters, strict=True)
-            keys = [(key, repr(letter) if keys.count(key) > 1 else "") for key, letter in pairs]
-        ordered = [letters[at] for at in sorted(range(len(keys)), key=keys.__getitem__)]
+            pairs = zip(keys, envelopes, strict=True)
+            keys = [(key, repr(envelope) if keys.count(key) > 1 else "") for key, envelope in pairs]
+        ordered = [envelopes[at] for at in sorted(range(len(keys)), key=keys.__getitem__)]
         return sorted(ordered, key=_newest_certificate) if self.oldest_first else ordered
 
     def _expire(self, number: int, out: list[Any]) -> None:
@@ -259,16 +260,16 @@ class RoundNode:
         return found
 
 
-def _bundled(letters: list[Letter]) -> list[Letter]:
+def _bundled(envelopes: list[Envelope]) -> list[Envelope]:
     """Return the messages of a round, with those that have no block and no proof as the last."""
-    single: list[Letter] = []
-    bare: list[Letter] = []
-    for letter in letters:
-        message = letter[1]
+    single: list[Envelope] = []
+    bare: list[Envelope] = []
+    for envelope in envelopes:
+        message = envelope[1]
         is_bare = isinstance(message, Word) and not (
             message.proof or isinstance(message, BlockWord)
         )
-        (bare if is_bare else single).append(letter)
+        (bare if is_bare else single).append(envelope)
     if len(bare) < 2:
         return single + bare
     return [*single, (bare[0][0], Again(tuple([message for _, message in bare])))]
@@ -285,9 +286,9 @@ def _addressed(effects: list[Any], receivers: Sequence[int]) -> list[Any]:
     return found
 
 
-def _newest_certificate(letter: Letter) -> tuple[int, int]:
+def _newest_certificate(envelope: Envelope) -> tuple[int, int]:
     """Return the highest height and view among the certificates that a message carries."""
-    message = letter[1]
+    message = envelope[1]
     if isinstance(message, TimeoutMessage):
         return message.timeout.epoch, message.timeout.high_qc_view
     carried = parts(message) if isinstance(message, Word) else []
@@ -312,7 +313,7 @@ class LockstepCore:
         self.director = Director(
             lockstep.script or (), lockstep.byzantine or (), size, lockstep.honest_from
         )
-        self._letters: list[Letter] = []
+        self._envelopes: list[Envelope] = []
         self._restarted = self._free = False
         self.received: Callable[[int, int, Message], None] | None = None
         """Called with the receiver, the time and the message for each message of a round."""
@@ -333,10 +334,10 @@ class LockstepCore:
         tick = SetTimer(_TICK, node.round_ns - past_ns)
         if isinstance(event, (MessageReceived, BlocksReceived)):
             if event.verified and event.sender != node.core.me:
-                self._letters.append((event.sender, event[1]))
+                self._envelopes.append((event.sender, event[1]))
             return []
         if isinstance(event, OperationSubmitted):
-            self._letters.append((node.core.me, own := OperationMessage(event.operation)))
+            self._envelopes.append((node.core.me, own := OperationMessage(event.operation)))
             return [Broadcast(own)]
         if not isinstance(event, TimerFired):
             if isinstance(event, Restarted):
@@ -344,21 +345,21 @@ class LockstepCore:
                 node.disk = event.persisted
             return [tick]
         mine = [d for d in self._lockstep.deeds if (d.round, d.node) == (number, node.core.me)]
-        deeds: list[Deed] = [("restart", None)] * self._restarted
+        actions: list[RoundAction] = [("restart", None)] * self._restarted
         self._free = number > self._lockstep.rounds
         if self._free or number >= (self._lockstep.honest_from or number + 1):
             node.behave()
         epoch = getattr(node.core, "epoch", 0)
         out = node.play(
-            number, self._letters, deeds + [(d.does, d.peers or d.victim) for d in mine]
+            number, self._envelopes, actions + [(d.does, d.peers or d.victim) for d in mine]
         )
         out = self.director.apply(number, node.core, out)
         # Monitors see a round's effects only after all its messages, so they could not tell which
         # messages came after the end of an epoch.
         if self.received and not self._restarted and epoch == getattr(node.core, "epoch", 0):
-            for _, message in self._letters:
+            for _, message in self._envelopes:
                 self.received(node.core.me, now_ns, message)
-        self._letters = []
+        self._envelopes = []
         self._restarted = False
         if not self._free:
             return [*out, tick]

@@ -10,7 +10,7 @@ from numpy.typing import NDArray
 from scipy.sparse.csgraph import connected_components
 
 from sim.analysis.diagnosis import Incident
-from sim.analysis.diagnosis.course import UNABLE, Mask, RunCourse, Spell
+from sim.analysis.diagnosis.course import UNABLE, ActivePeriod, Mask, RunCourse
 from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
 from sim.export.viewer.source import ReplicateWindow
@@ -59,15 +59,15 @@ def standing_of(
     starts = _starts(source, course, moments_ns)
     weights, quorum = course.weights(starts)
     states = np.zeros(weights.shape, np.int64)
-    for spell in sorted(course.spells, key=_state_in):
-        first, last = np.searchsorted(starts, (spell.from_ns, spell.to_ns))
-        states[first:last, list(spell.nodes)] = _state_in(spell)
+    for period in sorted(course.periods, key=_state_in):
+        first, last = np.searchsorted(starts, (period.from_ns, period.to_ns))
+        states[first:last, list(period.nodes)] = _state_in(period)
     lying = liars(course.scenario)
     states[:, lying] = np.maximum(states[:, lying], ATTACKING)
     attackers = np.zeros(course.size, np.bool_)
-    attackers[[*lying, *(n for spell in course.spells if spell.is_attack for n in spell.nodes)]] = (
-        True
-    )
+    attackers[
+        [*lying, *(n for period in course.periods if period.is_attack for n in period.nodes)]
+    ] = True
     silent = np.zeros(weights.shape, np.bool_)
     for each in incidents:
         first, last = np.searchsorted(starts, (each.from_ns, each.to_ns))
@@ -88,12 +88,12 @@ def standing_of(
     )
 
 
-def _state_in(spell: Spell) -> int:
-    if spell.is_attack:
+def _state_in(period: ActivePeriod) -> int:
+    if period.is_attack:
         return ATTACKING
-    if spell.is_down:
+    if period.is_down:
         return DOWN
-    return UNSIGNED if spell.kind in UNABLE else IMPAIRED
+    return UNSIGNED if period.kind in UNABLE else IMPAIRED
 
 
 def _sides(course: RunCourse, now_ns: int, honest: Mask, attacking: Mask) -> list[Mask]:

@@ -91,10 +91,10 @@ def _byzantine(scenario: Scenario) -> Iterator[tuple[str, list[int], int]]:
     if (lockstep := scenario.lockstep) is not None:
         if lockstep.byzantine:
             yield "lockstep.byzantine", list(lockstep.byzantine), 0
-        for index, deed in enumerate(lockstep.deeds):
-            if deed.is_byzantine:
-                key = f"lockstep.deeds.{index} ({deed.does})"
-                yield key, [deed.node], deed.round * lockstep.round_ns
+        for index, action in enumerate(lockstep.deeds):
+            if action.is_byzantine:
+                key = f"lockstep.deeds.{index} ({action.does})"
+                yield key, [action.node], action.round * lockstep.round_ns
 
 
 def _spares_honest(scenario: Scenario, *ends: Any) -> bool:
@@ -151,10 +151,10 @@ def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[Excess]:
     round_ns = lockstep.round_ns
     if round_ns > bound_ns:
         yield Excess("lockstep.round", f"is {DURATION.format(round_ns)}")
-    for index, deed in enumerate(lockstep.deeds):
-        if deed.does in ("early", "hasty") and not _spares_honest(scenario, [deed.node]):
-            key = f"lockstep.deeds.{index} ({deed.does})"
-            yield Excess(key, "lets a timer expire early", deed.round * round_ns)
+    for index, action in enumerate(lockstep.deeds):
+        if action.does in ("early", "hasty") and not _spares_honest(scenario, [action.node]):
+            key = f"lockstep.deeds.{index} ({action.does})"
+            yield Excess(key, "lets a timer expire early", action.round * round_ns)
     for index, rule in enumerate(lockstep.script or ()):
         is_late = rule.does == "drop" or (1 + (rule.rounds or 0)) * round_ns > bound_ns
         if (

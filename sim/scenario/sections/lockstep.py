@@ -13,7 +13,7 @@ from sim.settings.fields import Count, duration, settings
 
 
 @settings
-class Deed:
+class LockstepAction:
     """A deviation by one validator, in one round or from that round on."""
 
     round: Annotated[int, Count(1, 10**6)]
@@ -77,7 +77,7 @@ class Lockstep:
     """Length of a round."""
     rounds: Annotated[int, Count(1, 10**6)]
     """Number of rounds. After them, validators handle each event when it happens."""
-    deeds: tuple[Deed, ...] = ()
+    deeds: tuple[LockstepAction, ...] = ()
     """Early timers and Byzantine actions, each with its round and validator."""
     honest_from: Annotated[int, Count(1, 10**6)] | None = None
     """Round from which all validators behave honestly. Default: when the rounds end."""
@@ -105,8 +105,8 @@ def _of_rules(lockstep: Lockstep, validators: Any, protocol: Protocol) -> Iterat
             yield ("lockstep", *path, "gateway"), f"expected a validator from 0 to {last}"
         elif batch.withheld and batch.gateway not in (lockstep.byzantine or ()):
             yield ("lockstep", *path, "withheld"), "needs a gateway that `lockstep.byzantine` lists"
-    for path, deed in each("deeds", lockstep.deeds):
-        if is_main and deed.does == "scripted":
+    for path, action in each("deeds", lockstep.deeds):
+        if is_main and action.does == "scripted":
             yield ("lockstep", *path, "does"), "needs a protocol that is written as rules"
 
 
@@ -117,14 +117,14 @@ def _by_itself(lockstep: Lockstep, validators: Any, crypto: Any, *others: Any) -
             ("lockstep",),
             "cannot be combined with adversaries, agents, clients, clouds or real signatures",
         )
-    for path, deed in each("deeds", lockstep.deeds):
-        named = max(deed.node, deed.victim or 0, *deed.peers or ())
-        if named >= validators.count or deed.round > lockstep.rounds:
+    for path, action in each("deeds", lockstep.deeds):
+        named = max(action.node, action.victim or 0, *action.peers or ())
+        if named >= validators.count or action.round > lockstep.rounds:
             yield ("lockstep", *path), "names a validator or a round that does not exist"
-        if (deed.victim is not None) != (deed.does in AGAINST_ONE):
+        if (action.victim is not None) != (action.does in AGAINST_ONE):
             yield (
                 ("lockstep", *path),
                 f"`victim` is required for {' and '.join(AGAINST_ONE)}, and not allowed otherwise",
             )
-        if bool(deed.peers) != (deed.does == "twin"):
+        if bool(action.peers) != (action.does == "twin"):
             yield ("lockstep", *path), "`peers` is required for twin, and not allowed otherwise"

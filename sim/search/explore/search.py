@@ -5,7 +5,7 @@ schedule that leads to it. A validator's round depends only on its own state and
 messages, so it is computed once for all states that share them. A fault that has no effect yet is
 postponed to the round in which it would have one.
 
-In the code, letters are messages in flight, and a lie is a Byzantine action.
+In the code, a lie is a Byzantine action.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Any, TypeAlias
 from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE, AT_RANDOM
 from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
-from sim.engine.validators.lockstep import Letter
+from sim.engine.validators.lockstep import Envelope
 from sim.protocol.rules import AuthorError
 from sim.search.draws import Rng
 from sim.search.explore.counterexample.judging import breach, is_real
@@ -196,10 +196,10 @@ class Explorer:
 
     def _end(self, state: _State, schedule: Schedule) -> str:
         """Run the network from a state to the end of its fault schedule; return any violation."""
-        locals_, letters, _, chain, goal = state
+        locals_, envelopes, _, chain, goal = state
         copy = self._snapshots.copy
         nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
-        post = {me: self._opened(letters[me]) for me in nodes}
+        post = {me: self._opened(envelopes[me]) for me in nodes}
         broke, _ = self.network.go_on(schedule, self.found.round, nodes, post, chain, goal=goal)
         if isinstance(self._snapshots, SymmetricSnapshots):
             for node in nodes.values():
@@ -291,44 +291,46 @@ class Explorer:
             raise _Over
 
     def _options(
-        self, nodes: tuple[_Local, ...], me: int, letters: Post
+        self, nodes: tuple[_Local, ...], me: int, envelopes: Post
     ) -> Iterator[tuple[Any, Schedule]]:
         """Yield each possible result of one validator's round, with the fault that causes it."""
         local = nodes[me]
         number = self.found.round
-        plain = self._play(local, letters)
+        plain = self._play(local, envelopes)
         yield plain, ()
         faulty = sum(bool(each.lies) for each in nodes)
         most = self.network.tolerated + self._crashes
         for kind, struck in self._moves[me] if local is not _DOWN else ():
             lasting = kind not in ("restart", "early")
-            deed = (kind, (*struck, None)[1])
+            action = (kind, (*struck, None)[1])
             too_many = lasting and not local.lies and faulty >= most
-            if too_many or deed in local.lies or (kind == "restart" and number == 1):
+            if too_many or action in local.lies or (kind == "restart" and number == 1):
                 continue
-            result = self._play(_DOWN if kind == "down" else local, letters, deed)
+            result = self._play(_DOWN if kind == "down" else local, envelopes, action)
             if not (self._postpone and lasting and result[1] == plain[1]):
                 yield result, (Step(number, kind, struck),)
 
-    def _play(self, local: _Local, letters: Post, deed: Any = None) -> tuple[_Local, Post]:
-        if known := self._played.get((local, letters, deed)):
+    def _play(self, local: _Local, envelopes: Post, action: Any = None) -> tuple[_Local, Post]:
+        if known := self._played.get((local, envelopes, action)):
             return known
         number = self.found.round
         known = (local, self._silence)
-        if local is not _DOWN and (deed or any(letters) or not 1 < number < local.next_round):
+        if local is not _DOWN and (action or any(envelopes) or not 1 < number < local.next_round):
             self.found.played += 1
             node = self._snapshots.copy(local.snapshot)
-            deeds = [deed] if deed else []
-            sent = self._bundled(node.act(number, self._opened(letters), deeds))
+            actions = [action] if action else []
+            sent = self._bundled(node.act(number, self._opened(envelopes), actions))
             known = (self._local(node), sent)
-        self._played[local, letters, deed] = known
+        self._played[local, envelopes, action] = known
         return known
 
-    def _opened(self, letters: Post) -> list[Letter]:
+    def _opened(self, envelopes: Post) -> list[Envelope]:
         values = self._snapshots.values
-        return [(by, values[n]) for by, bundle in enumerate(letters) for n in self._bundles[bundle]]
+        return [
+            (by, values[n]) for by, bundle in enumerate(envelopes) for n in self._bundles[bundle]
+        ]
 
-    def _bundled(self, sent: list[Letter]) -> Post:
+    def _bundled(self, sent: list[Envelope]) -> Post:
         if not sent:
             return self._silence
         by_receiver: list[list[int]] = [[] for _ in self._silence]

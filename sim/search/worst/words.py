@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-_DEEDS = {
+_ACTION_TEXTS = {
     "silent": "sends nothing",
     "withhold": "withholds its {what}",
     "selective_send": "sends its messages to only {reach} of the honest validators",
@@ -50,7 +50,8 @@ def how_it_works(adversaries: Sequence[Mapping[str, Any]], validators: int) -> s
     """Return how an attacker gets its seats among some validators, and what it does with them."""
     if adversaries[0]["kind"] == "agent_spam":
         spam = adversaries[0]
-        return f"The attacker has {spam['agents']['random']:,} of the agents, and {_deed(spam)}."
+        count = spam["agents"]["random"]
+        return f"The attacker has {count:,} of the agents, and {_action_text(spam)}."
     own = [each["nodes"] for each in adversaries if "identities" in each["nodes"]]
     groups = {repr(nodes): nodes["identities"] for nodes in own}
     count = sum(groups.values())
@@ -71,27 +72,27 @@ def how_it_works(adversaries: Sequence[Mapping[str, Any]], validators: int) -> s
         is_part = len(groups) > 1 and attack["nodes"] in own
         some = f"with {attack['nodes']['identities']} of them" if is_part else ""
         lead = ", ".join(filter(None, (_when(attack.get("when") or {}), some)))
-        text = f"{lead}, it {_deed(attack)}." if lead else f"it {_deed(attack)}."
+        text = f"{lead}, it {_action_text(attack)}." if lead else f"it {_action_text(attack)}."
         sentences.append(text[0].upper() + text[1:])
     return " ".join(sentences)
 
 
-def _deed(attack: Mapping[str, Any]) -> str:
+def _action_text(attack: Mapping[str, Any]) -> str:
     # An attack that states its start is the scenario's own, and may have any settings.
-    if attack["kind"] not in _DEEDS or "start" in attack:
+    if attack["kind"] not in _ACTION_TEXTS or "start" in attack:
         return f"carries out `{attack['kind']}`"
     what = attack.get("what", ())
     what = what.replace("_", " ") if isinstance(what, str) else " and ".join(what)
     whom = "a validator" if "victims" in attack else "the coming leaders"
-    deed = _DEEDS[attack["kind"]].format(**{**attack, "what": what, "whom": whom})
+    action = _ACTION_TEXTS[attack["kind"]].format(**{**attack, "what": what, "whom": whom})
     if "victims" in attack:
         who = "agent" if attack["kind"] == "eclipse" else "validator"
-        deed += f" (only {who} {attack['victims']['ids'][0]} is the victim)"
+        action += f" (only {who} {attack['victims']['ids'][0]} is the victim)"
     if "delay" in attack:
-        deed += f" (each takeover needs {attack['delay']})"
+        action += f" (each takeover needs {attack['delay']})"
     if "end" in attack:
-        deed += f" during the first {attack['end']}"
-    return ", ".join([deed, *(text for key, text in _DETAILS.items() if attack.get(key))])
+        action += f" during the first {attack['end']}"
+    return ", ".join([action, *(text for key, text in _DETAILS.items() if attack.get(key))])
 
 
 def _when(trigger: Mapping[str, Any]) -> str:

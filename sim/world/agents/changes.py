@@ -133,7 +133,7 @@ class CopiesLost:
 
 @dataclass(frozen=True, slots=True)
 class Attack:
-    """Start or stop the attack at index `place` of `AgentParameters.assaults`.
+    """Start or stop the attack at index `place` of `AgentParameters.attacks`.
 
     A flood starts or stops with the next time step, and other attacks immediately.
     """

@@ -45,7 +45,7 @@ class CommitState(NamedTuple):
     """By the slot of a shared request, its id plus one if it has been committed."""
     constants: Any
     draw: Any
-    people: Any
+    population: Any
     think_table: I64
     thinkers: Pending
     first_flooded: I32

@@ -14,7 +14,7 @@ import numpy as np
 
 from sim.protocol.units import SECOND_NS
 from sim.world.agents.dht_nodes import Askers, DhtNodes
-from sim.world.agents.kernels.dht import list_requests, send_questions
+from sim.world.agents.kernels.dht import list_requests, send_queries
 from sim.world.agents.state import ROUTING, AgentModelState, bytes_of
 from sim.world.kernels.compiler import is_interpreted, patient
 from sim.world.kernels.precompile import KernelCall
@@ -107,18 +107,18 @@ class DhtDirectory(DhtNodes):
         results = np.zeros(0, LOOKUP)
         yield list_requests, state, self.bundle, self.askers, 0, requests
         yield routing_kernel(self.bundle), self.bundle, requests, results
-        yield send_questions, state, self.bundle, results
+        yield send_queries, state, self.bundle, results
 
     def look_up(self, state: AgentModelState) -> None:
         """Find the host for each query raised in this interval, and send the query there."""
-        send_questions(state, self.bundle, self._router.route(state, self.bundle, self.askers))
+        send_queries(state, self.bundle, self._router.route(state, self.bundle, self.askers))
 
     def look(self, state: AgentModelState, boundary_ns: int) -> None:
         """Update which nodes are up, at a step boundary."""
         if not self.agents:
             self.look_at_hosts(state.down, boundary_ns)
             return
-        session = state.people["session"]
+        session = state.population["session"]
         if self.anyone or boundary_ns > self._near_until_ns:
             members = np.arange(len(session))
             self._near_until_ns = boundary_ns + _NEAR_NS

@@ -13,9 +13,9 @@ from sim.world.agents.parameters import (
     DHT_AGENTS,
     DHT_ROUTERS,
     AgentParameters,
-    Chosen,
     Dht,
-    Malice,
+    DhtAttack,
+    RowSelection,
 )
 from sim.world.agents.population import Neighbours, Population, past_sessions
 from sim.world.chance import I64, U64, Chance, mix_array
@@ -42,17 +42,17 @@ class DhtNodes:
         self,
         parameters: AgentParameters,
         network: NetworkTables,
-        people: Population,
+        population: Population,
         keys: dict[str, int],
         chance: Chance,
     ) -> None:
         dht = parameters.dht
         assert dht is not None
         self.agents = dht.nodes == DHT_AGENTS
-        members = _members(parameters, dht, people)
+        members = _members(parameters, dht, population)
         site = np.asarray(parameters.node_region)
-        region = people.region if self.agents else site[members.host]
-        self._assaults = Assaults(parameters, dht, members, region, people, chance)
+        region = population.region if self.agents else site[members.host]
+        self._byzantine = ByzantineNodes(parameters, dht, members, region, population, chance)
         self.bundle: Bundle = nodes.build(
             dht.routing,
             members,
@@ -60,11 +60,11 @@ class DhtNodes:
             network,
             chance,
             host_zone=dht.zones or None,
-            ids=self._assaults.ids,
+            ids=self._byzantine.ids,
         )
         self._host = members.host
         if self.agents and parameters.sessions is not None:
-            online = people.session & 1
+            online = population.session & 1
             since_ns, before_ns = past_sessions(parameters.sessions, keys, online)
             order = self.bundle.member_of
             self.bundle = with_states(self.bundle, online[order], since_ns[order], before_ns[order])
@@ -86,7 +86,7 @@ class DhtNodes:
 
     def attack(self, on: Collection[int]) -> None:
         """Make the nodes of the attacks in `on` misbehave, and all other nodes behave honestly."""
-        self.bundle = self._assaults.applied(self.bundle, on)
+        self.bundle = self._byzantine.applied(self.bundle, on)
 
     def look_at_hosts(self, down: NDArray[np.uint8], boundary_ns: int) -> None:
         """Mark gateway or router nodes as up or down according to the validators that host them."""
@@ -94,7 +94,7 @@ class DhtNodes:
         self.look_at(up, np.arange(len(up)), boundary_ns)
 
 
-class Assaults:
+class ByzantineNodes:
     """The Byzantine nodes and the victims of each attack on the DHT.
 
     `ids` holds each member's id if an attack has chosen ids for its nodes, and is None otherwise.
@@ -106,13 +106,11 @@ class Assaults:
         dht: Dht,
         members: nodes.Members,
         region: NDArray[Any],
-        people: Population,
+        population: Population,
         chance: Chance,
     ) -> None:
         self._found = {
-            place: assault
-            for place, assault in enumerate(p.assaults)
-            if isinstance(assault, Malice)
+            place: attack for place, attack in enumerate(p.attacks) if isinstance(attack, DhtAttack)
         }
         self._agents = members.agents
         self._shift = np.uint64(64 - dht.routing.id_bits)
@@ -122,26 +120,26 @@ class Assaults:
             return
         ids = nodes.own_ids(dht.routing, members, chance)
         self._owned = {
-            place: self._chosen(assault.who, ids, (region, members.host), chance, place)
-            for place, assault in self._found.items()
+            place: self._selected(attack.who, ids, (region, members.host), chance, place)
+            for place, attack in self._found.items()
         }
         self._victims = {
-            place: assault.victims.rows(
-                people.region,
-                people.home,
+            place: attack.victims.rows(
+                population.region,
+                population.home,
                 chance.key(f"agents/assault/{place}/victims"),
             )
-            for place, assault in self._found.items()
-            if assault.victims is not None
+            for place, attack in self._found.items()
+            if attack.victims is not None
         }
-        for place, assault in self._found.items():
-            if assault.adjacent:
+        for place, attack in self._found.items():
+            if attack.adjacent:
                 self.ids = ids = self._moved(ids, place)
         self._aims = {place: self._keys(who, ids) for place, who in self._victims.items()}
 
-    def _chosen(
+    def _selected(
         self,
-        who: Chosen,
+        who: RowSelection,
         ids: U64,
         where: tuple[NDArray[Any], NDArray[Any]],
         chance: Chance,
@@ -186,32 +184,32 @@ class Assaults:
 
     def applied(self, bundle: Bundle, on: Collection[int]) -> Bundle:
         """Return the DHT's arrays with the attacks in `on` active; untargeted ones prevail."""
-        malice = np.zeros(len(bundle.node), dtype=np.uint8)
+        behaviour = np.zeros(len(bundle.node), dtype=np.uint8)
         planted = np.zeros(len(bundle.node), dtype=np.bool_)
         aims = [np.zeros(0, dtype=np.uint64)]
         planted_ppm = 0
         for place in sorted(place for place in self._found if place in on):
-            assault = self._found[place]
+            attack = self._found[place]
             own = bundle.node_of[self._owned[place]]
-            code = assault.malice
+            code = attack.behaviour
             if place in self._aims:
                 code |= AIMED
                 aims.append(self._aims[place])
-            before = malice[own]
+            before = behaviour[own]
             weaker = (before == HONEST) | ((before >= AIMED) & (code < AIMED))
-            malice[own[weaker]] = code
-            if assault.planted_ppm:
+            behaviour[own[weaker]] = code
+            if attack.planted_ppm:
                 planted[own] = True
-                planted_ppm = max(planted_ppm, assault.planted_ppm)
-        return nodes.with_malice(
-            bundle, malice, aims=np.concatenate(aims), planted=planted, planted_ppm=planted_ppm
+                planted_ppm = max(planted_ppm, attack.planted_ppm)
+        return nodes.with_behaviours(
+            bundle, behaviour, aims=np.concatenate(aims), planted=planted, planted_ppm=planted_ppm
         )
 
 
-def _members(p: AgentParameters, dht: Dht, people: Population) -> nodes.Members:
+def _members(p: AgentParameters, dht: Dht, population: Population) -> nodes.Members:
     if dht.nodes == DHT_AGENTS:
         delays = np.array([access.delay_ns for access in p.access], dtype=np.int64)
-        return nodes.agents(people.home, delays[people.access])
+        return nodes.agents(population.home, delays[population.access])
     if dht.nodes == DHT_ROUTERS:
         return nodes.routers(p.gateways, p.node_region, dht.per_region)
     return nodes.gateways(p.gateways)

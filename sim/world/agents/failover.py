@@ -95,7 +95,7 @@ class FailoverTimers:
             self._moved_ns = int(registry.moved_ns[0])
             self._away = np.flatnonzero(state.contacts["home"] != homes)
         agents = self._away[self._is_ready(boundary_ns)[homes[self._away]]]
-        return np.asarray(agents[state.people["session"][agents] & 1 == 1])
+        return np.asarray(agents[state.population["session"][agents] & 1 == 1])
 
     def _replace_agents(self, state: AgentModelState, agents: I64, boundary_ns: int) -> None:
         """Keep the searches of those who are among `agents`, end the others, and start new ones."""

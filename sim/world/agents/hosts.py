@@ -84,7 +84,7 @@ class Hosts:
 
     def _records(self, state: AgentModelState, now_ns: int) -> I64:
         """Return the number of registered agents in each shard."""
-        agents = np.flatnonzero(state.people["lease_until_ns"] > now_ns)
+        agents = np.flatnonzero(state.population["lease_until_ns"] > now_ns)
         bits = mix_array(int(state.draw["shard"][0]), agents)
         shards = len(self._current)
         shard = ((bits >> np.uint64(32)) * np.uint64(shards)) >> np.uint64(32)

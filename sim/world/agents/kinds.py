@@ -24,7 +24,7 @@ KINDS = ("message", "lookup_id", "lookup_capability", "transaction", "registrati
 RE_HOME = len(KINDS)
 """The query by which a gateway becomes an agent's new home. It is not one of `KINDS`, because no
 agent sends it."""
-QUESTIONS = (*KINDS, "re_home")
+QUERY_KINDS = (*KINDS, "re_home")
 """The kinds of directory query, by code. Transactions raise no query."""
 WRITING = (REGISTRATION, RENEWAL, RE_HOME)
 

@@ -44,15 +44,15 @@ from sim.world.agents.kernels.attempts import (
 )
 from sim.world.agents.kernels.faults import crash, end_searches, forget, register_elsewhere
 from sim.world.agents.kernels.lanes import book_running
+from sim.world.agents.kernels.offline_store import bring_near, expire
 from sim.world.agents.kernels.payload import CLOSED, COLUMNS, COUNT, GATEWAY, HEAD
 from sim.world.agents.kernels.replicas import forget_missed, lose_shards, publish_pass, send_missed
 from sim.world.agents.kernels.requests import list_unsure, mark
-from sim.world.agents.kernels.shelf import bring_near, expire
 from sim.world.agents.kernels.stages import answer_queries, carry, carry_on, deliver, submit
 from sim.world.agents.kernels.sums import count_connected
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, NEVER, PPB, TRANSACTION
 from sim.world.agents.outages import Outages
-from sim.world.agents.parameters import AgentParameters, Malice
+from sim.world.agents.parameters import AgentParameters, DhtAttack
 from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import UNSURE, affine, draw_population
 from sim.world.agents.room import fitted, slice_adds, with_shared, with_step
@@ -112,14 +112,14 @@ class AgentModel:
         self.parameters = parameters
         self._network = network
         self._keys = keys = draws.keys_of(chance)
-        people = draw_population(parameters, network, keys)
+        population = draw_population(parameters, network, keys)
         # Build in parallel, since both tasks mostly wait for page faults. The copied context says
         # whether kernels are interpreted.
         with ThreadPoolExecutor(1, "building") as thread:
             world = thread.submit(
-                copy_context().run, build_state, parameters, network, people, keys
+                copy_context().run, build_state, parameters, network, population, keys
             )
-            self._workload = WorkloadDraws(parameters, people, keys, chance)
+            self._workload = WorkloadDraws(parameters, population, keys, chance)
         self._world = world.result()
         self._payload = PayloadBook(
             parameters.dissemination, len(parameters.node_region), len(network.regions)
@@ -151,7 +151,7 @@ class AgentModel:
         if parameters.dht is not None:
             from sim.world.agents.dht_directory import DhtDirectory
 
-            self._dht = DhtDirectory(parameters, network, people, keys, chance)
+            self._dht = DhtDirectory(parameters, network, population, keys, chance)
         self._start_loops()
         self._ahead_ns = 0
         """The time up to which the second thread simulates. `_ahead` returns its results step by
@@ -180,7 +180,7 @@ class AgentModel:
         for kernel in (*self._later_stages(), crash, *[book_running] * p.metered):
             yield kernel, state, 0, 0
         yield slice_adds, state, 0, 0, 0
-        yield mark, state.people, state.contacts, state.registry.records, 0, 0
+        yield mark, state.population, state.contacts, state.registry.records, 0, 0
         yield list_unsure, state.contacts, words
         yield bring_near, state, 0
         yield count_connected, state
@@ -387,9 +387,9 @@ class AgentModel:
             self._timers.register(self._world, boundary_ns)
 
     def _expire(self, now_ns: int) -> None:
-        shelf = self._world.shelf
-        old = in_use(shelf)
-        old &= shelf.row["stored_ns"][: len(old)] < now_ns - self.parameters.store.ttl_ns
+        offline_store = self._world.offline_store
+        old = in_use(offline_store)
+        old &= offline_store.row["stored_ns"][: len(old)] < now_ns - self.parameters.store.ttl_ns
         expired = np.flatnonzero(old)
         for first in range(0, len(expired), _EXPIRED_AT_ONCE):
             places = expired[first : first + _EXPIRED_AT_ONCE]
@@ -412,12 +412,12 @@ class AgentModel:
         jitter_ns = int(links.spread_ns.max()) * int(links.shape.max()) >> FIXED_POINT_BITS
         copied_ns = t0 - self.parameters.directory.replication_lag_ns
         copied_ns -= int(links.median_ns.max()) + jitter_ns
-        unsure = mark(state.people, state.contacts, state.registry.records, copied_ns, end_ns)
+        unsure = mark(state.population, state.contacts, state.registry.records, copied_ns, end_ns)
         near = np.empty(unsure, dtype=np.int64)
         list_unsure(state.contacts, near)
         sessions = empty_pending(2, len(near))
         sessions.due["slot"][LATER] = near
-        sessions.due["time_ns"][LATER] = state.people["session"][near] >> 1
+        sessions.due["time_ns"][LATER] = state.population["session"][near] >> 1
         sessions.size[LATER] = len(near)
         state.horizon_ns[0] = end_ns
         state.marked_ns[0] = t0
@@ -461,7 +461,7 @@ class AgentModel:
                 due["slot"] = agents
                 due["time_ns"] = [draws.think_ns(table, key, a, 0) for a in agents.tolist()]
                 state.thinkers.size[0] = loops
-                state.people["sequence"][agents] = 1
+                state.population["sequence"][agents] = 1
 
     # -- faults -------------------------------------------------------------------------------
 
@@ -572,13 +572,13 @@ class AgentModel:
 
     def _disconnect(self, change: Disconnect) -> None:
         now_ns = self._now_ns
-        people = self._world.people
+        population = self._world.population
         if change.back_ns <= now_ns:
             raise ValueError(f"return at {change.back_ns} ns is not after {now_ns} ns")
         index = np.arange(self.parameters.agents, dtype=np.int64)
         key = self._keys["disconnect"]
         draw = (mix_array(key, index, now_ns) >> np.uint64(32)) * np.uint64(PPM) >> np.uint64(32)
-        struck = (people["session"] & 1 == 1) & (draw.astype(np.int64) < change.share_ppm)
+        struck = (population["session"] & 1 == 1) & (draw.astype(np.int64) < change.share_ppm)
         if change.region is not None:
             struck &= self._world.contacts["region"] == change.region
         if change.homes is not None:
@@ -591,11 +591,11 @@ class AgentModel:
             gone = np.flatnonzero(struck)
             self._make_room(len(gone), 0)
             forget(self._world, gone, back[gone] + GRID_NS, change.register_bytes)
-            people = self._world.people
+            population = self._world.population
         online = self._world.online
         region = self._world.contacts["region"]
         online -= np.bincount(region[struck], minlength=len(online))
-        people["session"][struck] = back[struck] << 1
+        population["session"][struck] = back[struck] << 1
         self._world.contacts["marks"][struck] |= UNSURE
         self._horizon_ns = now_ns
         if self._dht is not None:
@@ -608,7 +608,7 @@ class AgentModel:
             self._attacks[place] = None
         self._ahead.forget()
         self._workload.attack(place, on)
-        if self._dht is not None and isinstance(self.parameters.assaults[place], Malice):
+        if self._dht is not None and isinstance(self.parameters.attacks[place], DhtAttack):
             self._dht.attack(self._attacks)
         self._world.registry.lies[:] = self.parameters.lies(self._attacks)
         self._copies.withhold(self.parameters.withholding(self._attacks))
@@ -781,11 +781,11 @@ class AgentModel:
         The count is exact, because each offline agent's return time has already been drawn.
         """
         self._join()
-        shelf = self._world.shelf
+        offline_store = self._world.offline_store
         ttl_ns = self.parameters.store.ttl_ns
-        used = in_use(shelf)
-        rows = shelf.row[: len(used)]
-        back_ns = self._world.people["session"][rows["target"][used]] >> 1
+        used = in_use(offline_store)
+        rows = offline_store.row[: len(used)]
+        back_ns = self._world.population["session"][rows["target"][used]] >> 1
         return int(np.count_nonzero(back_ns - rows["stored_ns"][used] > ttl_ns)) if ttl_ns else 0
 
     def lost_writes(self) -> dict[int, int]:

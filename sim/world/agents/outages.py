@@ -218,7 +218,7 @@ class Outages:
         retried = failures.silent & falls_back
         key = (failing.tobytes(), retried.tobytes(), int(state.registry.moved_ns[0]))
         if key not in self._found:
-            agents = np.empty(len(state.people), dtype=np.int64)
+            agents = np.empty(len(state.population), dtype=np.int64)
             self._found[key] = agents[: list_failed(*_columns(state), failing, retried, agents)]
         return self._found[key]
 
@@ -246,7 +246,7 @@ def _is_failed(
 def _columns(state: AgentModelState) -> tuple[NDArray[Any], ...]:
     """Return the columns of all agents that `list_failed` reads."""
     contacts = np.asarray(state.contacts)
-    session = np.asarray(state.people)["session"]
+    session = np.asarray(state.population)["session"]
     return contacts["home"], contacts["secondary"], contacts["marks"], session
 
 

@@ -148,7 +148,7 @@ class Dissemination:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Chosen:
+class RowSelection:
     """A selection of agents or DHT nodes, given by one of the first five fields.
 
     Random selections use a keyed hash, so a larger share contains every smaller one. `hosts` are
@@ -183,27 +183,27 @@ class Chosen:
 class Flood:
     """An attack in which Byzantine agents send additional traffic at their own rate."""
 
-    who: Chosen
+    who: RowSelection
     kind: int
     rate_nhz: int
     """The rate per online attacker, in messages per 10**9 seconds."""
     size_bytes: int
-    to: Chosen | None = None
+    to: RowSelection | None = None
     """The agents that are addressed or looked up; None means any agent."""
     shard: int | None = None
     """If set, only those selected agents attack whose record is in this shard."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Malice:
+class DhtAttack:
     """An attack in which Byzantine DHT nodes drop or poison lookups.
 
-    `malice` is one of the codes in `sim.world.routing.parameters`.
+    `behaviour` is one of the codes in `sim.world.routing.parameters`.
     """
 
-    who: Chosen
-    malice: int
-    victims: Chosen | None = None
+    who: RowSelection
+    behaviour: int
+    victims: RowSelection | None = None
     """If set, the attackers misbehave only for the keys of these agents."""
     adjacent: bool = False
     """Whether the attackers hold the ids next to the victims' keys from the start of the run."""
@@ -232,7 +232,7 @@ class Withholding:
     nodes: tuple[int, ...]
 
 
-Assault: TypeAlias = Flood | Malice | Lies | Withholding
+AttackParameters: TypeAlias = Flood | DhtAttack | Lies | Withholding
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -294,7 +294,7 @@ class AgentParameters:
     """The highest rate that any lane of the agents can reach."""
     metered: bool = False
     """Whether link usage is recorded per time step, so that traffic classes can lend bandwidth."""
-    assaults: tuple[Assault, ...] = ()
+    attacks: tuple[AttackParameters, ...] = ()
     """The attacks of the scenario. `changes.Attack` starts and stops each of them."""
     longitudes_udeg: tuple[int, ...] = ()
     """The longitude of each region in microdegrees, for arrival rates that follow local time."""
@@ -351,7 +351,7 @@ class AgentParameters:
     @property
     def has_floods(self) -> bool:
         """Whether an attack sends requests of its own."""
-        return any(isinstance(assault, Flood) for assault in self.assaults)
+        return any(isinstance(attack, Flood) for attack in self.attacks)
 
     @property
     def onward(self) -> RelayParameters:
@@ -365,15 +365,15 @@ class AgentParameters:
         The value is 0 for an honest node. If several attacks control a node, the first one decides.
         """
         lies = [0] * len(self.node_region)
-        for place, assault in enumerate(self.assaults):
-            if place in on and isinstance(assault, Lies):
-                for node in assault.nodes:
-                    lies[node] = lies[node] or assault.lie
+        for place, attack in enumerate(self.attacks):
+            if place in on and isinstance(attack, Lies):
+                for node in attack.nodes:
+                    lies[node] = lies[node] or attack.lie
         return lies
 
     def withholding(self, on: Collection[int]) -> tuple[int, ...]:
         """Return the nodes that withhold batches while the attacks in `on` are active."""
-        active = (assault for place, assault in enumerate(self.assaults) if place in on)
+        active = (attack for place, attack in enumerate(self.attacks) if place in on)
         return tuple(node for one in active if isinstance(one, Withholding) for node in one.nodes)
 
     def __post_init__(self) -> None:

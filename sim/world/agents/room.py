@@ -16,7 +16,7 @@ class Needs(NamedTuple):
     """The number of rows that each table must have."""
 
     messages: int
-    shelf: int
+    offline_store: int
     queries: int
     batches: int
     events: int
@@ -41,7 +41,7 @@ def needs(model: Any, fresh: int, idle: int, released: int) -> Needs:
     batches = model.batches.marks[USED] + flight
     return Needs(
         messages,
-        model.shelf.marks[USED] + flight + released,
+        model.offline_store.marks[USED] + flight + released,
         queries,
         batches,
         max(queries, batches, flight + released, model.thinkers.size[0]) + WORD,
@@ -58,11 +58,11 @@ def slice_adds(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int
     for event in sessions.due[SOON, : sessions.size[SOON]]:
         if event.time_ns <= t1:
             fresh += 1
-            released += int(model.people[event.slot].stored)
+            released += int(model.population[event.slot].stored)
     need = needs(model, fresh, idle, released)
     fits = (
         need.messages < len(model.messages.row)
-        and need.shelf < len(model.shelf.row)
+        and need.offline_store < len(model.offline_store.row)
         and need.queries < len(model.queries.row)
         and need.batches < len(model.batches.row)
         and need.events <= min(model.pending.due.shape[1], len(model.keys))
@@ -74,7 +74,7 @@ def slice_adds(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int
 def fitted(state: AgentModelState, fresh: int, idle: int, released: int) -> AgentModelState:
     """Return the state with its tables grown to the sizes that `needs` gives."""
     need = Needs._make(map(int, needs(state, fresh, idle, released)))
-    for name in ("messages", "shelf", "queries", "batches"):
+    for name in ("messages", "offline_store", "queries", "batches"):
         table = getattr(state, name)
         if (longer := grown(table, getattr(need, name))) is not table:
             state = state._replace(**{name: longer})  # type: ignore[arg-type]

@@ -33,7 +33,7 @@ LOOKUP_SUMS = (
 LOOKUPS = ("second", "kind", *REGIONS, "outcome", *LOOKUP_SUMS)
 """Directory queries, by the second in which they were made.
 
-`kind` indexes `kinds.QUESTIONS`. The regions are those of the asking gateway and of the host that
+`kind` indexes `kinds.QUERY_KINDS`. The regions are those of the asking gateway and of the host that
 was found. If no host was found, both are the gateway's region.
 """
 LOOKUP_OUTCOMES = ("found", "not_found", "timed_out", "poisoned")

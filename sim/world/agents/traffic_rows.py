@@ -188,11 +188,11 @@ def _as_lookups(asked: I64, query_bytes: int) -> I64:
 
     Each query counts as one hop, round, RPC and message, unless the gateway answers it itself.
     """
-    second, kind, source, target, questions, own = asked
-    sent = questions - own
+    second, kind, source, target, queries, own = asked
+    sent = queries - own
     none = np.zeros_like(own)
     sums = dict.fromkeys(("depth", "rounds", "rpcs", "messages"), sent) | {
-        "lookups": questions,
+        "lookups": queries,
         "bytes": sent * query_bytes,
         "crossings": sent * (source != target),
         "timeouts": none,

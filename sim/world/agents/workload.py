@@ -135,9 +135,9 @@ class WorkloadDraws:
         self._redraft()
         self._attacks: dict[int, Senders] = {}
         self._floods = {
-            place: _senders(parameters, population, keys["shard"], chance, place, assault)
-            for place, assault in enumerate(parameters.assaults)
-            if isinstance(assault, Flood)
+            place: _senders(parameters, population, keys["shard"], chance, place, attack)
+            for place, attack in enumerate(parameters.attacks)
+            if isinstance(attack, Flood)
         }
 
     def kernel_calls(self) -> Iterator[KernelCall]:
@@ -391,18 +391,25 @@ def _peak_nhz(traffic: Traffic) -> float:
 
 
 def _senders(
-    p: AgentParameters, people: Population, shard_key: int, chance: Chance, place: int, flood: Flood
+    p: AgentParameters,
+    population: Population,
+    shard_key: int,
+    chance: Chance,
+    place: int,
+    flood: Flood,
 ) -> Senders:
     """Select the attackers and the targets of the flood at index `place` of the attacks."""
     key = chance.key(f"agents/assault/{place}")
-    owned = flood.who.rows(people.region, people.home, key)
+    owned = flood.who.rows(population.region, population.home, key)
     if flood.shard is not None:
         bits = mix_array(shard_key, owned) >> np.uint64(32)
         shard = (bits * np.uint64(len(p.shards))) >> np.uint64(32)
         owned = owned[shard.astype(np.int64) == flood.shard]
     to = np.zeros(0, dtype=np.int64)
     if flood.to is not None:
-        to = flood.to.rows(people.region, people.home, chance.key(f"agents/assault/{place}/to"))
+        to = flood.to.rows(
+            population.region, population.home, chance.key(f"agents/assault/{place}/to")
+        )
     return Senders(flood, np.uint64(key), owned, to)
 
 

@@ -269,15 +269,15 @@ class AgentRegistry:
     @classmethod
     def from_population(
         cls,
-        people: Population,
+        population: Population,
         parameters: RegistryParameters | None = None,
         *,
         network: NetworkTables | None = None,
         chance: Chance | None = None,
     ) -> Self:
         """Return a registry of the agents of a population that start registered."""
-        leased = people.lease_until_ns > 0
-        columns = {name: getattr(people, name)[leased] for name in AgentRecord._fields[:-1]}
+        leased = population.lease_until_ns > 0
+        columns = {name: getattr(population, name)[leased] for name in AgentRecord._fields[:-1]}
         frame = pl.DataFrame(columns).with_columns(version=1)
         return cls.from_frame(frame, parameters, network=network, chance=chance)
 

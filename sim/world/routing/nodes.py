@@ -88,6 +88,7 @@ NODE_ROW = line_dtype(
 """One node.
 
 - `up`, `since_ns`: its state, and when that began. The previous state began at `before_ns`.
+- `malice`: the code of its behaviour, which `with_behaviours` sets.
 - `site`: its row in the network's tables.
 - `access_ns`: the delay added to every message to or from it.
 - `phase_ns`: it refreshes its table this long before each multiple of the refresh interval.
@@ -357,7 +358,7 @@ def build(
 def for_another_thread(bundle: Bundle) -> Bundle:
     """Return a bundle that shares all tables with the given one, but has its own scratch memory.
 
-    Its `tally` starts at zero. It must be made again after `with_malice`.
+    Its `tally` starts at zero. It must be made again after `with_behaviours`.
     """
     return bundle._replace(**_scratch(len(bundle.node), int(bundle.constants["k"][0])))
 
@@ -389,15 +390,15 @@ def _unshared(dtype: Any, count: int) -> NDArray[Any]:
     return records(array) if array.dtype.names else array
 
 
-def with_malice(
+def with_behaviours(
     bundle: Bundle,
-    malice: NDArray[Any],
+    behaviour: NDArray[Any],
     *,
     aims: U64 | None = None,
     planted: NDArray[Any] | None = None,
     planted_ppm: int = 0,
 ) -> Bundle:
-    """Return a bundle in which each node behaves as `malice[node]` says.
+    """Return a bundle in which each node behaves as `behaviour[node]` says.
 
     The values are HONEST, DROP or POISON, plus AIMED for a node that misbehaves only for the keys
     in `aims`. `planted` marks the nodes that may replace contacts in other nodes' tables. They
@@ -405,7 +406,7 @@ def with_malice(
 
     The result shares its arrays with the given bundle, which must not be used afterwards.
     """
-    bundle.node["malice"] = malice
+    bundle.node["malice"] = behaviour
     bad = np.flatnonzero(bundle.node["malice"] != HONEST).astype(np.int32)
     bundle.constants["malicious"] = int(len(bad) > 0)
     bundle.constants["planted_ppm"] = planted_ppm
@@ -415,6 +416,10 @@ def with_malice(
         planted=np.flatnonzero(where[bundle.at]).astype(np.int32),
         aims=np.unique(np.zeros(0, dtype=np.uint64) if aims is None else aims),
     )
+
+
+with_malice = with_behaviours
+"""The name that earlier releases offered."""
 
 
 def cut_off(bundle: Bundle, sources: Any, targets: Any, *, blocked: bool) -> None:

@@ -13,11 +13,11 @@ FOUND, NOT_FOUND, TIMED_OUT, POISONED = range(4)
 OUTCOMES = ("found", "not_found", "timed_out", "poisoned")
 
 HONEST, DROP, POISON = range(3)
-MALICE = ("honest", "drop", "poison")
+BEHAVIOURS = ("honest", "drop", "poison")
 """How a node treats queries: it answers, stays silent, or names the colluders nearest to the
 key."""
 AIMED = 4
-"""A flag added to a node's malice: it misbehaves only for the targeted keys."""
+"""A flag added to a node's behaviour: it misbehaves only for the targeted keys."""
 
 WORLD, REGION, ZONE = range(3)
 """Kinds of rings, outermost first."""

@@ -170,12 +170,15 @@ class Paths:
         """Return whether a node is alive."""
         return bool(self.bundle.node["up"][node])
 
-    def malice(self, node: int) -> int:
+    def behaviour(self, node: int) -> int:
         """Return how a node misbehaves in the running lookup."""
-        malice = int(self.bundle.node["malice"][node])
-        if malice < AIMED:
-            return malice
-        return malice - AIMED if self.aimed else HONEST
+        behaviour = int(self.bundle.node["malice"][node])
+        if behaviour < AIMED:
+            return behaviour
+        return behaviour - AIMED if self.aimed else HONEST
+
+    malice = behaviour
+    """The name that earlier releases offered."""
 
     def reaches(self, a: int, b: int) -> bool:
         """Return whether the hosts of nodes a and b can reach each other in both directions."""
@@ -184,7 +187,7 @@ class Paths:
 
     def answers(self, asker: int, node: int) -> bool:
         """Return whether `node` responds to `asker`, truthfully or not."""
-        return self.up(node) and self.malice(node) != DROP and self.reaches(asker, node)
+        return self.up(node) and self.behaviour(node) != DROP and self.reaches(asker, node)
 
     def was_up(self, node: int, t_ns: int) -> bool:
         """Return whether a node was alive at `t_ns`.
@@ -345,7 +348,7 @@ class _Run:
     def distance(self, node: int) -> int:
         return self.p.ids[node] ^ self.key
 
-    def count_question(self, a: int, b: int) -> None:
+    def count_query(self, a: int, b: int) -> None:
         self.out.rpcs += 1
         self.out.messages += 1
         self.out.bytes += int(self.p.c.rpc_bytes)
@@ -389,7 +392,7 @@ class _Run:
             p.path_of[node] = self.path
             self.first = node if self.first < 0 else self.first
             self.at = node
-            if p.malice(node) == POISON:
+            if p.behaviour(node) == POISON:
                 liars = p.colluders(self.key, 1)
                 if liars and liars[0] != node and p.reaches(node, liars[0]):
                     self.move(node, liars[0])
@@ -409,7 +412,7 @@ class _Run:
                 self.move(x, node)
                 self.check_deadline()
                 return node
-            self.count_question(x, node)
+            self.count_query(x, node)
             out.timeouts += 1
             out.delay_ns += int(self.p.c.rpc_timeout_ns)
             self.check_deadline()
@@ -417,7 +420,7 @@ class _Run:
 
     def move(self, a: int, b: int) -> None:
         self.out.delay_ns += self.p.message_ns(a, b, self.ident, self.number + self.out.rpcs)
-        self.count_question(a, b)
+        self.count_query(a, b)
         self.out.depth += 1
 
     def check_deadline(self) -> None:
@@ -430,7 +433,7 @@ class _Run:
         at = self.at
         if at not in (self.first, self.source):
             p.path_of.pop(at, None)
-        if at != self.source and p.malice(at) != HONEST:
+        if at != self.source and p.behaviour(at) != HONEST:
             return POISONED
         return NOT_FOUND if p.closer(p.ring_of(at, self.out.ring), at, self.key) else FOUND
 
@@ -515,7 +518,7 @@ class _Run:
         p.path_of[node] = self.path
         order = out.rpcs
         number = self.number + 2 * out.rpcs
-        self.count_question(self.source, node)
+        self.count_query(self.source, node)
         out.rounds = max(out.rounds, wave)
         if not p.answers(self.source, node):
             return _Flight(now_ns + int(p.c.rpc_timeout_ns), order, entry, wave, False)
@@ -526,7 +529,7 @@ class _Run:
     def learn(self, entry: _Heard) -> None:
         p = self.p
         out = self.out
-        if p.malice(entry.node) == POISON:
+        if p.behaviour(entry.node) == POISON:
             named = p.colluders(self.key, int(p.c.k))
         else:
             named = self.nearest(entry.node)
@@ -546,7 +549,7 @@ class _Run:
         own = self.distance(self.source)
         nearer = [h for h in self.shortlist if not counts or self.distance(h.node) < own]
         answered = [h for h in nearer if h.status == "answered"]
-        honest = [h for h in answered if p.malice(h.node) == HONEST]
+        honest = [h for h in answered if p.behaviour(h.node) == HONEST]
         best = honest[0] if honest else _Heard(self.source, 0)
         out.owner = best.node
         out.depth = best.depth

@@ -115,10 +115,10 @@ def test_figures_know_how_many_workers_a_relay_has(tmp_path: Path) -> None:
 def test_what_would_be_ignored_is_refused(
     sections: dict[str, Any], words: str, tmp_path: Path
 ) -> None:
-    people = {**PEOPLE, "next_hop": sections.pop("hop", ENTRY)}
+    population = {**PEOPLE, "next_hop": sections.pop("hop", ENTRY)}
     for name in ("gateways", "workload"):
         if name in sections:
-            people[name] = sections.pop(name)
+            population[name] = sections.pop(name)
     with pytest.raises(ScenarioErrors, match=r".*") as error:
-        scenario(tmp_path, **{**WORLD, "agents": people, **sections})
+        scenario(tmp_path, **{**WORLD, "agents": population, **sections})
     assert words in str(error.value)

@@ -91,8 +91,8 @@ def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedul
         seen = []
 
         def see(number, node, sent):
-            letters = sorted((to, snapshots.number(message)) for to, message in sent)
-            seen.append((number, node.chain, node.core.view, letters))
+            envelopes = sorted((to, snapshots.number(message)) for to, message in sent)
+            seen.append((number, node.chain, node.core.view, envelopes))
             if exchange:
                 exact, (key, snapshot) = (
                     hash(repr(node.core.heard.missing())),

@@ -17,7 +17,7 @@ from sim.search.worst.networks import full_network
 from sim.search.worst.slowdowns.bench import Bench, WaitRuns
 from sim.search.worst.slowdowns.networks import attacked_networks, small_copy
 from sim.search.worst.slowdowns.search import RuleSearch
-from sim.search.worst.slowdowns.words import deeds
+from sim.search.worst.slowdowns.words import rules_text
 from sim.search.worst.strategy import STAKES_PPM, Strategy
 from sim.search.worst.strategy import TestedAttack as Tried
 from sim.search.worst.trial import AttackOutcome
@@ -187,7 +187,7 @@ def test_rules_are_told_in_plain_words() -> None:
     third = PeersByWeight(weight_ppm=300_000, distinct=True)
     late = MessageRule(action="delay", message="batch", amount_ns=10**9, target=third)
     deaf = MessageRule(action="drop", message="vote", source=third, phase="stall")
-    assert deeds((late, replace(deaf, source=PeersByWeight(weight_ppm=10**6)))) == (
+    assert rules_text((late, replace(deaf, source=PeersByWeight(weight_ppm=10**6)))) == (
         "send batches 1 s late to a different 30 % of the weight each, and ignore `vote` messages "
         "from all peers once the chain stalls"
     )

@@ -23,7 +23,13 @@ from sim.world.routing.parameters import (
     RECURSIVE,
     RoutingParameters,
 )
-from tests.world.agents.assaults import assaults, attacks, besieged, pick, siege
+from tests.world.agents.attacks import (
+    attack_changes,
+    attack_script,
+    pick,
+    random_attacks,
+    with_all_attacks,
+)
 
 MS = 1_000_000
 SECOND = 1_000 * MS
@@ -126,7 +132,7 @@ def random_parameters(draw: DrawFn) -> p.AgentParameters:
         directory=directory,
         shards=shards,
         dht=dht,
-        assaults=assaults(draw, nodes, regions, recorded=recorded, dht=dht is not None),
+        attacks=random_attacks(draw, nodes, regions, recorded=recorded, dht=dht is not None),
         batch=s.Batch(
             count=pick(draw, 1, 3, 50),
             size_bytes=pick(draw, 2_000, 60_000),
@@ -421,7 +427,7 @@ def storms() -> list[Case]:
         egress=s.Station(servers=1, service_ns=12 * MS),
         sessions=s.WeibullSessions(kind="weibull", on_scale_ns=900 * MS, off_scale_ns=200 * MS),
         retries=eager,
-        assaults=(p.Lies(nodes=(2,), lie=p.DENY),),
+        attacks=(p.Lies(nodes=(2,), lie=p.DENY),),
     )
     variants = (
         plain,
@@ -478,7 +484,7 @@ def fixed_cases() -> list[Case]:
     narrow = basic(egress=s.Station(servers=1, service_ns=25 * MS, queue=1))
     found = []
     lent = replace(slow, metered=True, uplink=p.Link(bits_per_s=400_000, queue=50))
-    attacked = [besieged(each) for each in directories(busy)]
+    attacked = [with_all_attacks(each) for each in directories(busy)]
     variants = (basic(), slow, busy, narrow, *directories(busy), lent, *attacked, relayed())
     quota = s.AgentQuota(rate_nhz=2 * 10**9, burst=4, token_size_bytes=2_048, transaction_factor=2)
     limited = replace(busy.admission, per_agent=replace(quota, spare=2))
@@ -491,7 +497,7 @@ def fixed_cases() -> list[Case]:
     for seed, parameters in enumerate(variants):
         asks = [(t, t // 130 % 5) for t in range(90, 1_900, 130)]
         away = [(1_300, changes.NodeDown(0)), (1_610, changes.NodeUp(0))]
-        struck = siege(parameters) if parameters.assaults else drill(parameters)
+        struck = attack_script(parameters) if parameters.attacks else drill(parameters)
         script = sorted([*struck, *away, *asks], key=lambda row: row[0])
         timed = tuple((t * MS, what) for t, what in script)
         found.append(Case(parameters, network(2, loss_ppb=10**7), seed, timed, 2_050 * MS))
@@ -568,7 +574,7 @@ def cases(draw: DrawFn) -> Case:
             homes=st.one_of(st.none(), st.just(parameters.gateways[:1])),
             register_bytes=st.sampled_from((0, 7_552)),
         ),
-        *attacks(parameters),
+        *attack_changes(parameters),
     )
     # Multiples of 50 ms strike grid and second boundaries, the others do not.
     time_ms = st.one_of(

@@ -94,7 +94,7 @@ def test_a_validator_that_sends_in_turn_serves_the_relays_first():
 
 @pytest.mark.parametrize("fault", [changes.NodeDown(2), changes.Attack(0, True)])
 def test_a_dead_or_withholding_relay_costs_one_timeout_and_one_copy(fault):
-    attack = {"assaults": (p.Withholding(nodes=(2,)),)}
+    attack = {"attacks": (p.Withholding(nodes=(2,)),)}
     relays = s.TransactionRelays(timeout_ns=7 * MS)
     before, _ = settled(world(relays))
     chosen = [i for i, times in enumerate(before) if min(FAR, key=times.__getitem__) == 2]
@@ -209,7 +209,7 @@ def test_relays_equal_the_reference_under_crashes_cuts_and_withholding(seed, cha
     ]
     relays = s.TransactionRelays(timeout_ns=30 * MS, attempts=2, avoid_for_ns=250 * MS)
     attacks = (p.Withholding(nodes=(2, 6)),)
-    parameters = world(relays, 4 * 10**9, gateways=(0, 1, 2, 8), assaults=attacks, metered=seed > 0)
+    parameters = world(relays, 4 * 10**9, gateways=(0, 1, 2, 8), attacks=attacks, metered=seed > 0)
     seen = Counter()
     lossy = network(3, spread_ms=4 * seed, loss_ppb=10**7)
     script = script_of(faults, len(REGIONS))

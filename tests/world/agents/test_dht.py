@@ -1,4 +1,4 @@
-"""Questions that find their host through a DHT: what stays inside a region, what time they take."""
+"""Queries that find their host through a DHT: what stays inside a region, what time they take."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from sim.world.agents import settings as s
 from sim.world.agents.model import AgentModel
 from sim.world.agents.tables import ROUTE_FOUND
 from sim.world.chance import Chance
-from sim.world.routing.nodes import with_malice
+from sim.world.routing.nodes import with_behaviours
 from sim.world.routing.parameters import (
     DROP,
     HIERARCHICAL,
@@ -157,7 +157,7 @@ def test_lookups_that_two_threads_share_end_as_on_one(
         source.apply(changes.LinkChange(sources=(0, 1), targets=(2, 3), blocked=True))
         source.advance(2 * SECOND)
         assert source._dht is not None
-        source._dht.bundle = with_malice(source._dht.bundle, DROP * (np.arange(300) % 7 == 0))
+        source._dht.bundle = with_behaviours(source._dht.bundle, DROP * (np.arange(300) % 7 == 0))
         source.advance(3 * SECOND)
         source = pickle.loads(pickle.dumps(source))
         source.advance(4 * SECOND)

@@ -14,7 +14,7 @@ from sim.world.agents import changes, kinds, tables
 from sim.world.agents import settings as s
 from sim.world.agents.model import AgentModel
 from sim.world.chance import Chance
-from tests.world.agents.assaults import pick
+from tests.world.agents.attacks import pick
 from tests.world.agents.cases import MS, SECOND, Case, basic, cases, failing_over, network
 from tests.world.agents.scripts import compare, rows, run_script
 

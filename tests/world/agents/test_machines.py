@@ -80,13 +80,13 @@ def test_a_dht_loads_the_links_of_gateways_that_are_its_nodes(nodes: int, style:
 
 def test_refused_spam_loads_the_link_of_the_spammers_gateway_alone() -> None:
     flood = p.Flood(
-        who=p.Chosen(numbers=(0,)), kind=kinds.MESSAGE, rate_nhz=100 * 10**9, size_bytes=1_000
+        who=p.RowSelection(numbers=(0,)), kind=kinds.MESSAGE, rate_nhz=100 * 10**9, size_bytes=1_000
     )
     found = drained(
         SECOND,
         (MS, changes.Attack(0, True)),
         traffic=only(kinds.MESSAGE, 0, 1),
-        assaults=(flood,),
+        attacks=(flood,),
         admission=s.Admission(rate_nhz=10 * 10**9, burst=1),
         retries=s.Retries(limit=0),
     )
@@ -103,9 +103,9 @@ def test_refused_spam_loads_the_link_of_the_spammers_gateway_alone() -> None:
 
 def test_a_checkpoint_keeps_the_counts_of_machines_and_of_attackers() -> None:
     flood = p.Flood(
-        who=p.Chosen(random=3), kind=kinds.TRANSACTION, rate_nhz=10**10, size_bytes=5_120
+        who=p.RowSelection(random=3), kind=kinds.TRANSACTION, rate_nhz=10**10, size_bytes=5_120
     )
-    model = AgentModel(basic(assaults=(flood,)), network(2), Chance(1, 0))
+    model = AgentModel(basic(attacks=(flood,)), network(2), Chance(1, 0))
     model.apply(changes.Attack(0, True))
     model.advance(750 * MS)
     found = []

@@ -25,8 +25,8 @@ def workload(agents: int, traffic: p.Traffic, **changed: Any) -> WorkloadDraws:
     third = agents // 3
     parameters = basic(placement=(agents - third, third), traffic=(traffic,), **changed)
     keys = draws.keys_of(CHANCE)
-    people = draw_population(parameters, network(2), keys)
-    return WorkloadDraws(parameters, people, keys, CHANCE)
+    population = draw_population(parameters, network(2), keys)
+    return WorkloadDraws(parameters, population, keys, CHANCE)
 
 
 def messages(arrivals: Any, **changed: Any) -> p.Traffic:
@@ -149,11 +149,11 @@ def test_registrations_come_from_those_who_are_not() -> None:
     )
     directory = replace(basic().directory, registered_ppm=900_000)
     source = workload(1_000, traffic, directory=directory)
-    people = draw_population(source._parameters, network(2), draws.keys_of(CHANCE))
+    population = draw_population(source._parameters, network(2), draws.keys_of(CHANCE))
     drawn = np.concatenate([c.source for c in cells(source, 100)])
     assert len(drawn) > 500
-    assert (people.lease_until_ns[drawn] == 0).all()
-    assert (people.lease_until_ns > 0).sum() == 900
+    assert (population.lease_until_ns[drawn] == 0).all()
+    assert (population.lease_until_ns > 0).sum() == 900
 
 
 @pytest.mark.parametrize(
@@ -193,8 +193,8 @@ def test_population_starts_in_equilibrium() -> None:
         off_scale_ns=20 * SECOND,
     )
     parameters = basic(placement=(30_000, 10_000), sessions=sessions)
-    people = draw_population(parameters, network(2), draws.keys_of(CHANCE))
-    online = (people.session & 1) == 1
+    population = draw_population(parameters, network(2), draws.keys_of(CHANCE))
+    online = (population.session & 1) == 1
     mean_on = draws.weibull_mean_ns(0.6, 60 * SECOND)
     mean_off = draws.weibull_mean_ns(0.5, 20 * SECOND)
     share = mean_on / (mean_on + mean_off)
@@ -202,18 +202,18 @@ def test_population_starts_in_equilibrium() -> None:
     table = np.array(session_tables(sessions).residual[1], dtype=np.int64)
     grid = (np.arange(1 << 12, dtype=np.uint64) << np.uint64(52)) | np.uint64(1 << 51)
     expected = np.median(interpolate_array(table, grid)) * 1e3
-    found = np.median((people.session >> 1)[online])
+    found = np.median((population.session >> 1)[online])
     assert found == pytest.approx(expected, rel=0.05)
 
 
 def test_identities_are_distinct_and_homes_spread_evenly() -> None:
     parameters = basic(placement=(9_001, 3_000), access=_classes())
-    people = draw_population(parameters, network(2), draws.keys_of(CHANCE))
-    assert len(np.unique(people.ident)) == 12_001
-    homes = np.bincount(people.home, minlength=5)
+    population = draw_population(parameters, network(2), draws.keys_of(CHANCE))
+    assert len(np.unique(population.ident)) == 12_001
+    homes = np.bincount(population.home, minlength=5)
     assert homes.tolist() == [4_501, 4_500, 1_500, 1_500, 0]
-    assert (people.home != people.secondary).all()
-    shares = np.bincount(people.access) / 12_001
+    assert (population.home != population.secondary).all()
+    shares = np.bincount(population.access) / 12_001
     assert near(shares[0], 0.25, math.sqrt(0.25 * 0.75 / 12_001))
 
 

@@ -27,7 +27,7 @@ SECOND_NS = 10**9
 @pytest.fixture(scope="module")
 def registry() -> AgentRegistry:
     parameters, network = bench_parameters(AGENTS), bench_network()
-    people = draw_population(parameters, network, keys_of(Chance(1, 0)))
+    population = draw_population(parameters, network, keys_of(Chance(1, 0)))
     placement = place(parameters.gateways, parameters.gateways, parameters.node_region, 3)
     p = RegistryParameters(
         placement=placement,
@@ -37,11 +37,11 @@ def registry() -> AgentRegistry:
         writes="quorum",
         lease_ns=120 * SECOND_NS,
     )
-    AgentRegistry.from_population(people, p, network=network)  # compiles
+    AgentRegistry.from_population(population, p, network=network)  # compiles
     start = time.thread_time_ns()
-    one = AgentRegistry.from_population(people, p, network=network)
+    one = AgentRegistry.from_population(population, p, network=network)
     spent_s = (time.thread_time_ns() - start) / 1e9
-    registered = int((people.lease_until_ns > 0).sum())
+    registered = int((population.lease_until_ns > 0).sum())
     print(
         f"\n{registered:,} agents loaded in {spent_s:.2f} CPU-s, {one.bytes_per_agent():.1f} B each"
     )

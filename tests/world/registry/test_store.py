@@ -168,19 +168,19 @@ def test_frames_go_in_and_out() -> None:
 def test_a_population_starts_with_who_is_registered() -> None:
     """Half of the model's agents have a lease at the start; those are the records, no others."""
     model = basic(directory=replace(basic().directory, registered_ppm=500_000, lease_ns=SECOND_NS))
-    people = draw_population(model, tables(2), keys_of(Chance(3, 0)))
+    population = draw_population(model, tables(2), keys_of(Chance(3, 0)))
     p = RegistryParameters(
         node_region=model.node_region, regions=2, capabilities=model.capabilities
     )
-    one = AgentRegistry.from_population(people, p)
-    leased = np.flatnonzero(people.lease_until_ns > 0).tolist()
+    one = AgentRegistry.from_population(population, p)
+    leased = np.flatnonzero(population.lease_until_ns > 0).tolist()
     assert len(one) == len(leased) == model.agents // 2
     for agent in range(model.agents):
-        record = one.get(int(people.ident[agent]))
+        record = one.get(int(population.ident[agent]))
         assert (record is not None) == (agent in leased)
         if record is not None:
             names = ("home", "region", "capability", "lease_until_ns")
-            assert [int(getattr(people, n)[agent]) for n in names] == list(record[1:5])
+            assert [int(getattr(population, n)[agent]) for n in names] == list(record[1:5])
 
 
 def test_turns_show_different_agents_and_all_of_them() -> None:

@@ -58,9 +58,9 @@ def test_ids_that_collide_are_drawn_again() -> None:
     ids = nodes._keyed_ids(5, 200, RoutingParameters(id_bits=8))
     assert len(np.unique(ids)) == 200
     assert (ids << np.uint64(8) == 0).all()
-    people = agents(np.zeros(2), np.zeros(2))
+    members = agents(np.zeros(2), np.zeros(2))
     with pytest.raises(ValueError, match="the same id"):
-        build(RoutingParameters(), people, [0], network(1), Chance(1, 0), ids=ids[[0, 0]])
+        build(RoutingParameters(), members, [0], network(1), Chance(1, 0), ids=ids[[0, 0]])
 
 
 def test_an_id_depends_on_its_member_alone() -> None:
@@ -74,18 +74,18 @@ def test_an_id_depends_on_its_member_alone() -> None:
 
 def test_routers_sit_at_the_gateways_of_their_region_in_turn() -> None:
     region = [0, 0, 1, 1, 2]
-    people = routers([0, 1, 3], region, 3)
-    assert people.host.tolist() == [0, 1, 0, 3, 3, 3]
+    members = routers([0, 1, 3], region, 3)
+    assert members.host.tolist() == [0, 1, 0, 3, 3, 3]
     assert gateways([0, 3]).host.tolist() == [0, 3]
     with pytest.raises(ValueError, match="routers: 0 per region"):
         routers([0], region, 0)
 
 
 def test_a_zone_lies_in_one_region() -> None:
-    people = gateways(range(4))
+    members = gateways(range(4))
     p = RoutingParameters(kind=HIERARCHICAL)
     with pytest.raises(ValueError, match="zone 0 lies in two regions"):
-        build(p, people, [0, 1, 0, 1], network(2), Chance(1, 0), host_zone=[0, 0, 1, 1])
+        build(p, members, [0, 1, 0, 1], network(2), Chance(1, 0), host_zone=[0, 0, 1, 1])
 
 
 def lookups(bundle: Any, count: int = 300, t_ns: int = 0) -> Any:

@@ -71,11 +71,11 @@ def stored(
 def implicit(n: int, k: int, alpha: int, lookups: int, dead: float = 0.0) -> np.ndarray:
     """Return the same of the kernels; every thirtieth part has tables of its own."""
     parts, rng = 30, np.random.default_rng(n)
-    people = agents(np.zeros(n, dtype=np.int64), np.zeros(n, dtype=np.int64))
+    members = agents(np.zeros(n, dtype=np.int64), np.zeros(n, dtype=np.int64))
     p = RoutingParameters(style=ITERATIVE, k=k, alpha=alpha)
     rows = []
     for part in range(parts):
-        bundle = build(p, people, [0], wire(), Chance(part, 0))
+        bundle = build(p, members, [0], wire(), Chance(part, 0))
         up = np.ones(n, dtype=bool)
         if dead:
             up[rng.choice(n, int(dead * n), replace=False)] = False

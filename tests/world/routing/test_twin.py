@@ -140,8 +140,8 @@ def test_keys_are_the_same() -> None:
 
 @pytest.mark.parametrize("ids", [[5], [0, 1, 2**64 - 1], [0, 2**63 - 1, 2**63, 2**63 + 2**53 + 1]])
 def test_a_node_knows_how_many_bits_tell_it_from_all_others(ids: list[int]) -> None:
-    people = agents(np.zeros(len(ids), np.int64), np.zeros(len(ids), np.int64))
+    members = agents(np.zeros(len(ids), np.int64), np.zeros(len(ids), np.int64))
     given = np.array(ids, np.uint64)
-    bundle = build(RoutingParameters(), people, [0], network(1), Chance(1, 0), ids=given)
+    bundle = build(RoutingParameters(), members, [0], network(1), Chance(1, 0), ids=given)
     needed = [max((65 - (a ^ b).bit_length() for b in ids if b != a), default=0) for a in ids]
     assert (bundle.node["unique_bits"] & 0xFF).tolist() == needed

@@ -1,4 +1,4 @@
-"""Random DHTs for tests: networks of a few regions, nodes, churn, malice."""
+"""Random DHTs for tests: networks of a few regions, nodes, churn, Byzantine nodes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from sim.world.routing.nodes import (
     agents,
     build,
     cut_off,
-    with_malice,
+    with_behaviours,
     with_states,
 )
 from sim.world.routing.parameters import AIMED, HIERARCHICAL, KADEMLIA, RoutingParameters
@@ -50,17 +50,17 @@ def world(
     site = np.arange(hosts) % regions
     zone = site * zones + (np.arange(hosts) // regions) % zones if zones else None
     home = np.arange(n) * 7919 % hosts
-    people = agents(home, np.full(n, access_ms * MS))
+    members = agents(home, np.full(n, access_ms * MS))
     parameters = RoutingParameters(**settings)
-    return build(parameters, people, site, network(regions), Chance(seed, 0), host_zone=zone)
+    return build(parameters, members, site, network(regions), Chance(seed, 0), host_zone=zone)
 
 
 def full_space(bits: int, seed: int = 1, **settings: Any) -> Bundle:
     """All 2**bits ids taken, one region."""
     n = 1 << bits
     ids = np.arange(n, dtype=np.uint64) << np.uint64(64 - bits)
-    people = agents(np.zeros(n, dtype=np.int64), np.zeros(n, dtype=np.int64))
-    return build(RoutingParameters(**settings), people, [0], network(1), Chance(seed, 0), ids=ids)
+    members = agents(np.zeros(n, dtype=np.int64), np.zeros(n, dtype=np.int64))
+    return build(RoutingParameters(**settings), members, [0], network(1), Chance(seed, 0), ids=ids)
 
 
 def blank(count: int) -> Any:
@@ -92,7 +92,7 @@ class Case:
 
 @st.composite
 def cases(draw: DrawFn) -> Case:
-    """Draw a world of 1 to 250 nodes in any mode, with or without churn and malice."""
+    """Draw a world of 1 to 250 nodes in any mode, with or without churn and Byzantine nodes."""
     n = draw(st.sampled_from([1, 2, 3, 5, 20, 60, 150, 250]))
     rng = np.random.default_rng(draw(st.integers(0, 2**32)))
     settings: dict[str, Any] = {
@@ -120,12 +120,12 @@ def cases(draw: DrawFn) -> Case:
     share = draw(st.sampled_from([0.0, 0.0, 0.1, 0.5, 1.0]))
     if share:
         some = st.sampled_from([[1], [2], [1, 2], [1 | AIMED, 2 | AIMED], [2, 1 | AIMED]])
-        malice = np.where(rng.random(n) < share, rng.choice(draw(some), n), 0)
-        bundle = with_malice(
+        behaviour = np.where(rng.random(n) < share, rng.choice(draw(some), n), 0)
+        bundle = with_behaviours(
             bundle,
-            malice,
+            behaviour,
             aims=rng.choice(bundle.node["ident"], 1 + n // 2),
-            planted=(malice > 0) & (rng.random(n) < 0.7),
+            planted=(behaviour > 0) & (rng.random(n) < 0.7),
             planted_ppm=draw(st.sampled_from([0, 200_000, 1_000_000])),
         )
     for _ in range(draw(st.sampled_from([0, 0, 1, 3]))):

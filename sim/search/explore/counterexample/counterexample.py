@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from sim.analysis.card import TextTable
 from sim.analysis.formatting import plural
 from sim.engine.run import run
-from sim.engine.validators.lockstep import Letter
+from sim.engine.validators.lockstep import Envelope
 from sim.monitor.stall import NOT_RECEIVED, explain_stall
 from sim.plots.simple import note
 from sim.plots.style import save_figure
@@ -298,7 +298,7 @@ class Counterexample:
         """The earlier name of `schedule`."""
         return self.schedule
 
-    def _see(self, number: int, node: WatchedNode, sent: list[Letter]) -> None:
+    def _see(self, number: int, node: WatchedNode, sent: list[Envelope]) -> None:
         me = node.core.me
         history = self._history
         # `fresh` has the latest message first, and includes those that a script rule has dropped.

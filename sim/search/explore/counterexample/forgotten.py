@@ -20,10 +20,10 @@ def watch_restarts(node: WatchedNode, names: BlockNames, lost: list[tuple[int, i
     restart = node.core.rules.restart
     before: list[Any] = []
 
-    def watched(number: int, letters: Any, deeds: Any = ()) -> list[Any]:
-        if ("restart", None) in deeds:
+    def watched(number: int, envelopes: Any, actions: Any = ()) -> list[Any]:
+        if ("restart", None) in actions:
             before[:] = number, _state(core), list(core.mine.values()), dict(core.heard.slots)
-        return play(number, letters, deeds)
+        return play(number, envelopes, actions)
 
     def restarted() -> None:
         restart()  # The runtime calls this last, before the rules apply again.

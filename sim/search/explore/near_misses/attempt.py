@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any, TypeAlias
 
-from sim.engine.validators.lockstep import Deed, Letter
+from sim.engine.validators.lockstep import Envelope, RoundAction
 from sim.protocol.hosting.replica import REPAIR
 from sim.protocol.messages import BlocksRequest, BlocksResponse
 from sim.protocol.rules import AuthorError
@@ -94,9 +94,9 @@ class NearMissAttempt:
             self._liar = FreeLiar(rng, core, network.phases, self.signed, self._courier)
         self._faults = [Step(1, kind, (me,)) for me in self.liars for kind in (BYZANTINE, SCRIPTED)]
         self._is_hasty = not network.chained and rng.random() < 0.8
-        self._manners: list[Deed] = [(BUNDLES, None), *[(HASTY, None)] * self._is_hasty]
+        self._manners: list[RoundAction] = [(BUNDLES, None), *[(HASTY, None)] * self._is_hasty]
         self._faults += [Step(1, kind) for kind, _ in self._manners]
-        self._direct: dict[int, list[Letter]] = {}
+        self._direct: dict[int, list[Envelope]] = {}
         """What arrives in the next round anyway: messages to the liar, and blocks on request."""
         self._turns: dict[tuple[int, int], int] = {}
         """The views and heights that the liar leads, with the step from which it may propose."""
@@ -166,29 +166,29 @@ class NearMissAttempt:
 
     def _play_round(self) -> str:
         number = self._courier.round
-        deeds = self._draw_deeds()
-        restarting = [me for me, own in deeds.items() if ("restart", None) in own]
-        letters = self._courier.mail.deliver(self._courier.step, number, restarting)
+        actions = self._draw_actions()
+        restarting = [me for me, own in actions.items() if ("restart", None) in own]
+        envelopes = self._courier.mail.deliver(self._courier.step, number, restarting)
         direct = self._direct
         self._direct = {}
         news: list[tuple[Word, int | None]] = []
         self._quiet += 1
         for me, node in self.nodes.items():
-            own = letters.get(me, []) + direct.get(me, [])
-            if own or me in deeds or not 1 < number < node.next_round():
+            own = envelopes.get(me, []) + direct.get(me, [])
+            if own or me in actions or not 1 < number < node.next_round():
                 self.work += 1
-                news += self._post(node, node.watched(number, own, deeds.get(me, ())))
+                news += self._post(node, node.watched(number, own, actions.get(me, ())))
                 both = longer(self.chain, node.chain)
                 if node.broke or both is None:
                     return node.broke or CONFLICT
                 self.chain = both
         if self._liar is not None:
             me = self.liars[0]
-            self._lie(self._liar, direct.get(me, []), letters.get(me, []), news)
+            self._lie(self._liar, direct.get(me, []), envelopes.get(me, []), news)
         self._judge()
         return ""
 
-    def _draw_deeds(self) -> dict[int, list[Deed]]:
+    def _draw_actions(self) -> dict[int, list[RoundAction]]:
         rng = self._rng
         courier = self._courier
         honest = list(self.nodes)
@@ -215,7 +215,7 @@ class NearMissAttempt:
         """
         me = node.core.me
         opening = []
-        for message, receivers in _by_message(node.letters(effects)):
+        for message, receivers in _by_message(node.envelopes(effects)):
             if isinstance(message, Word):
                 before = len(self.signed.words)
                 statement = self.signed.add(message)
@@ -243,8 +243,8 @@ class NearMissAttempt:
     def _lie(
         self,
         liar: FreeLiar,
-        heard: list[Letter],
-        advised_by: list[Letter],
+        heard: list[Envelope],
+        advised_by: list[Envelope],
         news: list[tuple[Word, int | None]],
     ) -> None:
         listener = self._listener
@@ -263,18 +263,18 @@ class NearMissAttempt:
         for word, to in news:
             liar.answer(word, to)
 
-    def _advice(self, letters: list[Letter]) -> list[tuple[Word, int | None]]:
+    def _advice(self, envelopes: list[Envelope]) -> list[tuple[Word, int | None]]:
         """Return the new messages of the liar's copy that runs the protocol's code."""
         adviser = self._adviser
         number = self._courier.round
-        if adviser is None or not (letters or not 1 < number < adviser.next_round()):
+        if adviser is None or not (envelopes or not 1 < number < adviser.next_round()):
             return []
         self.work += 1
         if self._network.chained:
             adviser.core.blocks.add(tuple(self.signed.blocks.values()), 0)
         before = set(adviser.core.mine)
         try:
-            sent = adviser.act(number, letters, self._manners)
+            sent = adviser.act(number, envelopes, self._manners)
         except AuthorError:
             self._adviser = None
             return []
@@ -449,9 +449,9 @@ def _has_timer_due(node: WatchedNode, number: int) -> bool:
     return any(due_ns <= now_ns for name, (due_ns, _) in node.timers.items() if name != REPAIR)
 
 
-def _by_message(letters: list[Letter]) -> list[tuple[Any, list[int]]]:
+def _by_message(envelopes: list[Envelope]) -> list[tuple[Any, list[int]]]:
     """Return each of the messages that a validator sends, with its receivers."""
     found: dict[int, tuple[Any, list[int]]] = {}
-    for to, message in letters:
+    for to, message in envelopes:
         found.setdefault(id(message), (message, []))[1].append(to)
     return list(found.values())

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from random import Random
 
-from sim.engine.validators.lockstep import Letter
+from sim.engine.validators.lockstep import Envelope
 from sim.protocol.words import BlockWord, Word
 from sim.scenario.sections.script import Numbers
 from sim.search.explore.near_misses.signed import Statement
@@ -59,18 +59,18 @@ class HeldMail:
     def is_due(self, step: int) -> bool:
         return any(parcel.due <= step for parcel in self.waiting)
 
-    def deliver(self, step: int, number: int, absent: Iterable[int]) -> dict[int, list[Letter]]:
+    def deliver(self, step: int, number: int, absent: Iterable[int]) -> dict[int, list[Envelope]]:
         """Return the messages that arrive in a step, which is round `number`, by receiver."""
-        letters: dict[int, list[Letter]] = {}
+        envelopes: dict[int, list[Envelope]] = {}
         later = []
         for parcel in self.waiting:
             if parcel.due > step or parcel.to in absent:
                 later.append(parcel)
             else:
                 parcel.lateness = number - parcel.sent - 1
-                letters.setdefault(parcel.to, []).append((parcel.word.by, parcel.word))
+                envelopes.setdefault(parcel.to, []).append((parcel.word.by, parcel.word))
         self.waiting = later
-        return letters
+        return envelopes
 
     def set_due(self, step: int, is_meant: Callable[[Parcel], bool]) -> None:
         for parcel in filter(is_meant, self.waiting):

@@ -26,7 +26,7 @@ Line = tuple[int, str]
 
 
 @dataclass(slots=True)
-class _Deed:
+class _Action:
     """An effect other than a timer, with its time and its validator."""
 
     time_ns: int
@@ -48,27 +48,27 @@ class _Deed:
 
 def told(plain: Settings) -> tuple[ProgramFinding | None, list[Line]]:
     """Run a scenario, and return its finding with the events that led there."""
-    deeds = list[_Deed]()
+    actions = list[_Action]()
     lives = Counter[str]()
 
     def listen(core: ProgramCore, event: Json, effects: list[Json]) -> None:
         name = f"{core.me}{' (twin)' * core.copy}"
         lives[name] += event["event"] == "start"
         done = [each for each in effects if each["do"] != "timer"]
-        deeds.extend(_Deed(event["now"], name, lives[name], each) for each in done)
+        actions.extend(_Action(event["now"], name, lives[name], each) for each in done)
 
     if (found := run_trial(plain, lambda replicate: listen)) is None:
         return None, []
-    deeds = [each for each in deeds if each.time_ns <= found.time_ns]
-    lines = [line for fault in plain.get("faults", ()) for line in _fault(fault, deeds)]
+    actions = [each for each in actions if each.time_ns <= found.time_ns]
+    lines = [line for fault in plain.get("faults", ()) for line in _fault(fault, actions)]
     for attack in plain.get("adversaries", ()):
         sides = " | ".join(_ids(side) for side in attack.get("sides", ())) or "random halves"
         again = f", drawn again every {attack['turn']}" if "turn" in attack else ""
         lines.append(
             (0, f"{_ids(attack['nodes'])} ran twice, with a copy for each of {sides}{again}")
         )
-    lines += _messages(deeds, found.height)
-    commits = [each for each in deeds if each.effect["do"] == "commit" and " " not in each.who]
+    lines += _messages(actions, found.height)
+    commits = [each for each in actions if each.effect["do"] == "commit" and " " not in each.who]
     at_height = [each for each in commits if each.effect["height"] == found.height]
     lines += _merged(at_height if found.height else commits[-1:])
     lines = [(time_ns, printable(text)) for time_ns, text in lines if time_ns <= found.time_ns]
@@ -79,11 +79,11 @@ def _ids(group: Settings) -> str:
     return ", ".join(map(str, group["ids"]))
 
 
-def _fault(fault: Settings, deeds: list[_Deed]) -> list[Line]:
+def _fault(fault: Settings, actions: list[_Action]) -> list[Line]:
     at_ns = DURATION.parse(fault.get("at", "0 s"))
     if fault["kind"] == "crash":
         who = _ids(fault["nodes"])
-        recent = [e for e in deeds if e.who == who and at_ns - WRITE_NS < e.time_ns < at_ns]
+        recent = [e for e in actions if e.who == who and at_ns - WRITE_NS < e.time_ns < at_ns]
         done = " and ".join(list(dict.fromkeys(map(str, recent)))[-2:])
         began = f"{who} crashed right after it {done}" if done else f"{who} crashed"
         ended = f"{who} restarted"
@@ -110,18 +110,18 @@ def _links(fault: Settings) -> str:
     return " ".join(f"{end} {_ids(fault[end])}" for end in ("from", "to") if end in fault)
 
 
-def _messages(deeds: list[_Deed], height: int) -> list[Line]:
+def _messages(actions: list[_Action], height: int) -> list[Line]:
     """Return when each validator first sent each label, at the height of a fork if there is one."""
-    sent = [each for each in deeds if each.effect["do"] in ("send", "broadcast")]
+    sent = [each for each in actions if each.effect["do"] in ("send", "broadcast")]
     concerned = [each for each in sent if not height or each.effect.get("height", 0) in (0, height)]
     return _merged(concerned)[-_MOST_MESSAGES:]
 
 
-def _merged(deeds: list[_Deed]) -> list[Line]:
+def _merged(actions: list[_Action]) -> list[Line]:
     """Return one line for the validators that did the same one after the other, without repeats."""
     firsts: dict[tuple[str, int, str], int] = {}
-    for deed in deeds:
-        firsts.setdefault((deed.who, deed.life, str(deed)), deed.time_ns)
+    for action in actions:
+        firsts.setdefault((action.who, action.life, str(action)), action.time_ns)
     groups: list[tuple[int, list[str], str]] = []
     for (who, _, text), time_ns in firsts.items():
         if groups and groups[-1][2] == text and text.startswith("sent"):

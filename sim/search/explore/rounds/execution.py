@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from itertools import product
 from typing import Any, TypeAlias
 
-from sim.engine.validators.lockstep import Deed, Letter
+from sim.engine.validators.lockstep import Envelope, RoundAction
 from sim.engine.validators.script import Director
 from sim.protocol.rules import AuthorError
 from sim.protocol.types import Block
@@ -36,7 +36,7 @@ from sim.search.explore.tactics.ongoing_attack import OngoingAttack
 
 NO_GOAL = 1 << 30
 """Stands for the required length of the chain before the network heals, when there is none."""
-Witness: TypeAlias = Callable[[int, WatchedNode, list[Letter]], None]
+Witness: TypeAlias = Callable[[int, WatchedNode, list[Envelope]], None]
 """An observer. It gets a round, a validator after that round, and the messages that it sent."""
 
 
@@ -60,7 +60,7 @@ class Execution:
         self.healed = healed
         self.number = number
         self.schedule = list(schedule)
-        self.post: dict[int, list[Letter]] = {}
+        self.post: dict[int, list[Envelope]] = {}
         self.chain: Chain = ()
         self.blocks_due = 2
         """The number of blocks that the healed network must commit."""
@@ -82,8 +82,8 @@ class Execution:
         self._lost = frozenset[tuple[int, int]]()
         self._lags: dict[tuple[int, int], int] = {}
         """The rounds by which messages are late, by their sender and receiver."""
-        self._late: dict[int, dict[int, list[Letter]]] = {}
-        self._deeds: dict[int, list[Deed]] = {}
+        self._late: dict[int, dict[int, list[Envelope]]] = {}
+        self._actions: dict[int, list[RoundAction]] = {}
         self._due: dict[int, list[Step]] = {}
         self._liars: list[int] = []
         self._script: list[Any] = []
@@ -97,19 +97,19 @@ class Execution:
     def play_round(self) -> str:
         """Play the next round, and return the violation that it shows, or ""."""
         number = self.number
-        self._deeds = {}
+        self._actions = {}
         steps = self._due.pop(number, ())
         if number == self.healed or any(step.kind == STABLE for step in steps):
             self._heal()
         for step in steps:
             self._inject(step)
         post = self.post
-        deeds = self._deeds
+        actions = self._actions
         effects = {}
         for me, node in self.nodes.items():
-            if me in post or me in deeds or not 1 < number < node.next_round():
+            if me in post or me in actions or not 1 < number < node.next_round():
                 try:
-                    effects[me] = node.watched(number, post.get(me, []), deeds.get(me, ()))
+                    effects[me] = node.watched(number, post.get(me, []), actions.get(me, ()))
                 except AuthorError:
                     if not node.liar:
                         raise
@@ -172,11 +172,11 @@ class Execution:
             self._inject_everywhere(kind)
         elif kind == "restart":
             # As in the engine, a validator restarts once, and before its other faults of the round.
-            others = [deed for deed in self._deeds.get(struck[0], ()) if deed[0] != kind]
-            self._deeds[struck[0]] = [(kind, None), *others]
+            others = [action for action in self._actions.get(struck[0], ()) if action[0] != kind]
+            self._actions[struck[0]] = [(kind, None), *others]
         else:
             aim = struck[1:] if kind == "twin" else (*struck, None)[1]
-            self._deeds.setdefault(struck[0], []).append((kind, aim))
+            self._actions.setdefault(struck[0], []).append((kind, aim))
 
     def _inject_lasting(self, step: Step) -> None:
         """Inject a fault that the healing of the network does not end."""
@@ -190,8 +190,8 @@ class Execution:
         else:
             self._inject_everywhere(step.kind)
 
-    def _inject_everywhere(self, deed: str) -> None:
-        self._deeds |= {me: [*self._deeds.get(me, ()), (deed, None)] for me in self.nodes}
+    def _inject_everywhere(self, action: str) -> None:
+        self._actions |= {me: [*self._actions.get(me, ()), (action, None)] for me in self.nodes}
 
     def _begin_rule(self, rule: Any) -> None:
         if not self._directors:
@@ -225,7 +225,7 @@ class Execution:
                 wake[me] = director.next_round
             if out is None:
                 continue
-            sent = node.letters(out)
+            sent = node.envelopes(out)
             for to, message in sent:
                 if lags and (me, to) in lags:
                     late = self._late.setdefault(number + lags[me, to], {})

@@ -17,7 +17,7 @@ from itertools import pairwise
 from typing import Any
 
 from sim.engine.resolved import resolve
-from sim.engine.validators.lockstep import Letter
+from sim.engine.validators.lockstep import Envelope
 from sim.engine.validators.scripted_batches import ScriptedBatches
 from sim.protocol.hosting.replica import REPAIR
 from sim.protocol.messages import proposed_block
@@ -91,7 +91,7 @@ _BELOW_THE_TOP_LEVEL = {
     "missed": ["10 %", "100 %"],
 }
 """Thresholds that keep the quorum below 82 %, at which one crash among four halts the chain."""
-_NOT_DEEDS = (*CUTS, "restart", "down", RULE, LIFT, BYZANTINE, STABLE, ONGOING, SLOW, WITHHOLDS)
+_NOT_ACTIONS = (*CUTS, "restart", "down", RULE, LIFT, BYZANTINE, STABLE, ONGOING, SLOW, WITHHOLDS)
 _LEAST_STAKE = 1_000_000
 _TICK_NS = 100_000
 """Rounds last a multiple of this time."""
@@ -280,7 +280,7 @@ class SmallNetwork:
         """Return the number of rounds that `views` views take without faults."""
         begun: dict[int, int] = {}
 
-        def see(number: int, node: WatchedNode, sent: list[Letter]) -> None:
+        def see(number: int, node: WatchedNode, sent: list[Envelope]) -> None:
             for block in filter(None, (proposed_block(message) for _, message in sent)):
                 begun.setdefault(block.height, number)
             # A long timer, such as a pause after each commit, must not pass for a stall.
@@ -353,7 +353,7 @@ class SmallNetwork:
         schedule: Schedule,
         number: int,
         nodes: dict[int, WatchedNode],
-        post: dict[int, list[Letter]],
+        post: dict[int, list[Envelope]],
         chain: Chain,
         goal: int = NO_GOAL,
     ) -> tuple[str, int]:
@@ -458,7 +458,10 @@ class SmallNetwork:
         patience = self.patience(attacked=attacked) * self.slack(schedule)
         end = healed + (patience + 2 if attacked else 2 * patience)
         lockstep = {"round": time(1), "rounds": end if stays else healed - 1}
-        lockstep |= {"deeds": list(self._deeds(schedule, healed)), **self._script(schedule, healed)}
+        lockstep |= {
+            "deeds": list(self._actions(schedule, healed)),
+            **self._script(schedule, healed),
+        }
         if batches := self.batches(schedule):
             lockstep["batches"] = [to_plain(each) for each in batches]
         links = {"loss": "0 %", "delays": {"kind": "constant", "delay": time(0.8)}, "rules": rules}
@@ -512,15 +515,15 @@ class SmallNetwork:
                 ends = {"from": {"ids": list(senders)}, "to": {"ids": list(receivers)}}
                 yield {"kind": "drop", **ends, **window}
 
-    def _deeds(self, schedule: Schedule, healed: int) -> Iterator[dict[str, Any]]:
+    def _actions(self, schedule: Schedule, healed: int) -> Iterator[dict[str, Any]]:
         for at, kind, nodes, _ in schedule:
-            deed = {"round": at, "does": kind}
+            action = {"round": at, "does": kind}
             if kind == "oldest_first" or (kind in (HASTY, BUNDLES) and at < healed):
-                yield from (deed | {"node": me} for me in range(self.size))
+                yield from (action | {"node": me} for me in range(self.size))
             elif kind == "twin" and at < healed:
-                yield deed | {"node": nodes[0], "peers": list(nodes[1:])}
-            elif kind not in _NOT_DEEDS and at < healed:
-                yield deed | dict(zip(("node", "victim"), nodes, strict=False))
+                yield action | {"node": nodes[0], "peers": list(nodes[1:])}
+            elif kind not in _NOT_ACTIONS and at < healed:
+                yield action | dict(zip(("node", "victim"), nodes, strict=False))
 
     def _script(self, schedule: Schedule, healed: int) -> dict[str, Any]:
         """Return the keys of `lockstep` for the script rules of a schedule, if it has any."""

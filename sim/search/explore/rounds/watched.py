@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, TypeAlias
 
-from sim.engine.validators.lockstep import Letter, RoundNode, signed
+from sim.engine.validators.lockstep import Envelope, RoundNode, signed
 from sim.protocol.effects import Broadcast, Committed, Forked, Send, SnapshotInstalled
 from sim.protocol.messages import TimeoutMessage, VoteMessage
 from sim.protocol.types import BlockId, PayloadRef
@@ -38,13 +38,13 @@ class WatchedNode(RoundNode):
     _said: tuple[Word, ...] = ()
     """The messages that it has signed in phases that are not durable."""
 
-    def act(self, number: int, letters: list[Letter], deeds: Any = ()) -> list[Letter]:
+    def act(self, number: int, envelopes: list[Envelope], actions: Any = ()) -> list[Envelope]:
         """Run one round on arrived messages and faults; return (receiver, message) pairs."""
-        return self.letters(self.watched(number, letters, deeds))
+        return self.envelopes(self.watched(number, envelopes, actions))
 
-    def watched(self, number: int, letters: list[Letter], deeds: Any = ()) -> list[Any]:
+    def watched(self, number: int, envelopes: list[Envelope], actions: Any = ()) -> list[Any]:
         """Run one round, record what the validator commits and signs, and return its effects."""
-        effects = self.play(number, letters, deeds)
+        effects = self.play(number, envelopes, actions)
         if self.lies or self.twin is not None or self.is_scripted:
             self.liar = True
             self.chain = ()
@@ -70,10 +70,10 @@ class WatchedNode(RoundNode):
             if not self.ordered.isdisjoint(self.batches.withheld):
                 self.broke = UNAVAILABLE
 
-    def letters(self, effects: list[Any]) -> list[Letter]:
+    def envelopes(self, effects: list[Any]) -> list[Envelope]:
         """Return the signed messages among some effects, as (receiver, message) pairs."""
         me: int = self.core.me
-        sent: list[Letter] = []
+        sent: list[Envelope] = []
         for effect in effects:
             kind = type(effect)
             if kind is Send and effect.to != me:

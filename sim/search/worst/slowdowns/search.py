@@ -32,7 +32,7 @@ from sim.search.worst.slowdowns.networks import (
     with_attackers,
 )
 from sim.search.worst.slowdowns.trial import Waits
-from sim.search.worst.slowdowns.words import deeds
+from sim.search.worst.slowdowns.words import rules_text
 from sim.search.worst.trial import PATIENCE, SERVED_PPM
 from sim.settings.quantities import DURATION
 
@@ -207,7 +207,7 @@ class RuleSearch:
             if full is not small:
                 tuning = Bench(full, duration_ns, [first], runs, is_quick=True)
                 rules = _tuned(rules, tuning, climb.moves)
-            self._confirm(rules, self.confirming(full, confirming_ns), deeds(rules))
+            self._confirm(rules, self.confirming(full, confirming_ns), rules_text(rules))
         return full, confirming_ns
 
     def _lengthened_ns(self, network: LoadedNetwork, duration_ns: int) -> int:

@@ -28,13 +28,13 @@ _CONDITIONS = {
 }
 
 
-def deeds(rules: Rules) -> str:
+def rules_text(rules: Rules) -> str:
     """Return what attackers do, as words that follow "they"."""
-    *first, last = map(_deed, rules)
+    *first, last = map(_action_text, rules)
     return f"{', '.join(first)}, and {last}" if first else last
 
 
-def _deed(rule: MessageRule) -> str:
+def _action_text(rule: MessageRule) -> str:
     what = _THINGS.get(rule.message, f"`{rule.message}` messages")
     if rule.once:
         what = f"the first of the {what.removeprefix('all ')}"
@@ -52,10 +52,10 @@ def _deed(rule: MessageRule) -> str:
         "pass": f"send {what}{target} as usual",
     }
     received = {"drop": f"ignore {what}{source}", "delay": f"read {what}{source} {time} late"}
-    deed = (received if source else {}).get(rule.action) or sent[rule.action]
+    action = (received if source else {}).get(rule.action) or sent[rule.action]
     if rule.message == kinds.TRANSACTIONS:
-        deed = "propose no transactions"
-    return " ".join([deed, *(_CONDITIONS[each] for each in (rule.role, rule.phase) if each)])
+        action = "propose no transactions"
+    return " ".join([action, *(_CONDITIONS[each] for each in (rule.role, rule.phase) if each)])
 
 
 def _peers(peers: AnyPeers) -> str:

@@ -113,22 +113,22 @@ def answer_all(model: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
         key = keys[j]
         query = key & SLOT
         t = t0 + (key >> TIME_SHIFT)
-        question = row[query]
-        expected = question.kind == MESSAGE and question.waiting == 1
+        query_row = row[query]
+        expected = query_row.kind == MESSAGE and query_row.waiting == 1
         if doubts or quorum or not expected:
-            question.station = host
-            if quorum or not is_cached(question.kind):
-                writes += not is_cached(question.kind)
+            query_row.station = host
+            if quorum or not is_cached(query_row.kind):
+                writes += not is_cached(query_row.kind)
                 if not act(model, query, t):
                     continue
             elif looks:
                 read(model, query, t, 0)
-            news = not question.found or question.stale or question.asked_ns <= moved_ns
+            news = not query_row.found or query_row.stale or query_row.asked_ns <= moved_ns
             if news or not expected:
                 keys[others] = key
                 others += 1
                 continue
-        enter_answer(block, count, question, query, t)
+        enter_answer(block, count, query_row, query, t)
         count += 1
     model.counts.registry[host, READ, 0] += len(keys) - writes
     model.counts.registry[host, WRITE, 0] += writes
@@ -140,38 +140,38 @@ def answer_all(model: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
 @noinline
 def act(model: Any, query: int, t: int) -> bool:
     """Execute a write or a quorum read; return whether the answer can leave immediately."""
-    question = model.queries.row[query]
+    query_row = model.queries.row[query]
     constants = model.constants[0]
-    writes = not is_cached(question.kind)
+    writes = not is_cached(query_row.kind)
     wait = 0
     if constants.quorum_writes or not writes:
         wait = wait_for_quorum(model, query)
         if wait < 0:
-            model.counts.registry[question.station, FAILED_QUORUM, 0] += 1
+            model.counts.registry[query_row.station, FAILED_QUORUM, 0] += 1
             fail(model, query, t)
             return False
     if writes:
-        question.home = confirming(model, wait) if constants.quorum_writes else 0
+        query_row.home = confirming(model, wait) if constants.quorum_writes else 0
     elif reads_records(model):
         read(model, query, t, wait)
     if wait > 0:
-        schedule(model.pending, state.CONFIRMING, t + wait, query, question.station, 0)
+        schedule(model.pending, state.CONFIRMING, t + wait, query, query_row.station, 0)
     return wait == 0
 
 
 @inlined
-def enter_answer(block: Any, j: int, question: Any, query: int, t: int) -> None:
+def enter_answer(block: Any, j: int, query_row: Any, query: int, t: int) -> None:
     """Store a query's answer, which leaves at `t`, as entry `j` of `block`.
 
     The entry's `key` is the query's row.
     """
-    enter(block, j, question)
+    enter(block, j, query_row)
     block.key[j] = query
     block.time_ns[j] = t
-    block.since_ns[j] = question.asked_ns
-    block.to[j] = question.gateway
-    block.slot[j] = question.waiters
-    block.kind[j] = question.kind
+    block.since_ns[j] = query_row.asked_ns
+    block.to[j] = query_row.gateway
+    block.slot[j] = query_row.waiters
+    block.kind[j] = query_row.kind
 
 
 @noinline
@@ -217,9 +217,9 @@ def wake_askers(model: Any, count: int, t1: int) -> None:
     for j in range(count):
         query = block.key[j]
         t = block.time_ns[j]
-        question = model.queries.row[query]
-        question.arrival_ns = t
-        question.live = 0
+        query_row = model.queries.row[query]
+        query_row.arrival_ns = t
+        query_row.live = 0
         block.aside[ended] = query
         write_event(events[kept], t, query, 0, 0)
         ended = ended + (t <= t1)
@@ -241,24 +241,24 @@ def reply_all(model: Any, host: int, keys: Any, t0: int) -> None:
         if not is_cached(row[query].kind):
             acknowledge(model, query, t)
     for j in range(send_answers(model, host, len(keys))):
-        question = row[block.key[j]]
+        query_row = row[block.key[j]]
         if owns_entry(model, block.key[j]):
-            known = model.cache[question.entry]
+            known = model.cache[query_row.entry]
             known.known_ns = block.time_ns[j]
-            known.state = question.found
-            known.home = question.home
-            known.secondary = question.secondary
+            known.state = query_row.found
+            known.home = query_row.home
+            known.secondary = query_row.secondary
         wake(model, block.key[j], block.time_ns[j])
 
 
 @cold
 def acknowledge(model: Any, query: int, t: int) -> None:
     """Schedule a write to take effect at the next step boundary; note the unreachable replicas."""
-    question = model.queries.row[query]
-    question.missed = 0
+    query_row = model.queries.row[query]
+    query_row.missed = 0
     if model.constants[0].recorded:
-        question.missed = missed_copies(model, question.key, question.station)
-    count_records(model, question.key, question.gateway, question.station)
+        query_row.missed = missed_copies(model, query_row.key, query_row.station)
+    count_records(model, query_row.key, query_row.gateway, query_row.station)
     schedule(model.pending, state.WRITES, t, query, 0, 0)
 
 
@@ -266,18 +266,18 @@ def acknowledge(model: Any, query: int, t: int) -> None:
 def wake(model: Any, query: int, t: int) -> None:
     """Complete a query. Each message that waits for it resumes at `t`, or when it started to wait
     if that is later."""
-    question = model.queries.row[query]
-    slot = question.waiters
-    for left in range(question.waiting, 0, -1):
+    query_row = model.queries.row[query]
+    slot = query_row.waiters
+    for left in range(query_row.waiting, 0, -1):
         waiter = model.messages.row[slot]
         if model.constants[0].moves and waiter.kind <= kinds.LOOKUP_ID:
-            tell(waiter, question)
+            tell(waiter, query_row)
         woken_ns = max(t, waiter.arrival_ns) if left > 1 else t
-        schedule(model.pending, state.RESOLVED, woken_ns, slot, question.gateway, question.found)
+        schedule(model.pending, state.RESOLVED, woken_ns, slot, query_row.gateway, query_row.found)
         slot = waiter.following
-    if is_cached(question.kind):
+    if is_cached(query_row.kind):
         release_query(model, query)
     else:
-        question.waiters = -1
-        question.waiting = 0
-        question.live = state.UNPUBLISHED
+        query_row.waiters = -1
+        query_row.waiting = 0
+        query_row.live = state.UNPUBLISHED

@@ -33,11 +33,11 @@ def blame_drop(model: Any, message: Any, t: int, reason: int) -> None:
     """Judge an honest request that is dropped at `t`."""
     if reason == kinds.UNKNOWN_TARGET or reason == kinds.NOT_REGISTERED:
         is_of_target = reason == kinds.UNKNOWN_TARGET
-        agent = model.people[message.target if is_of_target else message.source]
+        agent = model.population[message.target if is_of_target else message.source]
         if 0 < agent.wronged < step_mark(t) or (is_of_target and t < agent.lease_until_ns):
             model.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += 1
     elif message.kind >= kinds.REGISTRATION and not model.final_reason[reason]:
-        wrong(model.people[message.source], t)
+        wrong(model.population[message.source], t)
 
 
 @inner

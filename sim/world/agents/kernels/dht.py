@@ -31,20 +31,20 @@ def list_requests(model: Any, bundle: Any, askers: Any, first: int, requests: An
     end = first + len(requests)
     for i in range(first, end):
         prefetch_for_requests(model, bundle, due, i, end)
-        question = model.queries.row[due[i].slot]
+        query_row = model.queries.row[due[i].slot]
         request = requests[i - first]
         request.t_ns = due[i].time_ns
-        request.ident = question.ident
-        request.attempt = question.attempt
-        request.source = askers.node[question.gateway]
+        request.ident = query_row.ident
+        request.attempt = query_row.attempt
+        request.source = askers.node[query_row.gateway]
         if request.source < 0:
-            request.source = bundle.node_of[question.following]
-        if question.kind == LOOKUP_CAPABILITY:
-            request.key = capability_key(bundle, question.key - agents)
+            request.source = bundle.node_of[query_row.following]
+        if query_row.kind == LOOKUP_CAPABILITY:
+            request.key = capability_key(bundle, query_row.key - agents)
             request.home_region = -1
         else:
-            request.key = agent_key(bundle, question.key)
-            request.home_region = askers.home_region[model.contacts[question.key].region]
+            request.key = agent_key(bundle, query_row.key)
+            request.home_region = askers.home_region[model.contacts[query_row.key].region]
 
 
 @inlined
@@ -55,36 +55,36 @@ def prefetch_for_requests(model: Any, bundle: Any, due: Any, i: int, end: int) -
     if i + 3 * _AHEAD >= end:
         return
     prefetch(rows, due[i + 3 * _AHEAD].slot)
-    question = rows[due[i + 2 * _AHEAD].slot]
-    prefetch(model.contacts, question.key)
+    query_row = rows[due[i + 2 * _AHEAD].slot]
+    prefetch(model.contacts, query_row.key)
     if agents_are_nodes:
-        prefetch(bundle.node_of, question.following)
-        prefetch(bundle.node_of, question.key)
-        question = rows[due[i + _AHEAD].slot]
-        if question.kind != LOOKUP_CAPABILITY:
-            prefetch(bundle.ids, bundle.node_of[question.key])
+        prefetch(bundle.node_of, query_row.following)
+        prefetch(bundle.node_of, query_row.key)
+        query_row = rows[due[i + _AHEAD].slot]
+        if query_row.kind != LOOKUP_CAPABILITY:
+            prefetch(bundle.ids, bundle.node_of[query_row.key])
 
 
 @compiled
-def send_questions(model: Any, bundle: Any, results: Any) -> None:
+def send_queries(model: Any, bundle: Any, results: Any) -> None:
     """Count this interval's DHT lookups and send their queries to the hosts found, in order."""
     due = model.pending.due[state.ROUTING]
     for i in range(len(results)):
         if i + _AHEAD < len(results):
             prefetch(model.queries.row, due[i + _AHEAD].slot)
-        send_question(model, bundle, results[i], due[i].slot, due[i].time_ns)
+        send_query(model, bundle, results[i], due[i].slot, due[i].time_ns)
     model.pending.size[state.ROUTING] = 0
 
 
 @inlined
-def count_on_links(model: Any, bundle: Any, found: Any, question: Any, host: int) -> None:
+def count_on_links(model: Any, bundle: Any, found: Any, query_row: Any, host: int) -> None:
     """Count a lookup's bytes on the links of gateways. One drawn gateway stands for all on its way.
 
     `host` is the gateway that it found, or -1.
     """
     machines = model.counts.machines
-    gateway = np.int64(question.gateway)
-    bits = mix64(model.draw[0].query_loss, question.ident, question.attempt)
+    gateway = np.int64(query_row.gateway)
+    bits = mix64(model.draw[0].query_loss, query_row.ident, query_row.attempt)
     other = np.int64(bundle.node[bundle.node_of[modulo64(bits, len(bundle.node_of))]].host)
     if model.down[other]:
         other = gateway
@@ -99,15 +99,15 @@ def count_on_links(model: Any, bundle: Any, found: Any, question: Any, host: int
 
 
 @inlined
-def send_question(model: Any, bundle: Any, found: Any, query: int, t: int) -> None:
+def send_query(model: Any, bundle: Any, found: Any, query: int, t: int) -> None:
     """Send a query to the host that its lookup found, or fail it if the lookup or link fails."""
-    question = model.queries.row[query]
+    query_row = model.queries.row[query]
     links = model.links
-    gateway = question.gateway
+    gateway = query_row.gateway
     host = found.host if found.outcome == FOUND else -1
     here = links.region[gateway]
     there = links.region[host] if host >= 0 else here
-    sums = model.counts.lookups[question.kind, here, there, found.outcome]
+    sums = model.counts.lookups[query_row.kind, here, there, found.outcome]
     sums[0] += 1
     sums[1] += found.depth
     sums[2] += found.rounds
@@ -117,7 +117,7 @@ def send_question(model: Any, bundle: Any, found: Any, query: int, t: int) -> No
     sums[6] += found.crossings
     sums[7] += found.timeouts
     if model.constants[0].gateways_route:
-        count_on_links(model, bundle, found, question, host)
+        count_on_links(model, bundle, found, query_row, host)
     if host < 0:
         fail(model, query, t + found.delay_ns)
         return
@@ -125,14 +125,14 @@ def send_question(model: Any, bundle: Any, found: Any, query: int, t: int) -> No
     if host != gateway:
         if (
             lost_on_link(
-                links, gateway, host, model.draw[0].query_loss, question.ident, question.attempt
+                links, gateway, host, model.draw[0].query_loss, query_row.ident, query_row.attempt
             )
             != 0
         ):
             fail(model, query, t)
             return
-        if bundle.constants[0].iterative and question.kind in (REGISTRATION, RENEWAL, RE_HOME):
+        if bundle.constants[0].iterative and query_row.kind in (REGISTRATION, RENEWAL, RE_HOME):
             # An iterative write is sent after the lookup ends, whereas a read travels with it.
-            bits = mix64(model.draw[0].query_delay, question.ident, question.attempt)
+            bits = mix64(model.draw[0].query_delay, query_row.ident, query_row.attempt)
             arrival = t + found.back_ns + link_delay(links, gateway, host, bits)
     schedule(model.pending, state.ASKING, arrival, query, host, 0)

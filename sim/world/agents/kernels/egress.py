@@ -13,6 +13,7 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents import kinds, state
+from sim.world.agents.kernels.offline_store import store
 from sim.world.agents.kernels.outcomes import conclude, count_duplicate, deliver_all, end_attempt
 from sim.world.agents.kernels.requests import (
     bytes_in,
@@ -26,7 +27,6 @@ from sim.world.agents.kernels.requests import (
     online_at,
     request_of,
 )
-from sim.world.agents.kernels.shelf import store
 from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.transit import over_downlink, unpack_all, unpack_carried_over
 from sim.world.agents.kernels.ways import enter, over_last_miles
@@ -206,9 +206,9 @@ def store_pass(model: Any, t0: int, t1: int) -> None:
     count = take_by_station(model.pending, state.STORING, row, t0, t1, 1, model.order)
     for low in range(-BLOCK, count, BLOCK):
         for key in keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
-            prefetch(model.people, max(row[key & SLOT].target, 0))
+            prefetch(model.population, max(row[key & SLOT].target, 0))
         ended = keys[max(low, 0) : min(low + BLOCK, count)]
-        list_free(model.shelf, len(ended), places)
+        list_free(model.offline_store, len(ended), places)
         stored = 0
         for i in range(len(ended)):
             slot = ended[i] & SLOT
@@ -222,4 +222,4 @@ def store_pass(model: Any, t0: int, t1: int) -> None:
                 deliver_all(model, ended[i : i + 1], t0)
             else:
                 stored += store(model, slot, t, places[stored])
-        take_listed(model.shelf, places[max(stored - 1, 0)], stored)
+        take_listed(model.offline_store, places[max(stored - 1, 0)], stored)

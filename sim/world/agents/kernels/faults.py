@@ -68,7 +68,7 @@ def forget(model: Any, agents: Any, due_ns: Any, size: int) -> None:
     for i in range(len(agents)):
         agent = agents[i]
         due = due_ns[i]
-        row = model.people[agent]
+        row = model.population[agent]
         row.lease_until_ns = 0
         doubt_lease(model.contacts[agent])
         ident = RECONNECT_ID_BIT | (agent << ID_INDEX_BITS) | row.toggles

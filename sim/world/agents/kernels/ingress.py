@@ -190,7 +190,7 @@ def send_all(model: Any, count: int) -> None:
     for j in range(sent if doubts else 0):
         if block.aside[j]:
             message = model.messages.row[block.slot[j]]
-            run_out = events[j].time_ns >= model.people[message.source].lease_until_ns
+            run_out = events[j].time_ns >= model.population[message.source].lease_until_ns
             if run_out and message.kind != kinds.REGISTRATION:
                 events[j].note = state.NOT_ENTITLED
 
@@ -215,7 +215,7 @@ def again_pass(model: Any, t0: int, t1: int) -> None:
         agent = keys[i] & SLOT
         t = t0 + (keys[i] >> TIME_SHIFT)
         if online_at(model, agent, t):
-            ident = kinds.LOOP_ID_BIT | (agent << 24) | (int(model.people[agent].sequence) - 1)
+            ident = kinds.LOOP_ID_BIT | (agent << 24) | (int(model.population[agent].sequence) - 1)
             size = model.constants[0].loop_bytes
             offer(model, new_message(model, ident, kinds.TRANSACTION, agent, -1, size, t), t)
         else:

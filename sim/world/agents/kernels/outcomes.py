@@ -296,7 +296,7 @@ def ended(model: Any, message: Any, t: int, outcome: int) -> None:
 @cold
 def think(model: Any, agent: int, t: int) -> None:
     """Schedule the next transaction of a closed-loop agent that begins to think at `t`."""
-    row = model.people[agent]
+    row = model.population[agent]
     number = int(row.sequence)
     row.sequence = number + 1
     wait = interpolate64(model.think_table, mix64(model.draw[0].think, agent, number)) * 1000

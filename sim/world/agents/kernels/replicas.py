@@ -78,12 +78,12 @@ def wait_for_quorum(model: Any, query: int) -> int:
     """
     registry = model.registry
     links = model.links
-    question = model.queries.row[query]
+    query_row = model.queries.row[query]
     replicas = registry.hosts.shape[1]
-    node = question.station
-    hosts = registry.hosts[row_of(model, question.key)]
+    node = query_row.station
+    hosts = registry.hosts[row_of(model, query_row.key)]
     trips = registry.trips
-    places = others_of(model, question.key, node)
+    places = others_of(model, query_row.key, node)
     key = model.draw[0].replica_trip
     for rank in range(replicas):
         trips[rank] = trips[replicas + rank] = -1
@@ -93,9 +93,9 @@ def wait_for_quorum(model: Any, query: int) -> int:
         if blocked(links, node, host) or blocked(links, host, node):
             continue
         # Widen first: in interpreted mode, a shifted uint8 would stay a uint8 and overflow.
-        place = np.int64(question.attempt) << 8 | rank << 1
-        there = link_delay(links, node, host, mix64(key, question.ident, place))
-        back = link_delay(links, host, node, mix64(key, question.ident, place + 1))
+        place = np.int64(query_row.attempt) << 8 | rank << 1
+        there = link_delay(links, node, host, mix64(key, query_row.ident, place))
+        back = link_delay(links, host, node, mix64(key, query_row.ident, place + 1))
         trips[rank] = trips[replicas + rank] = there + back + model.constants[0].query_work_ns
     return int(quorum_wait(trips[replicas:], replicas, replicas // 2))
 
@@ -139,12 +139,12 @@ def vouches(model: Any, agent: int, node: int, t: int) -> bool:
 
 
 @inlined
-def denies(model: Any, question: Any, wait: int) -> bool:
+def denies(model: Any, query_row: Any, wait: int) -> bool:
     """Return whether the coordinator denies an entry, and no honest replica contradicts it."""
     registry = model.registry
-    if registry.lies[question.station] != DENY:
+    if registry.lies[query_row.station] != DENY:
         return False
-    hosts = registry.hosts[row_of(model, question.key)]
+    hosts = registry.hosts[row_of(model, query_row.key)]
     for rank in range(len(hosts) if model.constants[0].quorum_reads else 0):
         if 0 <= registry.trips[rank] <= wait and registry.lies[hosts[rank]] != DENY:
             return False
@@ -154,38 +154,38 @@ def denies(model: Any, question: Any, wait: int) -> bool:
 @inner
 def read(model: Any, query: int, t: int, wait: int) -> None:
     """Answer a read with the newest version that any of the replicas consulted shows at `t`."""
-    question = model.queries.row[query]
+    query_row = model.queries.row[query]
     constants = model.constants[0]
     lies = model.registry.lies
-    is_by_id = question.kind != LOOKUP_CAPABILITY
+    is_by_id = query_row.kind != LOOKUP_CAPABILITY
     if not (is_by_id and constants.recorded):
-        exists = not is_by_id or leased_at(model, question.key, t)
-        is_denied = exists and denies(model, question, wait)
-        model.counts.registry[question.station, STALE, 0] += is_denied
-        question.found = exists and not is_denied
+        exists = not is_by_id or leased_at(model, query_row.key, t)
+        is_denied = exists and denies(model, query_row, wait)
+        model.counts.registry[query_row.station, STALE, 0] += is_denied
+        query_row.found = exists and not is_denied
         return
-    agent = model.contacts[question.key]
-    newest = vouches(model, question.key, question.station, t)
+    agent = model.contacts[query_row.key]
+    newest = vouches(model, query_row.key, query_row.station, t)
     if constants.quorum_reads and not newest:
-        hosts = model.registry.hosts[row_of(model, question.key)]
+        hosts = model.registry.hosts[row_of(model, query_row.key)]
         for rank in range(len(hosts)):
             if 0 <= model.registry.trips[rank] <= wait and vouches(
-                model, question.key, hosts[rank], t
+                model, query_row.key, hosts[rank], t
             ):
                 newest = True
-    if lies[question.station] == STALE_LIE and model.registry.records[question.key].version == 0:
+    if lies[query_row.station] == STALE_LIE and model.registry.records[query_row.key].version == 0:
         newest = True  # There is no older version to show.
     if newest:
-        question.found = leased_at(model, question.key, t)
-        question.home = agent.home
-        question.secondary = agent.secondary
+        query_row.found = leased_at(model, query_row.key, t)
+        query_row.home = agent.home
+        query_row.secondary = agent.secondary
         return
-    record = model.registry.records[question.key]
-    model.counts.registry[question.station, STALE, 0] += 1
-    question.stale = 1
-    question.found = lies[question.station] != DENY and t < record.before_lease_ns
-    question.home = record.before_home
-    question.secondary = record.before_secondary
+    record = model.registry.records[query_row.key]
+    model.counts.registry[query_row.station, STALE, 0] += 1
+    query_row.stale = 1
+    query_row.found = lies[query_row.station] != DENY and t < record.before_lease_ns
+    query_row.home = record.before_home
+    query_row.secondary = record.before_secondary
 
 
 @inner
@@ -275,34 +275,34 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
     for i in range(count):
         query = order.keys[i] & SLOT
         t = start_ns + (order.keys[i] >> TIME_SHIFT)
-        question = row[query]
-        agent = model.people[question.key]
-        contact = model.contacts[question.key]
+        query_row = row[query]
+        agent = model.population[query_row.key]
+        contact = model.contacts[query_row.key]
         if constants.recorded:
-            record = model.registry.records[question.key]
+            record = model.registry.records[query_row.key]
             record.before_lease_ns = agent.lease_until_ns
             record.before_home = contact.home
             record.before_secondary = contact.secondary
             record.written_ns = t
             record.version += 1
-            record.missed = question.missed
-            record.confirmed = question.home
-            record.coordinator = question.station
+            record.missed = query_row.missed
+            record.confirmed = query_row.home
+            record.coordinator = query_row.station
             contact.marks |= WRITTEN
-        if question.kind == RE_HOME:
+        if query_row.kind == RE_HOME:
             model.registry.moved_ns[0] = boundary_ns
             left = contact.home
-            contact.home = question.gateway
-            contact.secondary = successor(model, contact.region, question.gateway, left)
-            model.registry.records[question.key].moving_until_ns = 0
-            model.counts.registry[question.gateway, RE_HOMED, 0] += 1
+            contact.home = query_row.gateway
+            contact.secondary = successor(model, contact.region, query_row.gateway, left)
+            model.registry.records[query_row.key].moving_until_ns = 0
+            model.counts.registry[query_row.gateway, RE_HOMED, 0] += 1
         else:
             agent.lease_until_ns = t + constants.lease_ns if constants.lease_ns > 0 else NEVER
             agent.wronged = 0
-        if fails_over(question.ident, question.kind):
-            move(model, question.key, question.gateway, boundary_ns)
-        if question.live == state.UNPUBLISHED:
-            question.live = 0
+        if fails_over(query_row.ident, query_row.kind):
+            move(model, query_row.key, query_row.gateway, boundary_ns)
+        if query_row.live == state.UNPUBLISHED:
+            query_row.live = 0
             give_back(model.queries, query)
 
 
@@ -317,11 +317,11 @@ def alone(model: Any, key: int, node: int, time_ns: int, missed: int, now_ns: in
 @inner
 def drop_write(model: Any, query: int) -> None:
     """Discard an acknowledged write that has not yet taken effect."""
-    question = model.queries.row[query]
-    if question.kind == RE_HOME:
-        model.registry.records[question.key].moving_until_ns = 0
-    if question.live == state.UNPUBLISHED:
-        question.live = 0
+    query_row = model.queries.row[query]
+    if query_row.kind == RE_HOME:
+        model.registry.records[query_row.key].moving_until_ns = 0
+    if query_row.live == state.UNPUBLISHED:
+        query_row.live = 0
         give_back(model.queries, query)
 
 
@@ -332,9 +332,9 @@ def roll_back(model: Any, key: int, now_ns: int) -> None:
     contact = model.contacts[key]
     record.coordinator = state.EVERYONE
     record.missed = 0
-    if record.before_lease_ns < model.people[key].lease_until_ns:
-        wrong(model.people[key], now_ns)
-    model.people[key].lease_until_ns = record.before_lease_ns
+    if record.before_lease_ns < model.population[key].lease_until_ns:
+        wrong(model.population[key], now_ns)
+    model.population[key].lease_until_ns = record.before_lease_ns
     doubt_lease(contact)
     model.registry.moved_ns[0] = now_ns
     contact.home = record.before_home
@@ -353,9 +353,9 @@ def crash_records(model: Any, node: int, now_ns: int) -> None:
     for i in range(pending.size[state.WRITES]):
         query = due[i].slot
         t = due[i].time_ns
-        question = model.queries.row[query]
-        if question.station == node and alone(
-            model, question.key, node, t, question.missed, now_ns
+        query_row = model.queries.row[query]
+        if query_row.station == node and alone(
+            model, query_row.key, node, t, query_row.missed, now_ns
         ):
             lost += 1
             drop_write(model, query)
@@ -385,19 +385,20 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
     for i in range(model.pending.size[state.WRITES]):
         query = due[i].slot
         t = due[i].time_ns
-        question = model.queries.row[query]
-        loss = struck[row_of(model, question.key)]
-        only_here = loss == 1 and nodes[question.station] != 0
+        query_row = model.queries.row[query]
+        loss = struck[row_of(model, query_row.key)]
+        only_here = loss == 1 and nodes[query_row.station] != 0
         if loss == 2 or (
-            only_here and alone(model, question.key, question.station, t, question.missed, now_ns)
+            only_here
+            and alone(model, query_row.key, query_row.station, t, query_row.missed, now_ns)
         ):
-            model.counts.registry[question.station, LOST_WRITE, 0] += 1
+            model.counts.registry[query_row.station, LOST_WRITE, 0] += 1
             drop_write(model, query)
         else:
             copy_entry(due, i, kept)
             kept += 1
     model.pending.size[state.WRITES] = kept
-    for key in range(len(model.people)):
+    for key in range(len(model.population)):
         shard = row_of(model, key)
         if struck[shard] == 2:
             lose_record(model, key, model.registry.hosts[shard, 0], now_ns)
@@ -413,7 +414,7 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
 @inner
 def lose_record(model: Any, key: int, node: int, now_ns: int) -> None:
     """Lose all versions of a record. If the agent was registered, count a lost write at `node`."""
-    agent = model.people[key]
+    agent = model.population[key]
     if agent.lease_until_ns > now_ns:
         model.counts.registry[node, LOST_WRITE, 0] += 1
         wrong(agent, now_ns)
@@ -429,9 +430,11 @@ def send_missed(model: Any) -> None:
     """Replicate the writes that a blocked link held back, if that link is open again."""
     due = model.pending.due[state.WRITES]
     for i in range(model.pending.size[state.WRITES]):
-        question = model.queries.row[due[i].slot]
-        if question.missed:
-            question.missed = still_missed(model, question.key, question.station, question.missed)
+        query_row = model.queries.row[due[i].slot]
+        if query_row.missed:
+            query_row.missed = still_missed(
+                model, query_row.key, query_row.station, query_row.missed
+            )
     for key in range(len(model.registry.records)):
         record = model.registry.records[key]
         if record.missed:

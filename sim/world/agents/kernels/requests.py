@@ -29,7 +29,7 @@ def online_at(model: Any, agent: int, t: int) -> bool:
     """
     marks = model.contacts[agent].marks
     if marks & UNSURE:
-        session = model.people[agent].session
+        session = model.population[agent].session
         return (session & 1 == 1) != (session >> 1 <= t)
     return (marks & ONLINE) != 0
 
@@ -37,7 +37,7 @@ def online_at(model: Any, agent: int, t: int) -> bool:
 @inlined
 def leased_at(model: Any, agent: int, t: int) -> bool:
     """Return whether an agent's lease lasts beyond `t`, a time within the current interval."""
-    return (model.contacts[agent].marks & LEASED) != 0 or t < model.people[agent].lease_until_ns
+    return (model.contacts[agent].marks & LEASED) != 0 or t < model.population[agent].lease_until_ns
 
 
 @inlined
@@ -202,19 +202,19 @@ def write_ends(message: Any, sender: Any, other: Any, known: int) -> None:
 
 
 @compiled
-def mark(people: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) -> int:
+def mark(population: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) -> int:
     """Cache each agent's state as flags valid until `end_ns`; count sessions changing by then.
 
     Writes made before `copied_ns` have reached all replicas, unless a link was blocked.
     """
     unsure = 0
-    for agent in range(len(people)):
-        session = people[agent].session
+    for agent in range(len(population)):
+        session = population[agent].session
         marks = ONLINE if session & 1 == 1 else 0
         if session >> 1 <= end_ns:
             marks |= UNSURE
             unsure += 1
-        if people[agent].lease_until_ns > end_ns:
+        if population[agent].lease_until_ns > end_ns:
             marks |= LEASED
         if contacts[agent].marks & WRITTEN and (
             records[agent].missed or records[agent].written_ns >= copied_ns

@@ -141,12 +141,12 @@ def joins(model: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
     if known.state == state.PENDING:
         if t >= known.known_ns:
             return False
-        question = model.queries.row[known.query]
-        if question.entry == entry and question.live == 1:
+        query_row = model.queries.row[known.query]
+        if query_row.entry == entry and query_row.live == 1:
             wait_for(model, message, known.query, slot, t)
             return True
         known.state = state.FOUND
-        known.known_ns = question.arrival_ns if question.entry == entry else known.asked_ns
+        known.known_ns = query_row.arrival_ns if query_row.entry == entry else known.asked_ns
     if constants.moves:
         tell(message, known)
     schedule(model.pending, state.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
@@ -181,7 +181,7 @@ def send_queries(model: Any, gateway: int, count: int) -> None:
         # If a failover finds no host for its record, the new gateway keeps the record itself.
         if fails_over(block.ident[j], block.kind[j]) and model.registry.known_down[block.to[j]]:
             block.to[j] = gateway
-    count_questions(model, gateway, count)
+    count_queries(model, gateway, count)
     sent = over_links(model.links, block, gateway, count, draws.query_loss, draws.query_delay)
     for j in range(count):
         count_unqueued(model, gateway, block.to[j], model.constants[0].query_bytes, j < sent)
@@ -191,7 +191,7 @@ def send_queries(model: Any, gateway: int, count: int) -> None:
 
 
 @inlined
-def count_questions(model: Any, gateway: int, count: int) -> None:
+def count_queries(model: Any, gateway: int, count: int) -> None:
     """Count the chunk's one-hop queries by the regions of their coordinators."""
     block = model.block
     region = model.links.region
@@ -202,7 +202,7 @@ def count_questions(model: Any, gateway: int, count: int) -> None:
         block.flow[j] = flow_of(model.counts, block.kind[j], here, 0)
         own += block.to[j] == gateway
     for j in range(count):
-        asked[block.flow[j] + region[block.to[j]]].questions += 1
+        asked[block.flow[j] + region[block.to[j]]].queries += 1
     for j in range(count if own else 0):
         if block.to[j] == gateway:
             asked[block.flow[j] + here].own += 1
@@ -263,32 +263,32 @@ def raise_query(
     """
     block = model.block
     attempt = leader.attempt
-    question = model.queries.row[block.slot[j]]
-    block.ident[j] = question.ident = ident
-    block.attempt[j] = question.attempt = attempt
-    block.kind[j] = question.kind = kind
+    query_row = model.queries.row[block.slot[j]]
+    block.ident[j] = query_row.ident = ident
+    block.attempt[j] = query_row.attempt = attempt
+    block.kind[j] = query_row.kind = kind
     block.time_ns[j] = t
     block.asks[j] = key
-    question.gateway = gateway
-    question.following = leader.source
-    question.asked_ns = t
-    question.key = key
-    question.entry = entry
-    question.waiters = waiter
-    question.waiting = waiter >= 0
-    question.found = 1
-    question.live = 1
-    question.stale = 0
+    query_row.gateway = gateway
+    query_row.following = leader.source
+    query_row.asked_ns = t
+    query_row.key = key
+    query_row.entry = entry
+    query_row.waiters = waiter
+    query_row.waiting = waiter >= 0
+    query_row.found = 1
+    query_row.live = 1
+    query_row.stale = 0
 
 
 @inlined
 def wait_for(model: Any, message: Any, query: int, slot: int, t: int) -> None:
     """Add a message to those that a query will wake."""
-    question = model.queries.row[query]
+    query_row = model.queries.row[query]
     message.arrival_ns = t
-    message.following = question.waiters
-    question.waiters = slot
-    question.waiting += 1
+    message.following = query_row.waiters
+    query_row.waiters = slot
+    query_row.waiting += 1
 
 
 @inlined
@@ -301,12 +301,12 @@ def owns_entry(model: Any, query: int) -> bool:
 @cold
 def fail(model: Any, query: int, t: int) -> None:
     """Record that a query is lost at `t`, and schedule the time at which its gateway notices."""
-    question = model.queries.row[query]
-    notice = max(question.asked_ns + model.constants[0].lookup_timeout_ns, t + GRID_NS)
+    query_row = model.queries.row[query]
+    notice = max(query_row.asked_ns + model.constants[0].lookup_timeout_ns, t + GRID_NS)
     if owns_entry(model, query):
-        model.cache[question.entry].known_ns = notice
-    if question.kind == kinds.RE_HOME:
-        model.registry.records[question.key].moving_until_ns = notice
+        model.cache[query_row.entry].known_ns = notice
+    if query_row.kind == kinds.RE_HOME:
+        model.registry.records[query_row.key].moving_until_ns = notice
     schedule(model.pending, state.FAILING, notice, query, 0, 0)
 
 
@@ -330,14 +330,14 @@ def fail_pass(model: Any, t0: int, t1: int) -> None:
 @inner
 def lose_waiters(model: Any, query: int, t: int, reason: int) -> None:
     """Lose all messages that wait for a query."""
-    question = model.queries.row[query]
-    slot = question.waiters
-    for _ in range(question.waiting):
+    query_row = model.queries.row[query]
+    slot = query_row.waiters
+    for _ in range(query_row.waiting):
         following = model.messages.row[slot].following
         lose(model, slot, t, reason)
         slot = following
-    question.waiters = -1
-    question.waiting = 0
+    query_row.waiters = -1
+    query_row.waiting = 0
 
 
 @inner

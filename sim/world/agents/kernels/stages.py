@@ -15,10 +15,10 @@ from sim.world.agents.kernels.answers import shard_pass
 from sim.world.agents.kernels.attempts import settle_pass
 from sim.world.agents.kernels.egress import arrival_pass
 from sim.world.agents.kernels.ingress import again_pass, gateway_pass, offer_pass
+from sim.world.agents.kernels.offline_store import release
 from sim.world.agents.kernels.payload import collect
 from sim.world.agents.kernels.requests import new_message
 from sim.world.agents.kernels.resolve import fail_pass
-from sim.world.agents.kernels.shelf import release
 from sim.world.agents.kernels.transit import entry_pass, locate_pass, relay_pass
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import ALWAYS_NS
@@ -39,7 +39,7 @@ def submit(model: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: i
     rewind(model.queries)
     rewind(model.batches)
     if t0 % SECOND_NS == 0:
-        rewind(model.shelf)
+        rewind(model.offline_store)
     offer_pass(model, cell, t0, t1)
     again_pass(model, t0, t1)
     gateway_pass(model, t0, t1)
@@ -81,7 +81,7 @@ def session_pass(model: Any, t0: int, t1: int) -> None:
     for i in range(count):
         index = model.keys[i] & SLOT
         t = t0 + (model.keys[i] >> TIME_SHIFT)
-        agent = model.people[index]
+        agent = model.population[index]
         online = 1 - (agent.session & 1)
         number = int(agent.toggles)
         agent.toggles = number + 1

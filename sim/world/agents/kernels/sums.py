@@ -113,7 +113,7 @@ def count_connected(model: Any) -> None:
             current = int(gateway)
             online = 0
         if contact.marks & UNSURE:
-            online += model.people[agent].session & 1
+            online += model.population[agent].session & 1
         else:
             online += int(contact.marks & ONLINE)
     connected[current] += online

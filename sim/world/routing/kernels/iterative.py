@@ -15,14 +15,14 @@ from __future__ import annotations
 from typing import Any
 
 from sim.world.kernels.shared import inlined, noinline
-from sim.world.routing.kernels.malice import colluders
+from sim.world.routing.kernels.byzantine import colluders
 from sim.world.routing.kernels.tables import closer_alive, known
 from sim.world.routing.kernels.wire import (
     answers,
+    behaviour_of,
     count_answer,
-    count_question,
+    count_query,
     first_number,
-    malice_of,
     mark,
     marked,
     message_ns,
@@ -88,7 +88,7 @@ def ask(B: Any, source: int, place: int, now_ns: int, wave: int, ident: int, num
     row = B.heard[place]
     row.status = ASKED
     number += 2 * p.rpcs
-    count_question(B, p, source, row.node)
+    count_query(B, p, source, row.node)
     p.rounds = max(p.rounds, wave)
     if not answers(B, source, row.node):
         return now_ns + B.constants[0].rpc_timeout_ns, 0
@@ -122,7 +122,7 @@ def learn(
 ) -> int:
     """Add the contacts in y's response to the shortlist, and return the shortlist's length."""
     c = B.constants[0]
-    lies = c.malicious != 0 and malice_of(B, y) == POISON
+    lies = c.malicious != 0 and behaviour_of(B, y) == POISON
     if lies:
         count = colluders(B, key, c.k)
     else:
@@ -270,7 +270,7 @@ def judge(B: Any, source: int, key: Any, heard: int) -> None:
             continue
         if counts and row.distance > own:
             break
-        if c.malicious != 0 and malice_of(B, row.node) != HONEST:
+        if c.malicious != 0 and behaviour_of(B, row.node) != HONEST:
             lied = True
             continue
         p.owner = row.node

@@ -12,10 +12,10 @@ from typing import Any
 import numpy as np
 
 from sim.world.kernels.shared import compiled, inlined, mix64, prefetch, records
+from sim.world.routing.kernels.byzantine import is_aimed
 from sim.world.routing.kernels.contacts import moment_of
 from sim.world.routing.kernels.interleaved import run_paths
 from sim.world.routing.kernels.iterative import run_path as run_iterative
-from sim.world.routing.kernels.malice import is_aimed
 from sim.world.routing.kernels.recursive import begin_path
 from sim.world.routing.kernels.recursive import run_path as run_recursive
 from sim.world.routing.kernels.tables import closest

@@ -18,8 +18,8 @@ from typing import Any
 import numpy as np
 
 from sim.world.kernels.shared import cold, inlined, leading_zeros, noinline
+from sim.world.routing.kernels.byzantine import colluders
 from sim.world.routing.kernels.contacts import node_at
-from sim.world.routing.kernels.malice import colluders
 from sim.world.routing.kernels.tables import (
     alone,
     bucket_contacts,
@@ -31,10 +31,10 @@ from sim.world.routing.kernels.tables import (
 )
 from sim.world.routing.kernels.wire import (
     answers,
-    count_question,
+    behaviour_of,
+    count_query,
     first_number,
     late,
-    malice_of,
     mark,
     message_ns,
     others,
@@ -151,7 +151,7 @@ def forward(B: Any, lane: int) -> bool:
     p.owner = node
     p.level = 0
     p.step = 0
-    if c.malicious != 0 and malice_of(B, node) == POISON:
+    if c.malicious != 0 and behaviour_of(B, node) == POISON:
         deceive(B, p)
         return False
     return True
@@ -161,7 +161,7 @@ def forward(B: Any, lane: int) -> bool:
 def move(B: Any, p: Any, node: int) -> None:
     """Count the message and the delay of a successful hop from the current node to `node`."""
     p.delay_ns += message_ns(B, p.owner, node, p.ident, p.number + p.rpcs)
-    count_question(B, p, p.owner, node)
+    count_query(B, p, p.owner, node)
     p.depth += 1
 
 
@@ -183,7 +183,7 @@ def try_contacts(B: Any, lane: int) -> Any:
             continue
         if answers(B, p.owner, node):
             return node
-        count_question(B, p, p.owner, node)
+        count_query(B, p, p.owner, node)
         p.timeouts += 1
         p.delay_ns += c.rpc_timeout_ns
         if late(B, p):
@@ -213,7 +213,7 @@ def end_path(B: Any, p: Any) -> None:
         # Other paths may end at the same node, unless it was this path's source or first hop.
         if c.disjoint_paths > 1 and x != p.first and x != p.source:
             unmark(B, x)
-        if c.malicious != 0 and x != p.source and malice_of(B, x) != HONEST:
+        if c.malicious != 0 and x != p.source and behaviour_of(B, x) != HONEST:
             p.outcome = POISONED
         elif closer_alive(B, p.ring, x, p.key, 1) == 0:
             p.outcome = FOUND

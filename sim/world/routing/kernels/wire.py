@@ -18,12 +18,12 @@ PATHS_A_LOOKUP = 8
 
 
 @inner
-def malice_of(B: Any, node: int) -> Any:
+def behaviour_of(B: Any, node: int) -> Any:
     """Return how a node behaves in the current lookup: HONEST, DROP or POISON."""
-    malice = np.int64(B.node[node].malice)
-    if malice >= AIMED:
-        return malice - AIMED if B.running[0].aimed != 0 else HONEST
-    return malice
+    behaviour = np.int64(B.node[node].malice)
+    if behaviour >= AIMED:
+        return behaviour - AIMED if B.running[0].aimed != 0 else HONEST
+    return behaviour
 
 
 @inner
@@ -38,7 +38,7 @@ def reaches(B: Any, a: int, b: int) -> bool:
 @inner
 def answers_under_faults(B: Any, asker: int, node: int) -> bool:
     """Return whether a node responds, when it may be down, malicious or unreachable."""
-    return B.node[node].up == 1 and malice_of(B, node) != DROP and reaches(B, asker, node)
+    return B.node[node].up == 1 and behaviour_of(B, node) != DROP and reaches(B, asker, node)
 
 
 @inlined
@@ -67,7 +67,7 @@ def first_number(attempt: int, path: int) -> int:
 
 
 @inlined
-def count_question(B: Any, p: Any, a: int, b: int) -> None:
+def count_query(B: Any, p: Any, a: int, b: int) -> None:
     """Count a request from a to b on the path `p`."""
     p.rpcs += 1
     p.messages += 1

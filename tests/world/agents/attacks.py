@@ -20,19 +20,19 @@ def pick(draw: DrawFn, *values: Any) -> Any:
     return draw(st.sampled_from(values))
 
 
-def assaults(
+def random_attacks(
     draw: DrawFn, nodes: int, regions: int, *, recorded: bool, dht: bool
-) -> tuple[p.Assault, ...]:
-    """Draw what adversaries can do: floods, lies, and malice where there is a DHT."""
+) -> tuple[p.AttackParameters, ...]:
+    """Draw what adversaries can do: floods, lies, and Byzantine nodes where there is a DHT."""
     who = (
-        p.Chosen(random=3),
-        p.Chosen(share_ppm=400_000),
-        p.Chosen(region=regions - 1),
-        p.Chosen(hosts=(0, 1)),
-        p.Chosen(numbers=(1, 2)),
+        p.RowSelection(random=3),
+        p.RowSelection(share_ppm=400_000),
+        p.RowSelection(region=regions - 1),
+        p.RowSelection(hosts=(0, 1)),
+        p.RowSelection(numbers=(1, 2)),
     )
     lie = pick(draw, p.STALE_LIE, p.DENY) if recorded else p.DENY
-    found: list[p.Assault] = [
+    found: list[p.AttackParameters] = [
         p.Flood(
             who=pick(draw, *who),
             kind=pick(draw, kinds.MESSAGE, kinds.LOOKUP_ID, kinds.TRANSACTION),
@@ -50,11 +50,11 @@ def assaults(
         p.Lies(nodes=tuple(range(0, nodes, pick(draw, 1, 2))), lie=lie),
     ]
     for _ in range(2 if dht else 0):
-        victims = pick(draw, None, p.Chosen(random=4))
+        victims = pick(draw, None, p.RowSelection(random=4))
         found.append(
-            p.Malice(
-                who=pick(draw, *who[:4], p.Chosen(near=0, random=2)),
-                malice=pick(draw, DROP, POISON),
+            p.DhtAttack(
+                who=pick(draw, *who[:4], p.RowSelection(near=0, random=2)),
+                behaviour=pick(draw, DROP, POISON),
                 victims=victims,
                 adjacent=victims is not None and pick(draw, True, False),
                 planted_ppm=pick(draw, 0, 300_000, PPM),
@@ -63,8 +63,8 @@ def assaults(
     return tuple(found)
 
 
-def attacks(parameters: p.AgentParameters) -> list[st.SearchStrategy[changes.Change]]:
-    """Draw surges, lost shards, beginnings and ends of the model's assaults."""
+def attack_changes(parameters: p.AgentParameters) -> list[st.SearchStrategy[changes.Change]]:
+    """Draw surges, lost shards, beginnings and ends of the model's attacks."""
     surge = st.builds(
         changes.Surge,
         factor_ppm=st.sampled_from((PPM, 2 * PPM, 3_500_000)),
@@ -79,20 +79,20 @@ def attacks(parameters: p.AgentParameters) -> list[st.SearchStrategy[changes.Cha
         nodes=st.lists(node, min_size=1, unique=True).map(tuple),
         shards=st.lists(shard, min_size=1, unique=True).map(tuple),
     )
-    if not parameters.assaults:
+    if not parameters.attacks:
         return [surge, loss]
-    place = st.integers(0, len(parameters.assaults) - 1)
+    place = st.integers(0, len(parameters.attacks) - 1)
     # More beginnings than ends, so that several are on at once.
     on = st.builds(changes.Attack, place, st.sampled_from((True, True, False)))
     return [surge, loss, on, on, on]
 
 
-def besieged(parameters: p.AgentParameters) -> p.AgentParameters:
+def with_all_attacks(parameters: p.AgentParameters) -> p.AgentParameters:
     """Let everything be attacked: by floods, lying hosts and, where there is a DHT, its nodes."""
     rate = 20 * 10**9
-    spam = p.Flood(who=p.Chosen(random=3), kind=kinds.MESSAGE, rate_nhz=rate, size_bytes=900)
+    spam = p.Flood(who=p.RowSelection(random=3), kind=kinds.MESSAGE, rate_nhz=rate, size_bytes=900)
     sybils = p.Flood(
-        who=p.Chosen(share_ppm=300_000),
+        who=p.RowSelection(share_ppm=300_000),
         kind=kinds.REGISTRATION,
         rate_nhz=rate,
         size_bytes=7_552,
@@ -100,19 +100,26 @@ def besieged(parameters: p.AgentParameters) -> p.AgentParameters:
     )
     lies = [p.Lies(nodes=(0, 1), lie=p.STALE_LIE), p.Lies(nodes=(2, 3), lie=p.DENY)]
     nodes = [
-        p.Malice(who=p.Chosen(share_ppm=200_000), malice=POISON, planted_ppm=400_000),
-        p.Malice(
-            who=p.Chosen(random=8), malice=DROP, victims=p.Chosen(numbers=(5, 30)), adjacent=True
+        p.DhtAttack(who=p.RowSelection(share_ppm=200_000), behaviour=POISON, planted_ppm=400_000),
+        p.DhtAttack(
+            who=p.RowSelection(random=8),
+            behaviour=DROP,
+            victims=p.RowSelection(numbers=(5, 30)),
+            adjacent=True,
         ),
-        p.Malice(who=p.Chosen(near=7, random=4), malice=POISON, victims=p.Chosen(numbers=(7,))),
+        p.DhtAttack(
+            who=p.RowSelection(near=7, random=4),
+            behaviour=POISON,
+            victims=p.RowSelection(numbers=(7,)),
+        ),
     ]
     dht = parameters.dht is not None
-    return replace(parameters, assaults=(spam, sybils, *lies, *(nodes if dht else ())))
+    return replace(parameters, attacks=(spam, sybils, *lies, *(nodes if dht else ())))
 
 
-def siege(parameters: p.AgentParameters) -> list[tuple[int, changes.Change]]:
-    """Begin all assaults, end them, and break what is left (ms, change)."""
-    places = range(len(parameters.assaults))
+def attack_script(parameters: p.AgentParameters) -> list[tuple[int, changes.Change]]:
+    """Begin all attacks, end them, and break what is left (ms, change)."""
+    places = range(len(parameters.attacks))
     begin = [(100 + 130 * place, changes.Attack(place, True)) for place in places]
     end = [(1_290 + 50 * place, changes.Attack(place, False)) for place in places]
     away = changes.Disconnect(

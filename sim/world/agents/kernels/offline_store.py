@@ -1,4 +1,4 @@
-"""The offline store (`shelf`), in which gateways keep messages for agents that are offline.
+"""The offline store, in which gateways keep messages for agents that are offline.
 
 An agent's messages form a linked list, newest first, of which only the first `stored` are valid.
 The oldest expire first, so expiry only has to decrement that count.
@@ -22,7 +22,7 @@ from sim.world.kernels.slots import give_back
 def store(model: Any, slot: int, t: int, place: int) -> bool:
     """Store a message in the free row `place`. Return False if its receiver's store is full."""
     message = model.messages.row[slot]
-    agent = model.people[message.target]
+    agent = model.population[message.target]
     if agent.stored >= model.constants[0].store_limit:
         lose(model, slot, t, kinds.STORE_FULL)
         return False
@@ -30,7 +30,7 @@ def store(model: Any, slot: int, t: int, place: int) -> bool:
     agent.stored += 1
     model.counts.kept[MESSAGE] += 1
     count_message(model, message, state.STORED_COLUMN)
-    kept = model.shelf.row[place]
+    kept = model.offline_store.row[place]
     kept.ident = message.ident
     kept.stored_ns = t
     kept.in_cell_ns = message.created_ns - (message.ident >> ID_INDEX_BITS) * GRID_NS
@@ -48,7 +48,7 @@ def store(model: Any, slot: int, t: int, place: int) -> bool:
 @inner
 def take_out(model: Any, place: int) -> int:
     """Move a stored message back to the table of messages in flight, and return its slot."""
-    kept = model.shelf.row[place]
+    kept = model.offline_store.row[place]
     created_ns = (kept.ident >> ID_INDEX_BITS) * GRID_NS + kept.in_cell_ns
     slot = new_message(
         model, kept.ident, MESSAGE, kept.source, kept.target, kept.size_bytes, created_ns
@@ -57,9 +57,9 @@ def take_out(model: Any, place: int) -> int:
     message.sent_ns = kinds.NEVER
     message.station = kept.station
     message.attempt = kept.attempt
-    model.people[kept.target].stored -= 1
+    model.population[kept.target].stored -= 1
     model.counts.kept[MESSAGE] -= 1
-    give_back(model.shelf, place)
+    give_back(model.offline_store, place)
     return slot
 
 
@@ -67,9 +67,9 @@ def take_out(model: Any, place: int) -> int:
 def release(model: Any, index: int, t: int) -> None:
     """Release the stored messages of an agent that came back at `t`, and drop the expired ones."""
     constants = model.constants[0]
-    place = model.people[index].stored_head
-    for _ in range(model.people[index].stored):
-        kept = model.shelf.row[place]
+    place = model.population[index].stored_head
+    for _ in range(model.population[index].stored):
+        kept = model.offline_store.row[place]
         expired = 0 < constants.store_ttl_ns < t - kept.stored_ns
         slot = take_out(model, place)
         place = kept.following
@@ -89,11 +89,11 @@ def release(model: Any, index: int, t: int) -> None:
 def expire(model: Any, places: Any, t: int) -> None:
     """Drop the stored messages in the rows `places` as expired."""
     for i in range(len(places)):
-        ask_ahead(model.shelf.row, places, i, len(places))
-        soon = model.shelf.row[places[min(i + AHEAD // 2, len(places) - 1)]]
+        ask_ahead(model.offline_store.row, places, i, len(places))
+        soon = model.offline_store.row[places[min(i + AHEAD // 2, len(places) - 1)]]
         prefetch(model.contacts, soon.source)
         prefetch(model.contacts, soon.target)
-        prefetch(model.people, soon.target)
+        prefetch(model.population, soon.target)
         drop(model, take_out(model, places[i]), t, kinds.EXPIRED)
 
 

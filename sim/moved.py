@@ -13,6 +13,7 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 MOVED = {
+    "sim.analysis.diagnosis.conduct": "sim.analysis.diagnosis.activity",
     "sim.api.reports": "sim.api.folders",
     "sim.docs.findings.page": "sim.docs.findings.__main__",
     "sim.engine.asked_metrics": "sim.engine.judging.asked_metrics",

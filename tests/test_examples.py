@@ -109,7 +109,7 @@ LONG_WORK: dict[str, tuple[str, object]] = {
     "published": ("sim.experiments.work.ExperimentWork.starmap", begin),
     "fuzz": ("sim.search.fuzz.campaign._Campaign.run", begin),
     "shrink": ("sim.search.fuzz.shrink.probe", begin),
-    "explore": ("sim.search.explore.portfolio._Search.run", begin),
+    "explore": ("sim.search.explore.portfolio._PortfolioSearch.run", begin),
     "flaws": ("sim.search.explore.scoring.flaws.explore", begin),
     "live": ("sim.live.comparison.compare", begin),
     "bench": ("sim.experiments.bench.bench", begin),

@@ -91,7 +91,7 @@ class Scene:
 
 def scene(replayed: Run, stretch: Stretch) -> Scene:
     """Read a time window from a run that has recorded its messages in that window."""
-    rows = _Rows(replayed, stretch)
+    rows = _ReplicateRows(replayed, stretch)
     found = [*_views(rows), *_statements(rows), *_chain(rows), *_disorder(rows), *_judged(rows)]
     order = {kind: rank for rank, kind in enumerate(Kind.__args__)}  # type: ignore[attr-defined]
     found.sort(key=lambda h: (h.time_ns, order[h.kind], h.node, h.epoch, h.view, h.note))
@@ -120,7 +120,7 @@ def liars(scenario: Scenario) -> list[int]:
     return [*(lockstep.byzantine or ()), *(d.node for d in lockstep.deeds if d.is_byzantine)]
 
 
-class _Rows:
+class _ReplicateRows:
     """The tables of the window's replicate."""
 
     def __init__(self, run: Run, stretch: Stretch) -> None:
@@ -134,12 +134,12 @@ class _Rows:
         return self.frame(name).iter_rows(named=True)
 
 
-def _views(rows: _Rows) -> Iterator[ReplayEvent]:
+def _views(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
     for r in rows.of("views"):
         yield ReplayEvent(r["time_ns"], "entered", r["node"], r["epoch"], r["view"], r["reason"])
 
 
-def _statements(rows: _Rows) -> Iterator[ReplayEvent]:
+def _statements(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
     """Yield each proposal, vote and timeout at the time when its author first sends it."""
     kinds: dict[str, Kind] = {"proposal": "proposed", "vote": "voted", "timeout": "timed_out"}
     own = pl.col("source") == pl.col("origin")
@@ -153,7 +153,7 @@ def _statements(rows: _Rows) -> Iterator[ReplayEvent]:
         yield ReplayEvent(r["sent_ns"], kinds[r["kind"]], r["source"], r["epoch"], r["view"])
 
 
-def _chain(rows: _Rows) -> Iterator[ReplayEvent]:
+def _chain(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
     for r in rows.of("certificates"):
         kind: Kind = "certified" if r["kind"] == "quorum" else "timeout_certified"
         note = f"{r['signers']} signatures"
@@ -184,7 +184,7 @@ def _branches(commits: pl.DataFrame, blocks: pl.DataFrame) -> dict[int, int]:
     return branches
 
 
-def _disorder(rows: _Rows) -> Iterator[ReplayEvent]:
+def _disorder(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
     for r in rows.of("faults"):
         note = f"{r['kind']} {r['index']} {r['event']}s"
         kind: Kind = "disturbed"
@@ -194,7 +194,7 @@ def _disorder(rows: _Rows) -> Iterator[ReplayEvent]:
         yield ReplayEvent(r["time_ns"], kind, r["node"], note=note)
 
 
-def _judged(rows: _Rows) -> Iterator[ReplayEvent]:
+def _judged(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
     for r in rows.of("evidence"):
         kind: Kind = "accused" if r["event"] == "accused" else "punished"
         yield ReplayEvent(r["time_ns"], kind, r["offender"], r["epoch"], r["view"], r["kind"])

@@ -110,7 +110,7 @@ class AnyMessage(ValidatorAttack):
     """Time between two additional messages that each attacker makes up."""
 
     def prepare(self) -> None:
-        self._heard = Heard()
+        self._heard = ReceivedParts()
         self._made = 0
         self._heavy_ns: dict[int, int] = {}
         """For each attacker, the time from which it may send a heavy message again."""
@@ -159,7 +159,7 @@ class AnyMessage(ValidatorAttack):
         return forger
 
 
-class Heard:
+class ReceivedParts:
     """Parts of received messages, oldest first: integers by field name, other values by type."""
 
     def __init__(self) -> None:
@@ -192,7 +192,7 @@ class Heard:
 class Forger:
     """Builds one message of an attacker, with random numbers keyed by the attack and `number`."""
 
-    def __init__(self, heard: Heard, coalition: Coalition, me: int, number: int) -> None:
+    def __init__(self, heard: ReceivedParts, coalition: Coalition, me: int, number: int) -> None:
         self._heard = heard
         self._coalition = coalition
         self._me = me

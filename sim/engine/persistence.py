@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from sim.record.folder.runs import replicate_folder
-from sim.record.rocks import FOLDER, Kept, RocksStore, StoreError
+from sim.record.rocks import FOLDER, RocksStore, StoredAccount, StoreError
 from sim.scenario.model import Scenario
 from sim.settings.input_files import as_input
 from sim.world.compliance.merkle import MerkleTree
@@ -20,14 +20,14 @@ from sim.world.compliance.merkle import MerkleTree
 class EarlierRun(NamedTuple):
     """The final state of an earlier run: its accounts, and the size and root of its audit log."""
 
-    accounts: list[Kept]
+    accounts: list[StoredAccount]
     size: int
     root: bytes
 
 
 def keep_accounts(store: RocksStore, row: Mapping[str, Any]) -> None:
     """Write the stake and reputation in a row of the table `validators` to the store."""
-    account = Kept(row["stake"], row["unbonding"], row["reputation"])
+    account = StoredAccount(row["stake"], row["unbonding"], row["reputation"])
     store.write_account(row["epoch"], row["validator"], account)
 
 

@@ -10,7 +10,7 @@ from sim.analysis.concentration import PROVIDER, REGION, Group, Grouping
 from sim.experiments.graph_losses import CutOff
 from sim.scenario.model import Scenario
 from sim.study.survival.losses import Loss
-from sim.study.survival.outcomes import GOES_ON, Survival
+from sim.study.survival.outcomes import GOES_ON, LossSurvival
 from sim.study.survival.trials import Trials
 
 
@@ -28,14 +28,14 @@ def loss_of(grouping: Grouping, groups: Sequence[Group]) -> Loss:
 def lose_groups(scenario: Scenario, grouping: Grouping, largest: int) -> dict[str, Any]:
     """Lose each of the `largest` groups alone, and then the heaviest ones together.
 
-    Return the fields of each `Survival`: a list for `alone`, and for `together` pairs with the
+    Return the fields of each `LossSurvival`: a list for `alone`, and for `together` pairs with the
     number of groups. That number is bisected between those that arithmetic expects to be harmless
     and those that leave no quorum.
     """
     trials = Trials(scenario)
     groups = grouping.groups
     alone = trials.survives_each([loss_of(grouping, [each]) for each in groups[:largest]])
-    together: dict[int, Survival] = {}
+    together: dict[int, LossSurvival] = {}
     harmless = 1
     halting = len(grouping.halting) or len(groups) + 1
 

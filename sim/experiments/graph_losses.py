@@ -11,7 +11,7 @@ from sim.analysis.concentration import Group, Grouping
 from sim.engine.genesis import Census
 from sim.scenario.geography import peers_of
 from sim.scenario.model import Scenario
-from sim.study.survival.losses import Split
+from sim.study.survival.losses import GraphSplit
 from sim.world.network.graphs import LinkGraph, Underlay, node_named, read_graph
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ class CutOff(Group):
     at_least: int
     """No cut with fewer members halts the chain."""
     faults: list[dict[str, Any]]
-    split: Split
+    split: GraphSplit
     """The same loss, for the runs that follow it until it has settled."""
 
     @property
@@ -81,7 +81,7 @@ def _cuts(
         # Peers notice by themselves that they are cut off, but paths below them are not simulated.
         sides = _sides(cut, at, weights, quorum) if by != "peers" else ()
         down = frozenset(v for v, node in enumerate(at) if node in cut.members)
-        split = Split(f"cut of {len(named):,}", frozenset(lost), down=down, sides=sides)
+        split = GraphSplit(f"cut of {len(named):,}", frozenset(lost), down=down, sides=sides)
         weight = sum(weights) - sum(weights[node] for node in kept)
         at_least = cut.at_least if uses_any_path else 1
         group = CutOff(split.name, lost, weight, named, at_least, _faults(split), split)
@@ -100,7 +100,7 @@ def _sides(
     return tuple(tuple(v for v, node in enumerate(at) if node in side) for side in sides)
 
 
-def _faults(split: Split) -> list[dict[str, Any]]:
+def _faults(split: GraphSplit) -> list[dict[str, Any]]:
     """Return a crash at the nodes of a cut, and lost links between its sides."""
     crash = {"kind": "crash", "nodes": {"ids": sorted(split.down)}}
     faults: list[dict[str, Any]] = [crash] if split.down else []

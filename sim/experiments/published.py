@@ -109,7 +109,7 @@ def _with(section: Any, path: str, value: Any) -> Any:
 
 
 @dataclass(frozen=True)
-class Row:
+class PublishedRow:
     """One published metric beside its simulation, in milliseconds except for `lost %`."""
 
     deployment: str
@@ -130,7 +130,7 @@ class Row:
         return abs(self.ratio - 1) <= TOLERANCE
 
 
-class Proposed(NamedTuple):
+class ProposedBlock(NamedTuple):
     """A block, with the time of its first commit anywhere, or -1 if there was none."""
 
     block: Block
@@ -161,17 +161,19 @@ def measure(scenario: Scenario) -> dict[str, float]:
     probe = Probe(scenario, rows=NullRecorder())
     replicate = probe.world
     clients = cast("ClientPayload", replicate.driver.payload)
-    blocks: dict[BlockId, Proposed] = {}
+    blocks: dict[BlockId, ProposedBlock] = {}
     submitted_ns: dict[PayloadRef, int] = {}
 
     def note(block: Block, now_ns: int) -> None:
-        blocks.update((each[0].id, Proposed(*each)) for each in replicate.chain_rows.unwritten())
+        blocks.update(
+            (each[0].id, ProposedBlock(*each)) for each in replicate.chain_rows.unwritten()
+        )
         submitted_ns.update((ref, clients.submitted_ns(ref)) for ref in block.payload)
 
     # With a bounded mempool, the clients know a batch's time of submission only until its commit.
     replicate.chain_rows.first_commits.insert(0, note)
     probe.run().end()
-    first: dict[PayloadRef, Proposed] = {}
+    first: dict[PayloadRef, ProposedBlock] = {}
     for each in reversed(blocks.values()):
         first.update(dict.fromkeys(each.block.payload, each))
     warm_ns = scenario.duration_ns // _WARM_UP_PARTS
@@ -181,7 +183,7 @@ def measure(scenario: Scenario) -> dict[str, float]:
     if len(final) < 2 or not kept:
         raise TooFewBlocks(f"{scenario.name}: too few transactions were committed to measure")
 
-    def waited(counted: list[tuple[PayloadRef, Proposed]]) -> float:
+    def waited(counted: list[tuple[PayloadRef, ProposedBlock]]) -> float:
         times = [
             each.committed_ns - (submitted_ns.get(ref) or clients.submitted_ns(ref))
             for ref, each in counted
@@ -220,7 +222,7 @@ def compare(
     quirks: bool = False,
     seed: int = 1,
     starmap: Starmap = itertools.starmap,
-) -> list[Row]:
+) -> list[PublishedRow]:
     """Simulate deployments without and with all causes of latency, or stepwise adding each.
 
     With `quirks`, the small model and its quirks take the place of the engine and the causes. A
@@ -248,14 +250,14 @@ def compare(
 
 def _row(
     name: str, figure: str, published: Sequence[int], runs: Mapping[str, list[dict[str, float]]]
-) -> Row:
+) -> PublishedRow:
     plain, *_, last = runs.values()
     steps = {step: fmean(run[figure] for run in found) for step, found in runs.items()}
     if figure == "interval":
         steps = {"before": steps.pop("counting")} | steps
     elif "counting" in steps:
         steps = {"before": fmean(run[f"plain {figure}"] for run in plain)} | steps
-    return Row(name, figure, published, steps, [run[figure] for run in last])
+    return PublishedRow(name, figure, published, steps, [run[figure] for run in last])
 
 
 def select(names: Sequence[str] = (), *, quirks: bool = False) -> list[PublishedDeployment]:
@@ -282,7 +284,7 @@ def measure_published(*names: str) -> pl.DataFrame:
     return _frame(compare(select(names)))
 
 
-def _frame(rows: Sequence[Row]) -> pl.DataFrame:
+def _frame(rows: Sequence[PublishedRow]) -> pl.DataFrame:
     return pl.DataFrame(
         {
             "deployment": row.deployment,
@@ -296,7 +298,7 @@ def _frame(rows: Sequence[Row]) -> pl.DataFrame:
     )
 
 
-def published_answer(rows: Sequence[Row], *, stepwise: bool) -> PlainAnswer:
+def published_answer(rows: Sequence[PublishedRow], *, stepwise: bool) -> PlainAnswer:
     """Return the answer for the rows of `compare`. If `stepwise`, it shows what each cause adds."""
     within = sum(row.within for row in rows)
     heads = ("mean, ms", "", "published", "range", "before", "after", "range", "ratio", "")
@@ -315,7 +317,7 @@ def published_answer(rows: Sequence[Row], *, stepwise: bool) -> PlainAnswer:
     return PlainAnswer("published", card, frames, draw, {"rows": len(rows), "within": within})
 
 
-def _cells(row: Row) -> list[str]:
+def _cells(row: PublishedRow) -> list[str]:
     def mean_and_range(values: Sequence[float]) -> tuple[str, str]:
         spread = f"{min(values):.0f}-{max(values):.0f}" if len(values) > 1 else ""
         return f"{fmean(values):.0f}", spread
@@ -324,7 +326,7 @@ def _cells(row: Row) -> list[str]:
     return [row.deployment, row.figure, *times, f"{row.ratio:.2f}", "" if row.within else "miss"]
 
 
-def _added(row: Row) -> list[str]:
+def _added(row: PublishedRow) -> list[str]:
     """Format the latency that each cause adds, and the remainder up to the published value."""
     steps = itertools.pairwise(map(round, [*row.steps.values(), fmean(row.runs)]))
     return [row.deployment, row.figure, *(f"{b - a:+}" if a != b else "0" for a, b in steps)]

@@ -42,7 +42,7 @@ class _Block:
 
 
 @dataclass(eq=False)
-class _Node:
+class _ModelNode:
     id: int
     high: _Block
     blocks: set[_Block]
@@ -104,7 +104,7 @@ class Model:
         self._committed: dict[int, int] = {}
         genesis = _Block(0, 0, [], [], committed=True)
         genesis.ancestors = [genesis] * 3
-        self._up = {i: _Node(i, genesis, {genesis}) for i in range(size) if i not in dead}
+        self._up = {i: _ModelNode(i, genesis, {genesis}) for i in range(size) if i not in dead}
         for node in self._up.values():
             self._at(1 + mix(self._key, node.id, 1) % self._period_ns, self._due, node, 0)
             self._lead(node, 1)
@@ -133,7 +133,7 @@ class Model:
         heappush(self._events, (at_ns, next(self._numbers), call, arguments))
 
     def _arrival_ns(
-        self, node: _Node, to: _Node, link: str = "", size: int = 0, next_ns: int = 0
+        self, node: _ModelNode, to: _ModelNode, link: str = "", size: int = 0, next_ns: int = 0
     ) -> int:
         """Return a message's arrival time, over TCP if it has a size.
 
@@ -147,7 +147,7 @@ class Model:
             now = self._links[link, node.id, to.id].send(now, size, 2 * delay, now + next_ns)
         return now + delay
 
-    def _acknowledged_ns(self, node: _Node, arrivals: dict[_Node, int]) -> int:
+    def _acknowledged_ns(self, node: _ModelNode, arrivals: dict[_ModelNode, int]) -> int:
         answers = sorted(at + self._delay_ns[to.id][node.id] for to, at in arrivals.items())
         return answers[: self._quorum][-1]
 
@@ -155,11 +155,11 @@ class Model:
         start, end = self._spans[batch]
         return round((end - start) * self._bytes_per_ns)
 
-    def _due(self, node: _Node, since_ns: int) -> None:
+    def _due(self, node: _ModelNode, since_ns: int) -> None:
         if node.closed_ns == since_ns:
             self._close(node)
 
-    def _close(self, node: _Node) -> None:
+    def _close(self, node: _ModelNode) -> None:
         batch = len(self._spans)
         self._spans.append((node.closed_ns, self._now))
         node.closed_ns = self._now
@@ -177,46 +177,48 @@ class Model:
             self._at(at, self._store, to, batch)
         self._at(self._now + self._period_ns, self._due, node, self._now)
 
-    def _store(self, node: _Node, batch: int) -> None:
+    def _store(self, node: _ModelNode, batch: int) -> None:
         """Store a batch at a node. A second copy lets the node propose it again."""
         node.held.add(batch)
         node.pool.add(batch)
         if node.waiting:
             self._awake(self._resume, node)
 
-    def _serve(self, node: _Node, to: _Node, batches: list[int]) -> None:
+    def _serve(self, node: _ModelNode, to: _ModelNode, batches: list[int]) -> None:
         link = "answers" if self._chain == 2 else "batches"
         for batch in batches:
             self._at(self._arrival_ns(node, to, link, self._bytes(batch)), self._store, to, batch)
 
-    def _awake(self, call: Callable[..., None], node: _Node, *arguments: Any) -> None:
+    def _awake(self, call: Callable[..., None], node: _ModelNode, *arguments: Any) -> None:
         """Handle an event once the node is no longer busy. In 2-chain, only proposals wait."""
         if node.free_ns > self._now and (self._chain == 3 or call == self._propose):
             self._at(node.free_ns, self._awake, call, node, *arguments)
         else:
             call(node, *arguments)
 
-    def _tell(self, node: _Node, to: _Node, call: Callable[..., None], *arguments: Any) -> None:
+    def _tell(
+        self, node: _ModelNode, to: _ModelNode, call: Callable[..., None], *arguments: Any
+    ) -> None:
         self._at(self._arrival_ns(node, to), self._awake, call, to, *arguments)
 
-    def _leader(self, view: int) -> _Node | None:
+    def _leader(self, view: int) -> _ModelNode | None:
         return self._up.get(self._order[view % len(self._order)])
 
-    def _enter(self, node: _Node, view: int, certified: _Block) -> None:
+    def _enter(self, node: _ModelNode, view: int, certified: _Block) -> None:
         if certified.view > node.high.view:
             node.high = certified
         if view > node.view:
             node.view = view
             self._at(self._now + self._limits.timer_base_ns, self._give_up, node, view)
 
-    def _lead(self, node: _Node, view: int) -> None:
+    def _lead(self, node: _ModelNode, view: int) -> None:
         """Enter a view by its certificate. With the quirk `repeats`, an old one counts too."""
         if view > node.view or "repeats" in self._quirks:
             self._enter(node, view, node.high)
             if self._leader(node.view) is node:
                 self._awake(self._propose, node, node.view, node.high)
 
-    def _propose(self, node: _Node, view: int, parent: _Block) -> None:
+    def _propose(self, node: _ModelNode, view: int, parent: _Block) -> None:
         if (
             self._chain == 3
             and "unfilled" in self._quirks
@@ -245,7 +247,7 @@ class Model:
                 self._acknowledged_ns(node, arrivals) if self._chain == 2 else self._now + _PAUSE_NS
             )
 
-    def _receive(self, node: _Node, block: _Block) -> None:
+    def _receive(self, node: _ModelNode, block: _Block) -> None:
         self._enter(node, block.view, block.ancestors[0])
         if "fetch" in self._quirks and (missing := set(block.batches) - node.held - node.asked):
             node.asked |= missing
@@ -255,13 +257,13 @@ class Model:
         node.waiting.sort(key=lambda each: each.view)
         self._resume(node)
 
-    def _resume(self, node: _Node) -> None:
+    def _resume(self, node: _ModelNode) -> None:
         for block in list(node.waiting):
             if block.ancestors[0] in node.blocks and node.held.issuperset(block.batches):
                 node.waiting.remove(block)
                 self._accept(node, block)
 
-    def _accept(self, node: _Node, block: _Block) -> None:
+    def _accept(self, node: _ModelNode, block: _Block) -> None:
         node.blocks.add(block)
         chain = block.ancestors[: self._chain]
         for each in (block, *chain):
@@ -278,19 +280,19 @@ class Model:
             if leader := self._leader(block.view + 1):
                 self._tell(node, leader, self._count_vote, block)
 
-    def _count_vote(self, node: _Node, block: _Block) -> None:
+    def _count_vote(self, node: _ModelNode, block: _Block) -> None:
         block.votes += 1
         if block.votes == self._quorum and block.view >= node.view:
             node.high = block
             self._lead(node, block.view + 1)
 
-    def _give_up(self, node: _Node, view: int) -> None:
+    def _give_up(self, node: _ModelNode, view: int) -> None:
         if node.view == view:
             node.voted = view
             for to in self._up.values():
                 self._tell(node, to, self._count_timeout, view, node.high)
 
-    def _count_timeout(self, node: _Node, view: int, high: _Block) -> None:
+    def _count_timeout(self, node: _ModelNode, view: int, high: _Block) -> None:
         if view < node.view:
             return
         self._enter(node, high.view + 1, high)

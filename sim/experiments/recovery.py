@@ -27,10 +27,10 @@ from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Safety
-from sim.settings.distributions import Known
+from sim.settings.distributions import BuiltInDistribution
 from sim.study.survival.chain import STANDBY_PATIENCE_NS
 from sim.study.survival.losses import Loss, places
-from sim.study.survival.outcomes import GOES_ON, HALTS, Survival
+from sim.study.survival.outcomes import GOES_ON, HALTS, LossSurvival
 from sim.study.survival.trials import Trials
 from sim.world.chance import Chance
 from sim.world.cloud.recovery import BY_ITS_END, BY_ITSELF, Episode, episode
@@ -48,11 +48,11 @@ STEP_NS = 250_000_000
 """Simulated time between two checks whether `confirm` may stop."""
 _INCIDENTS = {"aws": "incident_aws", "az": "incident_azure", "gcp": "incident_gcp"}
 
-Survivals: TypeAlias = Mapping[Loss, Survival]
+Survivals: TypeAlias = Mapping[Loss, LossSurvival]
 
 
 def lose_places(scenario: Scenario, scope: str) -> list[dict[str, Any]]:
-    """Run the loss of each zone, region or provider, and return the fields of each `Survival`."""
+    """Lose each zone, region or provider, and return the fields of each `LossSurvival`."""
     some = [place for place in places(scenario) if place.scope == scope]
     crowded = None
     if scenario.agents is not None:
@@ -69,13 +69,13 @@ def survivals_of(
 
     A scope whose runs were not made has None, and gets what arithmetic expects.
     """
-    found = dict[Loss, Survival]()
+    found = dict[Loss, LossSurvival]()
     for scope, result in results.items():
         some = [place for place in places(scenario) if place.scope == scope]
         if result is None:
             answers = list(map(Trials(scenario).expected, some))
         else:
-            answers = [Survival(**fields) for fields in result]
+            answers = [LossSurvival(**fields) for fields in result]
         found |= dict(zip(some, answers, strict=True))
     return found
 
@@ -132,7 +132,7 @@ def _moves(agents: AgentExposure, survivals: Survivals) -> dict[Loss, _Move]:
 
 
 def _draw(
-    scenario: Scenario, trials: Trials, place: Loss, survival: Survival, move: _Move, count: int
+    scenario: Scenario, trials: Trials, place: Loss, survival: LossSurvival, move: _Move, count: int
 ) -> Iterator[dict[str, object]]:
     """Yield the rows of some losses of one place."""
     stages = stages_of(scenario)
@@ -141,7 +141,7 @@ def _draw(
     stream = Chance(scenario.seed, 0).stream(f"recovery/{place.scope}/{place.name}")
     restarts = Chance(scenario.seed, 0).stream(f"recovery/{place.scope}/{place.name}/gateways")
     provider = provider_of(place.name.partition("/")[0])
-    incidents = Known(kind="known", figure=_INCIDENTS.get(provider, "incident_aws"))
+    incidents = BuiltInDistribution(kind="known", figure=_INCIDENTS.get(provider, "incident_aws"))
     uncopied = _uncopied(scenario, place)
     needed = _weight_needed(trials, place, survival)
     for _ in range(count):
@@ -160,7 +160,7 @@ def _draw(
         yield _row(place.scope, place.name, length, found) | of_agents
 
 
-def _weight_needed(trials: Trials, place: Loss, survival: Survival) -> int:
+def _weight_needed(trials: Trials, place: Loss, survival: LossSurvival) -> int:
     """Return the weight with which the chain commits, so that the stages agree with the runs."""
     total = sum(trials.weights)
     left = total - sum(trials.weights[node] for node in place.validators)

@@ -33,7 +33,7 @@ from sim.study.survival.outcomes import (
     STALLS,
     UNCONFIRMED,
     UNSETTLED,
-    Survival,
+    LossSurvival,
 )
 from sim.world.cloud.recovery import BY_ITSELF, BY_STANDBY
 
@@ -139,7 +139,7 @@ def _sentences(notes: Sequence[str]) -> list[str]:
     return [re.sub(r"\w", lambda first: first[0].upper(), note, count=1) + "." for note in notes]
 
 
-def _in_scope(survivals: Survivals, scope: str) -> dict[str, Survival]:
+def _in_scope(survivals: Survivals, scope: str) -> dict[str, LossSurvival]:
     """Return the answers by the name of the place, the worst first."""
     found = {place.name: each for place, each in survivals.items() if place.scope == scope}
     return {
@@ -205,7 +205,7 @@ def notes_on(survivals: Survivals, scope: str) -> Iterator[str]:
         yield f"  without {_names(unknown)}, no run tested whether the load is carried"
 
 
-def _with_unknown_load(found: Mapping[str, Survival]) -> list[str]:
+def _with_unknown_load(found: Mapping[str, LossSurvival]) -> list[str]:
     """Return the places that the chain survives, and that got no run with load as others did."""
     if not any(each.load for each in found.values()):
         return []
@@ -232,13 +232,13 @@ def _of_the_agents(
     yield words
 
 
-def _slowest_agents(found: Mapping[str, Survival]) -> tuple[str, Survival] | None:
+def _slowest_agents(found: Mapping[str, LossSurvival]) -> tuple[str, LossSurvival] | None:
     """Return the place whose agents took longest to fail over in a run, if any had to."""
     followed = [(name, each) for name, each in found.items() if each.agents_cut_off]
     return max(followed, key=lambda pair: pair[1].agents_back_ns or inf, default=None)
 
 
-def _failover(found: Survival) -> str:
+def _failover(found: LossSurvival) -> str:
     agents = f"{found.agents_cut_off:,} agents"
     if found.agents_back_ns is None:
         return f"{agents} lose their gateways, and had found no others when the run ended"

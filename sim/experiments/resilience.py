@@ -45,7 +45,7 @@ from sim.study.survival.outcomes import (
     STALLS,
     UNCONFIRMED,
     UNSETTLED,
-    Survival,
+    LossSurvival,
 )
 from sim.study.survival.trials import Trials
 from sim.world.chance import Chance
@@ -65,7 +65,7 @@ _FEW_BLOCKS = 100
 _NOBODY = Group("nothing", (), 0)
 
 
-class Measured(NamedTuple):
+class LossMeasurement(NamedTuple):
     """The means over the replicates of one loss. A latency is None if nothing was committed."""
 
     blocks: float
@@ -86,11 +86,11 @@ class Resilience(Answer):
     quorum_weight: int
     largest: int
     """The number of groups of each grouping whose loss is simulated."""
-    measured: Mapping[object, Measured]
+    measured: Mapping[object, LossMeasurement]
     """The results of each simulated loss, by the `key` of the group that was lost."""
     path: Path | None = None
     """The folder of the answer, which is also that of the study if losses were simulated."""
-    followed: Mapping[object, Survival] = field(default_factory=dict)
+    followed: Mapping[object, LossSurvival] = field(default_factory=dict)
     """What each loss does in the long run, by the `key` of a group, or by the name of a grouping
     and the number of its heaviest groups that were lost together."""
 
@@ -136,14 +136,14 @@ class Resilience(Answer):
 
     def with_survivals(self, results: Sequence[Mapping[str, Any]]) -> Resilience:
         """Return a copy with the results of the `jobs`."""
-        followed: dict[object, Survival] = {}
+        followed: dict[object, LossSurvival] = {}
         for grouping, result in zip(self.groupings, results, strict=True):
             for group, fields in zip(grouping.groups, result["alone"], strict=False):
                 known = followed.get(group.key)
                 if known is None or known.basis != BY_RUN:
-                    followed[group.key] = Survival(**fields)
+                    followed[group.key] = LossSurvival(**fields)
             for count, fields in result["together"]:
-                followed[grouping.by, count] = Survival(**fields)
+                followed[grouping.by, count] = LossSurvival(**fields)
         return replace(self, followed=followed)._revised()
 
     def _revised(self) -> Resilience:
@@ -161,7 +161,7 @@ class Resilience(Answer):
     def _trials(self) -> Trials:
         return Trials(self.scenario)
 
-    def _survival(self, grouping: Grouping, groups: Sequence[Group]) -> Survival:
+    def _survival(self, grouping: Grouping, groups: Sequence[Group]) -> LossSurvival:
         """Return what is known about the loss of one group, or of the heaviest ones together."""
         key = groups[0].key if len(groups) == 1 else (grouping.by, len(groups))
         found = self.followed.get(key) or self._trials.expected(loss_of(grouping, groups))
@@ -354,7 +354,7 @@ class Resilience(Answer):
         heads = ["lost", "chain", "nodes", "weight"]
         heads += ["blocks/s", *["tx/s"] * self._is_loaded, "p50", "p99"] if self.measured else []
         rows = [["nothing", self._idle_outcome, *self._cells(_NOBODY)]] if self.measured else []
-        shown: dict[str, Survival] = {}
+        shown: dict[str, LossSurvival] = {}
         width = _NAME_WIDTH if self.measured else _WIDE_NAME
         for grouping in self.groupings:
             rows.append([_cut(grouping.by, width), *[""] * (len(heads) - 1)])
@@ -416,7 +416,7 @@ class Resilience(Answer):
         if isinstance(self.scenario.validators.stake, DEALT_STAKES):
             yield "Stakes are dealt at random; the shares are those of the first replicate."
 
-    def _of_outcomes(self, shown: Mapping[str, Survival]) -> Iterator[str]:
+    def _of_outcomes(self, shown: Mapping[str, LossSurvival]) -> Iterator[str]:
         """Explain the column `chain`, and name the losses after which the service suffers."""
         outcomes = {each.chain for each in shown.values()}
         if self.followed:
@@ -437,7 +437,7 @@ class Resilience(Answer):
                 "recovers: the chain stops until a standby site takes over. None does if the "
                 "place is cut off and not down."
             )
-        troubles: dict[str, Callable[[Survival], bool]] = {
+        troubles: dict[str, Callable[[LossSurvival], bool]] = {
             "The backlog grows, or requests are refused": lambda e: e.load == FALLS_BEHIND,
             "The backlog had not settled when the run ended": lambda e: e.load == UNSETTLED,
             "Agents had no gateway yet when the run ended": lambda e: e.are_agents_waiting,
@@ -481,7 +481,7 @@ def _fault(grouping: Grouping, group: Group) -> dict[str, Any]:
     return {"kind": "crash", "nodes": {"ids": list(group.validators)}}
 
 
-def _means(runs: Sequence[Mapping[str, int | None]], is_loaded: bool) -> Measured:
+def _means(runs: Sequence[Mapping[str, int | None]], is_loaded: bool) -> LossMeasurement:
     def mean(name: str) -> float:
         return fmean(run.get(name) or 0 for run in runs)
 
@@ -493,7 +493,7 @@ def _means(runs: Sequence[Mapping[str, int | None]], is_loaded: bool) -> Measure
         is_bound = len(times) < len(runs) or any(isinstance(time, AtLeast) for time in times)
         return (AtLeast if is_bound else int)(round(fmean(times)))
 
-    return Measured(
+    return LossMeasurement(
         blocks=mean("blocks_committed"),
         transactions=mean("honest_transactions_served") if is_loaded else None,
         latency_p50_ns=latency_ns("p50"),

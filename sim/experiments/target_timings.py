@@ -52,14 +52,14 @@ _RECORD_NS = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
-class Weighed:
+class WeightTimings:
     """The weight table of 150 validators, and the time that each round took to compute it."""
 
     table: WeightTable
     times_ns: list[int]
 
 
-def weigh(combine: str, rounds: int = 50) -> Weighed:
+def weigh(combine: str, rounds: int = 50) -> WeightTimings:
     """Calculate the voting weights of 150 validators, all different."""
     parameters = WeightParameters(combine=combine)
     stakes = [10**9 + 7 * i**4 for i in range(VALIDATORS)]
@@ -70,11 +70,11 @@ def weigh(combine: str, rounds: int = 50) -> Weighed:
         start = time.perf_counter_ns()
         table = weight_table(stakes, reputations, uptimes, parameters)
         times.append(time.perf_counter_ns() - start)
-    return Weighed(table, times)
+    return WeightTimings(table, times)
 
 
 @dataclass(frozen=True, slots=True)
-class Aggregated:
+class AggregationTimings:
     """Certificates of 100 signatures, with the wall-clock and the CPU time of each."""
 
     signer: RealSigner
@@ -93,7 +93,7 @@ class Aggregated:
         return whole and self.signer.verified == SIGNERS * len(self.certificates)
 
 
-def aggregate(name: str, way: Way, threads: int = 1, rounds: int = ROUNDS) -> Aggregated:
+def aggregate(name: str, way: Way, threads: int = 1, rounds: int = ROUNDS) -> AggregationTimings:
     """Verify 100 ML-DSA-87 votes and aggregate them into a certificate, once per round.
 
     With "at once", all votes have arrived, and the time runs from the first one to the certificate.
@@ -129,7 +129,7 @@ def aggregate(name: str, way: Way, threads: int = 1, rounds: int = ROUNDS) -> Ag
         assert collector.certificate is not None
         made.append(collector.certificate)
     signer.close()
-    return Aggregated(signer, made, parameters, times, cpu)
+    return AggregationTimings(signer, made, parameters, times, cpu)
 
 
 def _count(collector: VoteCollector, vote: Vote, valid: bool) -> None:
@@ -197,7 +197,7 @@ def branches(width: int) -> list[Block]:
 
 
 @dataclass(frozen=True, slots=True)
-class Queried:
+class QueryTimings:
     """Timed queries of a store with `records` records.
 
     For each query, `answers` counts the records returned and `matches` those that met its criteria.
@@ -209,7 +209,7 @@ class Queried:
     times_ns: list[int]
 
 
-def query_audit(records: int = RECORDS, queries: int = QUERIES) -> Queried:
+def query_audit(records: int = RECORDS, queries: int = QUERIES) -> QueryTimings:
     """Fill an audit log, and query it by actor, action, failure and time."""
     rng = Chance(1, 0).stream("limits/audit")
     actors = [f"operator/{i}" for i in range(_ACTORS)]
@@ -242,7 +242,7 @@ def query_audit(records: int = RECORDS, queries: int = QUERIES) -> Queried:
         times.append(time.perf_counter_ns() - start)
         answers.append(len(found))
         matches.append(log.count(**kinds[kind]))
-    return Queried(len(log), answers, matches, times)
+    return QueryTimings(len(log), answers, matches, times)
 
 
 def full_registry(agents: int = AGENTS) -> AgentRegistry:
@@ -274,10 +274,10 @@ def register(registry: AgentRegistry, agents: int = REGISTRATIONS) -> int:
 
 def query_registry(
     registry: AgentRegistry, queries: int = REGISTRY_QUERIES
-) -> tuple[Queried, Queried]:
+) -> tuple[QueryTimings, QueryTimings]:
     """Query a registry by id and by capability, and time the store without network or queues."""
     rng = Chance(1, 0).stream("limits/registry/queries")
-    by_id, by_capability = (Queried(len(registry), [], [], []) for _ in range(2))
+    by_id, by_capability = (QueryTimings(len(registry), [], [], []) for _ in range(2))
     for agent in rng.integers(0, len(registry), queries).tolist():
         wanted = agent % registry.parameters.capabilities
         start = time.perf_counter_ns()

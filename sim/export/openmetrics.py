@@ -29,7 +29,7 @@ _UNITS = {"duration": "seconds", "share": "ratio"}
 
 
 @dataclass(frozen=True, slots=True)
-class Series:
+class MetricSeries:
     """The values, second by second, of one metric with one value of its label."""
 
     metric: Metric
@@ -46,7 +46,7 @@ class Figures:
     """
 
     ends_ns: tuple[int, ...]
-    series: tuple[Series, ...]
+    series: tuple[MetricSeries, ...]
     silent: tuple[Metric, ...]
 
 
@@ -133,7 +133,7 @@ def _arranged(
                 value = sample.get(metric.name, {}).get(label, last)
                 last = value if metric.counter else None
                 values.append(value)
-            series.append(Series(metric, label, tuple(values)))
+            series.append(MetricSeries(metric, label, tuple(values)))
         if not labels:
             silent.append(metric)
     return Figures(tuple(now_ns for now_ns, _ in shown), tuple(series), tuple(silent))

@@ -77,7 +77,7 @@ class SideBySide:
         return real / simulated if real is not None and simulated else None
 
 
-class _Rows(NullRecorder):
+class _ComparisonRows(NullRecorder):
     """Keeps the tables that the comparison needs in memory."""
 
     def __init__(self) -> None:
@@ -154,7 +154,7 @@ def _pace(replicate: Replicate, process: ProcessCosts, reports: Sequence[Process
 
 
 def simulated(twin: Scenario, pace_of: Sequence[ProcessReport] = ()) -> Figures:
-    probe = Probe(twin, rows=(rows := _Rows()))
+    probe = Probe(twin, rows=(rows := _ComparisonRows()))
     replicate = probe.world
     if twin.validators.process and twin.validators.process.verify_ns:
         _pace(replicate, twin.validators.process, pace_of)
@@ -207,7 +207,7 @@ def commit_transactions(
 
 
 def real(scenario: Scenario, reports: Sequence[ProcessReport]) -> Figures:
-    rows = _Rows()
+    rows = _ComparisonRows()
     end_ns = scenario.duration_ns
     blocks = list(real_blocks(reports, end_ns).values())
     commit_transactions(scenario, blocks, RowStream(rows))

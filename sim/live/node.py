@@ -82,7 +82,7 @@ def payload_of(resolved: ResolvedScenario, kind: type[ClientPayload] = ClientPay
     return kind(*given, chained=resolved.chained)
 
 
-class Surroundings:
+class NodeEnvironment:
     """A node's view of its network, and the receiver of its observations and errors."""
 
     def __init__(self, network: bytes, size: int, order_key: int, payload: Payload) -> None:
@@ -137,7 +137,7 @@ class LiveNode:
         validator: Any,
         edge: Signatures,
         signer: Signer,
-        cluster: Surroundings,
+        cluster: NodeEnvironment,
         limits: Limits,
     ) -> None:
         self.id: int = validator.me

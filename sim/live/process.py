@@ -25,7 +25,7 @@ from sim.engine.validators.processes import CopyDraws
 from sim.live import line
 from sim.live.framing import Framing, stamped, unstamped
 from sim.live.links import EmulatedLinks, Write
-from sim.live.node import LiveNode, Surroundings, payload_of, seconds
+from sim.live.node import LiveNode, NodeEnvironment, payload_of, seconds
 from sim.live.plan import LivePlan, downtimes
 from sim.protocol.effects import Committed, EpochChanged
 from sim.protocol.events import Event, Started
@@ -213,7 +213,7 @@ class ProcessNode(LiveNode):
             self.lines[to].send(content)
 
 
-class ValidatorProcess(Surroundings):
+class ValidatorProcess(NodeEnvironment):
     """Runs one validator, from its first connection to its report."""
 
     def __init__(

@@ -34,7 +34,7 @@ from sim.live.deployed import TEST_BED, Address, network_id, only_simulated
 from sim.live.framing import Framing, stamped, unstamped
 from sim.live.journal import Journal
 from sim.live.metrics import StatusServer, ValidatorMetrics
-from sim.live.node import HOST, LiveNode, Surroundings, forget_pruned, payload_of
+from sim.live.node import HOST, LiveNode, NodeEnvironment, forget_pruned, payload_of
 from sim.live.plan import LiveError, signer_of
 from sim.live.records import SCHEMA, Records
 from sim.protocol.effects import (
@@ -119,7 +119,7 @@ class _Durable:
         return effects
 
 
-class _Node(LiveNode):
+class _ServiceNode(LiveNode):
     """A validator on sockets that logs its events, and records what it signs."""
 
     def __init__(self, service: ValidatorService, framing: Framing) -> None:
@@ -185,7 +185,7 @@ class _Node(LiveNode):
                 queue.send(stamped(self._service.journal.start_ns, 0, body))
 
 
-class ValidatorService(Surroundings):
+class ValidatorService(NodeEnvironment):
     """Runs one validator on the state in `journal`. Creating it restores that state."""
 
     def __init__(
@@ -214,7 +214,7 @@ class ValidatorService(Surroundings):
         self.metrics = ValidatorMetrics()
         self.metrics.counts["forks", "finality"] = int(self.state.core.halted)
         self.has_started = False
-        self._node = _Node(self, framing)
+        self._node = _ServiceNode(self, framing)
         self._ended = asyncio.Event()
         self._error: BaseException | None = None
         self._opened_s = time.monotonic()

@@ -32,7 +32,7 @@ class StoreError(RunError):
     """A store is missing, has another layout, or is corrupt. The message says where."""
 
 
-class Kept(NamedTuple):
+class StoredAccount(NamedTuple):
     """A validator's account in the last epoch that was written."""
 
     stake: int
@@ -99,7 +99,7 @@ class RocksStore:
         rows = [(_PLACE.pack(first + i), leaf) for i, leaf in enumerate(leaves)]
         self._write("audit", rows)
 
-    def write_account(self, epoch: int, validator: int, account: Kept) -> None:
+    def write_account(self, epoch: int, validator: int, account: StoredAccount) -> None:
         """Write a validator's stake and reputation in an epoch."""
         key = _ACCOUNT.pack(epoch, validator)
         self._write("reputation", [(key, _SCORE.pack(account.reputation))])
@@ -142,7 +142,7 @@ class RocksStore:
         rows = [(key, root) for key, root in self._database.items() if key.startswith(b"head")]
         return [(_PLACE.unpack(key[4:])[0], bytes(root)) for key, root in rows]
 
-    def accounts(self) -> list[Kept]:
+    def accounts(self) -> list[StoredAccount]:
         """Return the accounts of the last epoch, by validator."""
         scores = dict(self._families["reputation"].items())
         stakes = dict(self._families["stake"].items())
@@ -153,7 +153,7 @@ class RocksStore:
         last = max(_ACCOUNT.unpack(key)[0] for key in stakes)
         keys = sorted(key for key in stakes if _ACCOUNT.unpack(key)[0] == last)
         return [
-            Kept(*_STAKE.unpack(stakes[key]), _SCORE.unpack(scores[key])[0])  # type: ignore[call-arg]
+            StoredAccount(*_STAKE.unpack(stakes[key]), _SCORE.unpack(scores[key])[0])  # type: ignore[call-arg]
             for key in keys
         ]
 

@@ -48,7 +48,7 @@ class BrokenInvariant:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class ProbeResult:
     """The result of one scenario.
 
     `breaches` are the violations that are not excused, earliest first. `over` says that so much
@@ -67,13 +67,13 @@ class Found:
         return tuple(breach.monitor for breach in self.breaches)
 
 
-def probe(plain: Mapping[str, Any]) -> Found:
+def probe(plain: Mapping[str, Any]) -> ProbeResult:
     """Run a scenario given as plain YAML values, replicate 0, and return what broke."""
     scenario, findings = validate(plain)
     if scenario is None:
         path, message = findings[0]
         where = ".".join(str(step) for step in path)
-        return Found((), over=False, conflicts=False, refused=f"{where}: {message}")
+        return ProbeResult((), over=False, conflicts=False, refused=f"{where}: {message}")
     rejoins: list[Mapping[str, Any]] = []
     try:
         ran = Probe(scenario, rows=NullRecorder())
@@ -84,7 +84,7 @@ def probe(plain: Mapping[str, Any]) -> Found:
         breach = BrokenInvariant(INTERNAL_ERROR, 0, f"{type(error).__name__}: {error}")
         if isinstance(error, AuthorError):
             breach = BrokenInvariant("error", 0, str(error))
-        return Found((breach,), over=False, conflicts=False)
+        return ProbeResult((breach,), over=False, conflicts=False)
     over = _asks_for_conflict(scenario) or may_disagree(replicate)
     conflicts = any(violation.monitor == "agreement" for violation in violations)
     excused = CONFLICT if over else frozenset[str]()
@@ -99,7 +99,7 @@ def probe(plain: Mapping[str, Any]) -> Found:
     if behind and not conflicts and ALL_REJOIN in plain["expect"]:
         text = f"validator {behind[0]} needed a snapshot and has not rejoined"
         breaches.append(BrokenInvariant(REJOIN, scenario.duration_ns, text))
-    return Found(tuple(breaches), over=over, conflicts=conflicts)
+    return ProbeResult(tuple(breaches), over=over, conflicts=conflicts)
 
 
 def _breach(violation: Violation, stall: str) -> BrokenInvariant:

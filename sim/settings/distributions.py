@@ -139,7 +139,7 @@ def figures() -> Mapping[str, CommittedDistribution]:
 
 
 @settings
-class Known:
+class BuiltInDistribution:
     """A built-in distribution. `sim/settings/data/lifetimes.csv` lists each with its source."""
 
     kind: Literal["known"]
@@ -157,4 +157,6 @@ class Known:
         return figures()[self.figure].scaled(self.faster_micro).draw_ns(stream)
 
 
-Distribution: TypeAlias = Annotated[Fixed | Exponential | Lognormal | Weibull | Known, ByKind()]
+Distribution: TypeAlias = Annotated[
+    Fixed | Exponential | Lognormal | Weibull | BuiltInDistribution, ByKind()
+]

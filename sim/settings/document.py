@@ -1,9 +1,9 @@
 """Reads YAML and JSON into a tree whose values know their place in the file, and writes YAML.
 
 Numbers stay exact, as int or Decimal. A plain scalar that YAML 1.1 and 1.2 read differently (`on`,
-`1e3`, `0123`) stays `Unsettled` until the field that it belongs to gives it a meaning. Aliases and
-merge keys are expanded, and the limits on size apply to the expanded tree. This module knows
-nothing about the keys of a scenario.
+`1e3`, `0123`) stays an `AmbiguousScalar` until the field that it belongs to gives it a meaning.
+Aliases and merge keys are expanded, and the limits on size apply to the expanded tree. This module
+knows nothing about the keys of a scenario.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class RefusedValue:
 REFUSED = RefusedValue()
 
 
-class Nothing(RefusedValue):
+class NullValue(RefusedValue):
     """A null. Unless its field gives it a meaning, `refuse_unsettled` reports it.
 
     `text` is `null` or `~` as written, or empty if no value was written after the key.
@@ -60,7 +60,7 @@ class Nothing(RefusedValue):
         self.text = text
 
 
-class Unsettled(str):
+class AmbiguousScalar(str):
     """A plain scalar that YAML versions read differently, as it was written.
 
     `problem` is the error message for a field that does not settle it. `is_text` is true if YAML
@@ -70,7 +70,7 @@ class Unsettled(str):
     problem: str
     is_text: bool
 
-    def __new__(cls, text: str, problem: str, is_text: bool) -> Unsettled:
+    def __new__(cls, text: str, problem: str, is_text: bool) -> AmbiguousScalar:
         self = super().__new__(cls, text)
         self.problem = problem
         self.is_text = is_text
@@ -185,12 +185,12 @@ def _read(
     text: str, file: str, line: int, offset: int, errors: list[ScenarioError], scale: int = 1
 ) -> YamlNode | None:
     found: list[ScenarioError] = []
-    root = _Reader(file, line, offset, found).read(text, scale)
+    root = _YamlReader(file, line, offset, found).read(text, scale)
     if found or (root is not None and _has_ragged_keys(root)):
         plain, dropped = plainer(text)
         if plain != text:
             found.clear()
-            root = _Reader(file, line, offset, found, dropped).read(plain, scale)
+            root = _YamlReader(file, line, offset, found, dropped).read(plain, scale)
     errors += found
     return root
 
@@ -200,12 +200,12 @@ def refuse_unsettled(root: YamlNode, errors: list[ScenarioError], advice: str = 
 
     `advice` ends the message if `root` itself has no value.
     """
-    if isinstance(root.content, Nothing):
+    if isinstance(root.content, NullValue):
         found = f"`{root.content.text}` is not allowed here" if root.content.text else "no value"
         remedy = f"write a value, or remove the key or item{'' if root.content.text else advice}"
         errors.append(root.place.error(f"{found}; {remedy}"))
         root.content = REFUSED
-    elif isinstance(root.content, Unsettled):
+    elif isinstance(root.content, AmbiguousScalar):
         errors.append(root.place.error(f"`{root.content}` {root.content.problem}"))
         root.content = REFUSED
     elif isinstance(root.content, list):
@@ -214,7 +214,7 @@ def refuse_unsettled(root: YamlNode, errors: list[ScenarioError], advice: str = 
     elif isinstance(root.content, dict):
         line = None
         for key, item in list(root.content.items()):
-            if isinstance(key, Unsettled):
+            if isinstance(key, AmbiguousScalar):
                 errors.append(root.keys[key].error(f"`{key}` {key.problem}"))
                 del root.content[key]
             # In `{hoster: Acme, Inc}`, YAML takes `Inc` for a second key.
@@ -254,7 +254,7 @@ def _has_ragged_keys(node: YamlNode) -> bool:
     if isinstance(node.content, dict):
         # A key without a value may be a whole `key: value` whose space was not a plain one.
         ends = (
-            key if isinstance(value.content, Nothing) else key.lstrip("-")[:1] + key[-1:]
+            key if isinstance(value.content, NullValue) else key.lstrip("-")[:1] + key[-1:]
             for key, value in node.content.items()
         )
         return any(map(unseen, ends)) or any(map(_has_ragged_keys, node.content.values()))
@@ -265,7 +265,7 @@ class _Stop(Exception):
     """Reading cannot continue. The reason has been added to the errors."""
 
 
-class _Reader:
+class _YamlReader:
     """Turns the parser's events for one document into nodes."""
 
     def __init__(
@@ -431,12 +431,12 @@ class _Reader:
             # JSON escapes a character above U+FFFF, such as an emoji, as two UTF-16 surrogates.
             return text.encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")
         if _NOTHING.fullmatch(text):
-            return Nothing(text)
+            return NullValue(text)
         if len(text) > _LONGEST_NUMBER:
             return text
         for pattern, is_text, message in _TRAPS:
             if pattern.fullmatch(text):
-                return Unsettled(text, message, is_text)
+                return AmbiguousScalar(text, message, is_text)
         if text in ("true", "false"):
             return text == "true"
         if _INTEGER.fullmatch(text):

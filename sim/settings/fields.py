@@ -16,7 +16,7 @@ from functools import cache
 from typing import Any, TypeVar, dataclass_transform
 
 from sim.settings import quantities, spellings
-from sim.settings.document import Scalar, Unsettled
+from sim.settings.document import AmbiguousScalar, Scalar
 from sim.settings.quantities import Dimension, QuantityError
 from sim.settings.spellings import unwrapped
 
@@ -266,7 +266,7 @@ class Text(Marker):
     """Whether the text names a region, a zone or a provider."""
 
     def spelled(self, value: Scalar) -> Scalar:
-        if isinstance(value, Unsettled):
+        if isinstance(value, AmbiguousScalar):
             return str(value) if value.is_text else value
         if not isinstance(value, str) or not self.pattern or re.fullmatch(self.pattern, value):
             return value

@@ -13,7 +13,7 @@ from sim.settings.document import (
     MAX_DEPTH,
     MAX_NODES,
     REFUSED,
-    Nothing,
+    NullValue,
     Scalar,
     SourcePlace,
     YamlNode,
@@ -55,7 +55,7 @@ def tree_of(
             value = value.tolist()
         if isinstance(value, Mapping):
             content = {
-                str(key): YamlNode(place, Nothing("None"))
+                str(key): YamlNode(place, NullValue("None"))
                 if item is None
                 else node(item, (*path, str(key)))
                 for key, item in value.items()

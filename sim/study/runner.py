@@ -44,7 +44,7 @@ from sim.record.machine import cpu_time_ns
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import compile_advice
-from sim.study.schedule import InHand as InHand
+from sim.study.schedule import RunningReplicate as RunningReplicate
 from sim.study.schedule import StudyProgress as StudyProgress
 from sim.study.schedule import Sweep as Sweep
 from sim.study.schedule import next_target as next_target

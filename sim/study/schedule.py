@@ -29,7 +29,7 @@ from sim.study.workers import Supervisor
 
 
 @dataclass(frozen=True, slots=True)
-class InHand:
+class RunningReplicate:
     """A running replicate. `elapsed_s` is the wall-clock time since it was given out."""
 
     point: int
@@ -56,7 +56,7 @@ class StudyProgress:
     kept: int
     by_point: Sequence[tuple[int, int]]
     """(ended, wanted) replicates of each point."""
-    in_hand: Sequence[InHand]
+    in_hand: Sequence[RunningReplicate]
     workers: int
     """Workers that are present now. A cluster may have none for a while."""
     broken: int
@@ -221,7 +221,7 @@ class Sweep:
             reached = state_of(unit)
             duration_ns = unit.scenario.duration_ns
             in_hand.append(
-                InHand(
+                RunningReplicate(
                     place.point,
                     place.replicate,
                     reached.simulated_ns,

@@ -51,7 +51,7 @@ class WorkerSlot:
         """End the running task and the worker."""
 
 
-class HereSlot(WorkerSlot):
+class InProcessSlot(WorkerSlot):
     """This process: a task has ended when `submit` returns. Nothing can be stopped or rebuilt."""
 
     def submit(self, work: Callable[[Any], Any], task: Any) -> Future[Any]:
@@ -172,7 +172,7 @@ def local_slots(
     slots: list[WorkerSlot] = [ProcessSlot(warm) for _ in range(count)]
     if not slots:
         _pid_of(warm)
-        slots.append(HereSlot())
+        slots.append(InProcessSlot())
     try:
         yield slots
     finally:

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 import sim
 from sim.cli.main import app
-from sim.experiments.resilience import Measured
+from sim.experiments.resilience import LossMeasurement
 from sim.scenario.notes.warnings import warnings_of
 from sim.settings.quantities import AtLeast
 
@@ -133,7 +133,7 @@ def test_an_answer_that_needs_a_quorum_of_67_percent_says_so(network, stake, is_
 
 def test_a_lower_bound_stays_one_in_the_frame_and_the_picture(network):
     found = sim.resilience(network, by="hoster", simulate=False)
-    found = replace(found, measured={(): Measured(3, 3, AtLeast(2 * 10**9), 10**10, False)})
+    found = replace(found, measured={(): LossMeasurement(3, 3, AtLeast(2 * 10**9), 10**10, False)})
     assert found.frame().select("p50_is_bound", "p99_is_bound").row(0) == (True, False)
     assert [text.get_text() for text in found.plot().axes[2].texts] == ["> 2"]
 

@@ -10,13 +10,13 @@ import os
 
 import pytest
 
-from sim.experiments.target_timings import Aggregated, aggregate, median_ns
+from sim.experiments.target_timings import AggregationTimings, aggregate, median_ns
 from sim.world.crypto.suites import available_suites
 
 pytestmark = pytest.mark.benchmark
 
 
-def _assert_work(found: Aggregated) -> None:
+def _assert_work(found: AggregationTimings) -> None:
     assert found.sound
     assert found.signer.hits == 0
     sizes = [len(signature) for qc in found.certificates for signature in qc.signatures]

@@ -7,7 +7,7 @@ import pytest
 
 from sim.analysis.stats import theory
 from sim.experiments.validation import components, plots, systems
-from sim.experiments.validation.rows import COLUMNS, SIGMAS, Compared, frame, judged, table
+from sim.experiments.validation.rows import COLUMNS, SIGMAS, ComparedValue, frame, judged, table
 
 
 def test_closed_forms_have_their_textbook_values() -> None:
@@ -22,8 +22,8 @@ def test_closed_forms_have_their_textbook_values() -> None:
     assert theory.shortfall_in_time(1, 0.25, 1.0, 0, 2) == pytest.approx(1 - 0.75**2)
 
 
-def row(expected: float, found: float, error: float, slack: float = 0.0) -> Compared:
-    return Compared("part", "case", 1.0, expected, found, error, 10, slack)
+def row(expected: float, found: float, error: float, slack: float = 0.0) -> ComparedValue:
+    return ComparedValue("part", "case", 1.0, expected, found, error, 10, slack)
 
 
 def test_a_row_holds_within_its_band_and_not_beyond() -> None:
@@ -87,7 +87,7 @@ def test_figures_say_n_and_seed() -> None:
 
 def test_growth_under_attack_is_compared_with_both_theory_and_paper() -> None:
     rows = [
-        Compared(part, attack, b, published, published, 0.01, 900)
+        ComparedValue(part, attack, b, published, published, 0.01, 900)
         for part in ("growth", "growth, published")
         for attack, curve in systems.BAMBOO.items()
         for b, published in curve.items()

@@ -18,10 +18,10 @@ from sim.faults.kinds import KmsOutage
 from sim.faults.rollout import BadVersion, Canary, Rollout, RolloutProgress, RolloutStep, Wave
 from sim.scenario.model import Scenario
 from sim.settings.distributions import (
+    BuiltInDistribution,
     Distribution,
     Exponential,
     Fixed,
-    Known,
     Lognormal,
     Weibull,
     figures,
@@ -118,7 +118,7 @@ def test_draws_have_the_stated_mean(distribution: Distribution, deviation: float
 
 def test_faster_divides_every_time() -> None:
     slow, fast = (
-        Known(kind="known", figure="vm_crash", faster_micro=factor * 1_000_000)
+        BuiltInDistribution(kind="known", figure="vm_crash", faster_micro=factor * 1_000_000)
         for factor in (1, 1000)
     )
     pairs = [(f.draw_ns(Chance(1, 0).stream("x")), f.mean_ns) for f in (slow, fast)]

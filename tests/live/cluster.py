@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sim.engine.genesis import leader_seed
-from sim.live.node import LiveNode, Surroundings, seconds
+from sim.live.node import LiveNode, NodeEnvironment, seconds
 from sim.live.plan import MAX_LIMIT_NS
 from sim.protocol.effects import (
     Committed,
@@ -89,7 +89,7 @@ def run_cluster(plan: ClusterPlan, payload: Payload | None = None, *, height: in
     return asyncio.run(run())
 
 
-class Cluster(Surroundings):
+class Cluster(NodeEnvironment):
     """Validators 0 to n - 1, each with its own ledger, keys of its own, and sockets.
 
     An async context manager: entering starts all, leaving stops all. `sent(node, message, bytes)`

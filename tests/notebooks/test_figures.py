@@ -116,8 +116,8 @@ def test_protocols_have_their_own_markers_and_plain_numbers() -> None:
 
 
 def test_hotstuff_keeps_its_colour_and_no_point_is_shifted() -> None:
-    def compared(part: str, case: str) -> rows.Compared:
-        return rows.Compared(part, case, 6, 5, 5, 0, 1)
+    def compared(part: str, case: str) -> rows.ComparedValue:
+        return rows.ComparedValue(part, case, 6, 5, 5, 0, 1)
 
     parts, kinds = ("delays a block", "messages a block"), ("creto", "hotstuff")
     steps = rows.frame(compared(part, kind) for part in parts for kind in kinds)
@@ -129,7 +129,7 @@ def test_hotstuff_keeps_its_colour_and_no_point_is_shifted() -> None:
 
 def test_a_comparison_far_off_the_scale_gets_an_arrow() -> None:
     found = [("delays, cut", "p99", 1, 362, 100, 1, 9), ("waits", "M/M/1", 1, 1, 2, 1, 9)]
-    (axis,) = experiments.plot_validation(rows.frame(rows.Compared(*x) for x in found)).axes
+    (axis,) = experiments.plot_validation(rows.frame(rows.ComparedValue(*x) for x in found)).axes
     assert words(axis.texts) == ["-262 standard errors"]
     assert words(axis.get_yticklabels())[0] == "delay with a truncated tail"
 

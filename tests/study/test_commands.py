@@ -21,7 +21,7 @@ from sim.engine.run import Progress, ReplicateIndex
 from sim.record.folder.runs import RunError, open_run
 from sim.study import units
 from sim.study.progress import Pace, phase_of, runs_done, study_line, study_progress
-from sim.study.runner import InHand, StudyProgress, WorkerPool, run_study
+from sim.study.runner import RunningReplicate, StudyProgress, WorkerPool, run_study
 from tests.study.studies import silent_address, study, study_file
 
 GRID = {"grid": {"validators.count": [4, 7]}}
@@ -250,7 +250,7 @@ def _progress(**changes: Any) -> StudyProgress:
         "failed": 1,
         "kept": 4,
         "by_point": ((20, 20), (1, 20)),
-        "in_hand": [InHand(1, 1, 2_000_000_000, 10_000_000_000, 3.0)],
+        "in_hand": [RunningReplicate(1, 1, 2_000_000_000, 10_000_000_000, 3.0)],
         "workers": 2,
         "broken": 1,
     }
@@ -270,7 +270,9 @@ def test_the_progress_line_tells_time_left_from_the_pace_of_the_last_seconds() -
 
 def test_a_study_says_what_its_units_are_busy_with() -> None:
     def phase(*phases: str, **changes: Any) -> str:
-        return phase_of(_progress(in_hand=[InHand(0, 0, 0, 1, 1.0, p) for p in phases], **changes))
+        return phase_of(
+            _progress(in_hand=[RunningReplicate(0, 0, 0, 1, 1.0, p) for p in phases], **changes)
+        )
 
     assert phase("starting", done=4, failed=0) == "starting"
     assert phase("starting") == "simulating"  # between two units

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from sim.study.workers import ExecutorLost, HereSlot, ProcessSlot, Supervisor, WorkerSlot
+from sim.study.workers import ExecutorLost, InProcessSlot, ProcessSlot, Supervisor, WorkerSlot
 from tests.study.tasks import Task, work
 
 
@@ -185,14 +185,14 @@ def test_the_width_bounds_what_runs_at_once(slots: list[ProcessSlot]) -> None:
 
 def test_this_process_can_be_a_slot() -> None:
     source = Listed([Task(0), Task(1, "raise"), Task(2)])
-    here: Sequence[WorkerSlot] = [HereSlot()]
+    here: Sequence[WorkerSlot] = [InProcessSlot()]
     account = supervise(source, here)
     assert source.results == {0: os.getpid(), 2: os.getpid()}
     assert list(source.reasons) == [1]
     assert account.tasks == 2
 
 
-class DyingSlot(HereSlot):
+class DyingSlot(InProcessSlot):
     """A slot whose worker dies on each of its first five tasks."""
 
     deaths = 0

@@ -163,7 +163,7 @@ class Halt:
 
 
 @dataclass(frozen=True, slots=True)
-class Breach:
+class SafetyBreach:
     """Conflicting blocks at `to_ns`. They recur if one of `monitors` fires by `horizon_ns`."""
 
     monitors: tuple[str, ...]
@@ -171,7 +171,7 @@ class Breach:
     horizon_ns: int
 
     @classmethod
-    def of(cls, monitors: tuple[str, ...], at_ns: int, end_ns: int, timer_ns: int) -> Breach:
+    def of(cls, monitors: tuple[str, ...], at_ns: int, end_ns: int, timer_ns: int) -> SafetyBreach:
         """Return a breach that may take twice as long to come about."""
         return cls(monitors, at_ns, min(end_ns, 2 * at_ns + _MOST_TIMERS * timer_ns))
 
@@ -188,7 +188,7 @@ class Breach:
             return True
         return False if seen.now_ns >= self.horizon_ns else None
 
-    def with_other_luck(self) -> Breach:
+    def with_other_luck(self) -> SafetyBreach:
         return self
 
 
@@ -227,7 +227,7 @@ class Shortfall:
         return self
 
 
-Effect = Gap | Halt | Breach | Shortfall
+Effect = Gap | Halt | SafetyBreach | Shortfall
 
 
 def unserved_count(metrics: Mapping[str, int | None], subject: str) -> int:

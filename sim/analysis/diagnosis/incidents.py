@@ -171,7 +171,7 @@ class Diagnosis:
     def _two_quorums(
         self, kind: Literal["fork", "conflict"], parted_ns: int, at_ns: int, opening: str
     ) -> Incident:
-        from sim.analysis.diagnosis.effects import Breach
+        from sim.analysis.diagnosis.effects import SafetyBreach
         from sim.analysis.diagnosis.forks import ForkEvidence
 
         evidence = ForkEvidence(self.course, parted_ns, at_ns)
@@ -182,7 +182,9 @@ class Diagnosis:
             title = "Conflicting certificates"
             what = "two blocks were certified in one view"
             monitors.append("certificate_uniqueness")
-        effect = Breach.of(tuple(monitors), at_ns, self.recorded.end_ns, self.recorded.timer_ns)
+        effect = SafetyBreach.of(
+            tuple(monitors), at_ns, self.recorded.end_ns, self.recorded.timer_ns
+        )
         found = self._conclusion(effect, evidence.suspects())
         when = f"at {instant_text(at_ns)}"
         return found.incident(

@@ -65,7 +65,7 @@ class Repetitions:
         probe = Probe(scenario, self._replicate, rows=rows, variation=variation)
         if changed is not None and changed.section == "resource":
             _enlarge(probe.world, changed.kind)
-        watch = _Watch(probe.world, effect)
+        watch = _RepetitionWatch(probe.world, effect)
         try:
             step_ns = max(_STEP_NS, effect.horizon_ns // _MOST_STEPS)
             probe.run(watch.is_decided, to_ns=effect.horizon_ns, every_ns=step_ns)
@@ -79,7 +79,7 @@ class Repetitions:
         return watch.seen
 
 
-class _Watch:
+class _RepetitionWatch:
     """Follows a running replicate through its monitors."""
 
     def __init__(self, world: Replicate, effect: Effect) -> None:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import numpy as np
 from scipy.sparse.csgraph import connected_components
 
-from sim.analysis.diagnosis.conduct import Conduct
+from sim.analysis.diagnosis.activity import ValidatorActivity
 from sim.analysis.diagnosis.course import UNABLE, ActivePeriod, EffectOnLinks, Mask, RunCourse
 from sim.analysis.diagnosis.wording import Cause, instant_text, shares_text, validators_text
 from sim.analysis.formatting import plural, time_text
@@ -55,12 +55,12 @@ class Observation(NamedTuple):
 
 
 class Situation:
-    """One time of a run, with the `conduct` of the validators around it."""
+    """One time of a run, with the `activity` of the validators around it."""
 
-    def __init__(self, course: RunCourse, at_ns: int, conduct: Conduct) -> None:
+    def __init__(self, course: RunCourse, at_ns: int, activity: ValidatorActivity) -> None:
         self._course = course
         self.at_ns = at_ns
-        self.conduct = conduct
+        self.activity = activity
         weights, quorums = course.weights([at_ns])
         self.weights: F64 = weights[0]
         self.quorum = float(quorums[0])
@@ -144,7 +144,7 @@ class Situation:
 
     @cached_property
     def _is_mute(self) -> Mask:
-        mask: Mask = self.conduct.copies("proposed", "signed", "sent") == 0
+        mask: Mask = self.activity.copies("proposed", "signed", "sent") == 0
         return mask
 
     def _taking_part(self, nodes: Sequence[int]) -> F64:
@@ -153,13 +153,13 @@ class Situation:
         The validators `nodes` are compared with the others that run.
         """
         others = (self.weights > 0) & ~self.down & ~self._mask(nodes)
-        signed = self.conduct.copies("signed", "proposed")
-        if (shares := self.conduct.taking_part(others & (signed > 0))) is not None:
+        signed = self.activity.copies("signed", "proposed")
+        if (shares := self.activity.taking_part(others & (signed > 0))) is not None:
             # A validator that gets no proposal has nothing to vote for.
             return np.where(self._is_apart & (signed > 0), 1.0, shares)
         # With nobody to compare with, only a silence that outlasts every timer is evidence.
         longest_ns = self._course.scenario.consensus.longest_timer_ns
-        if self.conduct.to_ns - self.conduct.from_ns > longest_ns:
+        if self.activity.to_ns - self.activity.from_ns > longest_ns:
             return np.where(signed > 0, 1.0, 0.0)
         return np.ones(len(self.weights))
 
@@ -167,7 +167,7 @@ class Situation:
         """Return the kind and the description of the longest wait of some or all validators."""
         chosen = self.weights > 0
         chosen &= True if nodes is None else self._mask(nodes)
-        waits = {what: self.conduct.value("waited", what) * chosen for what in WAITS}
+        waits = {what: self.activity.value("waited", what) * chosen for what in WAITS}
         # A message holds its place in the uplink while it is being signed.
         waits["uplink"] = (waits["uplink"] - waits["cpu"]).clip(min=0)
         least_ns = self._timer_ns / 2
@@ -202,7 +202,7 @@ class Situation:
 
     def _most_telling(self, period: ActivePeriod) -> list[Observation]:
         found = list(self._measured(period))[:1]
-        if period.to_ns > self.conduct.from_ns:
+        if period.to_ns > self.activity.from_ns:
             return found
         # It was measured after the period, so the times of the period are not its times.
         return [each._replace(span_ns=None) for each in found]
@@ -247,12 +247,12 @@ class Situation:
             yield wait[1]._replace(harm=factor * wait[1].harm, span_ns=period.span_ns)
         shares = self._taking_part(nodes)
         if mute := [node for node in nodes if not shares[node]]:
-            signed = self.conduct.copies("signed", "proposed")[mute].any()
+            signed = self.activity.copies("signed", "proposed")[mute].any()
             yield self._observation(
                 mute, "sent no votes" if signed else "{} silent", period, factor
             )
         others = ~self._mask(nodes) & ~self.down
-        if others.any() and self.conduct.floods(nodes, others):
+        if others.any() and self.activity.floods(nodes, others):
             yield self._observation(nodes, "sent far more messages than the others", period, factor)
         if slack := [node for node in nodes if shares[node] < _MISSING]:
             sent = shares_text(shares[slack].mean())[0]
@@ -260,7 +260,7 @@ class Situation:
             yield self._observation(slack, words, period, factor)
         if wait is not None:
             yield wait[1]._replace(harm=_SLIGHT * wait[1].harm, span_ns=period.span_ns)
-        if leaders := [node for node in nodes if self.conduct.copies("led")[node]]:
+        if leaders := [node for node in nodes if self.activity.copies("led")[node]]:
             yield self._observation(leaders, "led views that timed out", period, _SLIGHT)
 
     def _on_links(self, cause: Cause, effect: EffectOnLinks) -> Iterator[Observation]:
@@ -274,7 +274,7 @@ class Situation:
         harm = float(changed.sum()) / count
         if not lossy.any():
             clause = f"{links} delayed messages by {time_text(int(delays.max()))}"
-            if 2 * self.conduct.value("waited", "transactions").max() >= self._timer_ns:
+            if 2 * self.activity.value("waited", "transactions").max() >= self._timer_ns:
                 clause += ", and voters waited for batches in transit instead of pulling them"
             yield Observation(clause, harm * min(1, delays.max() / self._timer_ns), (), span_ns)
         elif passes[lossy].any():

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import numpy as np
 import polars as pl
 
-from sim.analysis.diagnosis.conduct import Conduct
+from sim.analysis.diagnosis.activity import ValidatorActivity
 from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.situation import ROUNDING, Observation, Situation
 from sim.analysis.diagnosis.wording import (
@@ -66,12 +66,12 @@ class StallEvidence:
         self._full_between = full_between
         inside = (pl.col("to_ns") > from_ns) & (pl.col("from_ns") < to_ns)
         self._rows = few(self._recorded.table("pauses").filter(inside))
-        self._conduct = self._conduct_of(self._rows)
+        self._activity = self._activity_of(self._rows)
 
-    def _conduct_of(self, rows: pl.DataFrame) -> Conduct:
+    def _activity_of(self, rows: pl.DataFrame) -> ValidatorActivity:
         span = (min(rows["from_ns"], default=0), max(rows["to_ns"], default=0))
         values = rows.select("node", "event", "what", "value").iter_rows()
-        return Conduct(self._course.size, *span, values)
+        return ValidatorActivity(self._course.size, *span, values)
 
     @cached_property
     def _parts(self) -> dict[tuple[int, int], Situation]:
@@ -83,7 +83,7 @@ class StallEvidence:
         for start_ns, end_ns in periods[:_MOST_PARTS]:
             at_ns = (start_ns + end_ns) // 2
             rows = self._rows.filter(pl.col("from_ns") <= at_ns, pl.col("to_ns") > at_ns)
-            found[start_ns, end_ns] = Situation(self._course, at_ns, self._conduct_of(rows))
+            found[start_ns, end_ns] = Situation(self._course, at_ns, self._activity_of(rows))
         return found
 
     def situation(self, causes: Sequence[Cause] = ()) -> Situation:
@@ -210,7 +210,7 @@ class StallEvidence:
         is_few = part.weights[nodes].sum() <= 1 - part.quorum + ROUNDING
         if part.lacks_quorum or not is_few:
             return []
-        return [node for node in nodes if self._conduct.copies("led")[node]]
+        return [node for node in nodes if self._activity.copies("led")[node]]
 
     def sentences(self, causes: Sequence[Cause]) -> Iterator[str]:
         """Yield how some causes held up the chain, or the facts that are known without a cause."""
@@ -339,12 +339,12 @@ class StallEvidence:
 
     def _signers(self, part: Situation) -> Iterator[str]:
         """Name the validators that sent no signed message in the period of the explanation."""
-        conduct = part.conduct
-        if not self._conduct.is_recorded:
+        activity = part.activity
+        if not self._activity.is_recorded:
             yield "The run did not record who signed in this time."
-        elif conduct.is_recorded:
-            mute = np.flatnonzero((conduct.copies("signed", "proposed") == 0) & (part.weights > 0))
-            period = f"from {instant_text(conduct.from_ns)} to {instant_text(conduct.to_ns)}"
+        elif activity.is_recorded:
+            mute = np.flatnonzero((activity.copies("signed", "proposed") == 0) & (part.weights > 0))
+            period = f"from {instant_text(activity.from_ns)} to {instant_text(activity.to_ns)}"
             if len(mute):
                 yield sentence(f"{part.who(mute.tolist())} sent no signed message {period}")
             elif not (part.silent | part.down).any():

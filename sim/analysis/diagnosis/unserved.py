@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import numpy as np
 import polars as pl
 
-from sim.analysis.diagnosis.conduct import Conduct
+from sim.analysis.diagnosis.activity import ValidatorActivity
 from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.effects import STRANDED, unserved_count
 from sim.analysis.diagnosis.situation import ROUNDING, Situation
@@ -28,7 +28,7 @@ def worst_served(metrics: Mapping[str, int | None]) -> str:
 def absent_at_the_end(course: RunCourse) -> dict[Cause, tuple[str, list[int]]]:
     """Return the state and the validators of each entry that leaves some absent at the end."""
     last_ns = course.recorded.end_ns - 1
-    end = Situation(course, last_ns, Conduct(course.size, 0, 0, ()))
+    end = Situation(course, last_ns, ValidatorActivity(course.size, 0, 0, ()))
     absent: dict[Cause, tuple[str, list[int]]] = {}
     for period in course.periods_between(last_ns, last_ns):
         if period.is_down and period.nodes:

@@ -13,7 +13,7 @@ from sim.world.agents.directory_settings import OneHop
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.settings import Direct
 from sim.world.kernels.cache import is_compiled
-from sim.world.kernels.compiler import COMPILING_S, Patience
+from sim.world.kernels.compiler import COMPILING_S, InterpretedTime
 
 _PAIR_S = 1.6e-3
 """The interpreted CPU time per time step and pair of regions, beyond the usual pairs."""
@@ -47,7 +47,7 @@ def takes_sources(scenario: Scenario) -> bool:
     expected_s += cells * scenario.validators.count * _GATEWAY_S
     regions = len({*scenario.validators.regions(), *scenario.agents.placement.regions})
     expected_s += cells * max(0, regions**2 - _USUAL_PAIRS) * _PAIR_S
-    return Patience.spent_s + expected_s <= COMPILING_S
+    return InterpretedTime.spent_s + expected_s <= COMPILING_S
 
 
 def lacks_kernels(scenario: Scenario) -> bool:

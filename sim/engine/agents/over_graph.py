@@ -19,7 +19,7 @@ from sim.engine.faults.link_effects import LinkEffect, Nodes, link_effects
 from sim.engine.transport.edge_use import Edge
 from sim.engine.transport.transport import Transport
 from sim.protocol.units import SECOND_NS
-from sim.world.agents.tables import Drained
+from sim.world.agents.tables import DrainedTables
 from sim.world.network.links import PPB, LinkRule
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ class GatewayPaths:
             passing_ppb = passing_ppb * (PPB - effect.extra_loss_ppb) // PPB
         return LinkEffect(blocked=False, extra_delay_ns=delay_ns, extra_loss_ppb=PPB - passing_ppb)
 
-    def count_bytes(self, rows: Drained, now_ns: int) -> None:
+    def count_bytes(self, rows: DrainedTables, now_ns: int) -> None:
         """Assign the bytes of the second that ends now to the edges, by the paths that are open."""
         use = self._overlay.edge_use
         if not use.bits_per_s or not self._hops:
@@ -101,7 +101,7 @@ class GatewayPaths:
             for edge, size_bytes in by_edge.items():
                 use.count(edge, lane, size_bytes, from_ns, now_ns)
 
-    def _message_bytes(self, rows: Drained) -> Counter[Edge]:
+    def _message_bytes(self, rows: DrainedTables) -> Counter[Edge]:
         """Return the bytes of messages and of the directory on each edge."""
         by_edge = Counter[Edge]()
         between = self._bytes_between_gateways(rows)
@@ -110,7 +110,7 @@ class GatewayPaths:
                 by_edge[edge] += int(between[source, to])
         return by_edge
 
-    def _bytes_between_gateways(self, rows: Drained) -> NDArray[np.float64]:
+    def _bytes_between_gateways(self, rows: DrainedTables) -> NDArray[np.float64]:
         """Estimate the bytes by [sender, receiver] from the sums of each gateway and region.
 
         A gateway divides what it sends among the regions as its whole region does. Within a region,

@@ -10,7 +10,7 @@ from sim.engine.agents.busy_lanes import BusyLanes, Unfinished
 from sim.record.tables.recorder import Sink
 from sim.world.agents.directory_settings import Directory
 from sim.world.agents.kinds import DELIVERED, KINDS, QUERY_KINDS, REASONS, STATION_CLASSES
-from sim.world.agents.tables import COPY_KINDS, REGIONS, Drained
+from sim.world.agents.tables import COPY_KINDS, REGIONS, DrainedTables
 
 VOCABULARIES = {
     "kind": (*KINDS, *COPY_KINDS),
@@ -24,7 +24,9 @@ _SAMPLED = ("delivered", "stored", "dropped")
 Columns = dict[str, Any]
 
 
-def record_rows(rows: Drained, recorder: Sink, *, directory: Directory, batches: bool) -> None:
+def record_rows(
+    rows: DrainedTables, recorder: Sink, *, directory: Directory, batches: bool
+) -> None:
     """Append the rows that were drained from the agent model, but for those of `record_lanes`.
 
     `directory` has the sizes of records and answers. `batches` says whether the table `batches` is
@@ -70,7 +72,7 @@ def record_rows(rows: Drained, recorder: Sink, *, directory: Directory, batches:
 
 
 def record_lanes(
-    rows: Drained, recorder: Sink, lanes: BusyLanes, second: int, after: Unfinished
+    rows: DrainedTables, recorder: Sink, lanes: BusyLanes, second: int, after: Unfinished
 ) -> None:
     """Append the rows of `stations` for the links that carry copies of transaction batches."""
     links = rows.copy_stations["class"] != STATION_CLASSES.index("cpu")

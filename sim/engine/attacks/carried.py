@@ -26,8 +26,8 @@ from sim.world.network.links import (
     DROPPED,
     PASS,
     PPB,
-    Delivery,
     LinkRule,
+    LinkVerdict,
     NodeGroup,
 )
 
@@ -71,15 +71,15 @@ class CarriedTraffic:
         return [attack for attack in acting if isinstance(attack, MessageRules)]
 
     def judge(
-        self, kind: str, source: int, target: int, bits: int, verdict: Delivery | None
-    ) -> Delivery | None:
+        self, kind: str, source: int, target: int, bits: int, verdict: LinkVerdict | None
+    ) -> LinkVerdict | None:
         """Return the `verdict` of a link on some traffic, with what attackers at its ends add."""
         now = self._queue.now_ns
         for me, peer in ((source, target), (target, source)):
             for attack in self._acting(me):
                 rule = attack.rule_for_carried(kind, me, peer, now, bits, is_sent=me == source)
                 if rule is not None:
-                    verdict = _joined(verdict or Delivery(), rule)
+                    verdict = _joined(verdict or LinkVerdict(), rule)
         return verdict
 
     def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
@@ -91,7 +91,7 @@ class CarriedTraffic:
         self._relays += 1
         at_once = []
         for to in targets:
-            verdict = Delivery()
+            verdict = LinkVerdict()
             for attack in attacks:
                 bits = mix(self._relays, to)
                 if rule := attack.rule_for_carried(RELAYED, node.id, to, now, bits, is_sent=True):
@@ -134,7 +134,7 @@ class CarriedTraffic:
         return rules
 
 
-def _joined(verdict: Delivery, rule: MessageRule) -> Delivery:
+def _joined(verdict: LinkVerdict, rule: MessageRule) -> LinkVerdict:
     """Return a verdict with the drop or the delay of a rule added."""
     if verdict.dropped or rule.action == "drop":
         return DROPPED

@@ -24,8 +24,7 @@ from sim.protocol.types import PayloadRef
 from sim.scenario.sections.protocols import Tcp
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import begin, mix, proceed
-from sim.world.network.links import Delivery as LinkVerdict
-from sim.world.network.links import added_ns, stopped
+from sim.world.network.links import LinkVerdict, added_ns, stopped
 from sim.world.network.tcp import TIMEOUT_MARGIN_NS, Connection
 
 _POLL_NS: Final = 10_000_000

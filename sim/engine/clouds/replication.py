@@ -47,7 +47,7 @@ RETRY_NS = NS
 _PIECES_PER_S = 10
 
 
-class Marks(NamedTuple):
+class HighWaterMarks(NamedTuple):
     """What a standby site knows of a region: its chain's height, and what its validators signed."""
 
     height: int
@@ -55,7 +55,7 @@ class Marks(NamedTuple):
     """The persisted state of each of the region's validators, in the order of `Pair.members`."""
 
 
-Copy: TypeAlias = ReplicatedRecord[Marks]
+Copy: TypeAlias = ReplicatedRecord[HighWaterMarks]
 
 
 @dataclass(slots=True)
@@ -68,7 +68,7 @@ class Pair:
     host: int
     """A validator whose home is the site. Promoted validators use its links."""
     number: int
-    stream: Stream[Marks]
+    stream: Stream[HighWaterMarks]
     depot: Downlink
     """The downlink of the standby machines."""
     busy: bool = False
@@ -135,11 +135,11 @@ class Replication:
         for pair in self.pairs.values():
             self._write(pair, size, now_ns)
 
-    def marks(self, pair: Pair) -> Marks:
+    def marks(self, pair: Pair) -> HighWaterMarks:
         """Return the region's current chain height and its validators' persisted signing state."""
         members = [self._nodes[node] for node in pair.members]
         heights = [chain_of(node).tree.final.height for node in members if node.up]
-        return Marks(max(heights, default=0), tuple(node.persisted for node in members))
+        return HighWaterMarks(max(heights, default=0), tuple(node.persisted for node in members))
 
     def delay_ns(self, pair: Pair) -> int:
         """Draw a one-way delay between a region and its standby site."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from sim.engine.clouds.replication import Marks, Pair, Replication, piece_bytes
+from sim.engine.clouds.replication import HighWaterMarks, Pair, Replication, piece_bytes
 from sim.engine.clouds.standby import Standby
 from sim.engine.events.event_queue import EventQueue
 from sim.engine.faults.injector import FaultInjector
@@ -14,7 +14,7 @@ from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.transport.transport import Transport
 from sim.record.tables.recorder import Sink
 from sim.scenario.model import Scenario
-from sim.settings.distributions import Known
+from sim.settings.distributions import BuiltInDistribution
 from sim.world.cloud.recovery import Stages
 from sim.world.cloud.replication import ReplicatedRecord, Stream
 from sim.world.cloud.settings import Clouds
@@ -30,7 +30,7 @@ def stages_of(scenario: Scenario) -> Stages:
     return Stages(
         recovery=clouds.recovery,
         backup_every_ns=clouds.backups.every_ns,
-        restart=Known(kind="known", figure="vm_restart"),
+        restart=BuiltInDistribution(kind="known", figure="vm_restart"),
         timer_base_ns=consensus.timer_base_ns,
         timer_backoff_ppm=consensus.timer_backoff_ppm,
         timer_max_ns=consensus.longest_timer_ns,
@@ -54,7 +54,7 @@ def pairs_of(scenario: Scenario, sites: Sequence[str], queue: EventQueue) -> lis
     for number, region in enumerate(regions):
         site = recovery.sites[region]
         members = tuple(node for node, home in enumerate(sites) if home == region)
-        first = ReplicatedRecord(0, 1, Marks(0, (None,) * len(members)))
+        first = ReplicatedRecord(0, 1, HighWaterMarks(0, (None,) * len(members)))
         found.append(
             Pair(
                 region=region,

@@ -22,9 +22,9 @@ from sim.world.compliance.audit_logger import AuditLogger, AuditRecord, Outcome
 from sim.world.compliance.data_manager import DataManager
 from sim.world.compliance.settings import (
     ErasureEvasion,
+    LogTampering,
     PrivilegeEscalation,
     SplitView,
-    Tampering,
 )
 
 UNCOVERED = "no head outside of the log covers what it changed"
@@ -36,7 +36,7 @@ WITH_KEY = "the rows are where nobody inspects, and their keeper has a key"
 
 
 @dataclass(slots=True)
-class Act:
+class InsiderAction:
     """One action of an insider.
 
     `reason` says why it cannot be detected, and is empty if it can. `looks` is the number of
@@ -76,7 +76,7 @@ class Insiders(CompliancePart):
         self._heads = heads
         self._manager = manager
         self._save = save
-        self.acts: list[Act] = []
+        self.acts: list[InsiderAction] = []
         self.unexplained: list[tuple[str, str, str]] = []
         """Findings that no act explains."""
         self._shut_out = False
@@ -91,7 +91,7 @@ class Insiders(CompliancePart):
     def start(self) -> None:
         """Schedule the first act of every insider."""
         begin: dict[type[Any], Callable[[Any], None]] = {
-            Tampering: self._tamper,
+            LogTampering: self._tamper,
             SplitView: self._split_view,
             PrivilegeEscalation: self._escalate,
             ErasureEvasion: self._evade,
@@ -99,15 +99,17 @@ class Insiders(CompliancePart):
         for index, insider in enumerate(self._settings.insiders):
             self._env.at(insider.at_ns, begin[type(insider)], (index, insider))
 
-    def _note(self, index: int, kind: str, family: str, target: str, reason: str = "") -> Act:
+    def _note(
+        self, index: int, kind: str, family: str, target: str, reason: str = ""
+    ) -> InsiderAction:
         looks = self._context.inspections.get(family, 0)
-        act = Act(index, kind, family, self._env.now, target, looks, reason)
+        act = InsiderAction(index, kind, family, self._env.now, target, looks, reason)
         self.acts.append(act)
         return act
 
     # The log's store
 
-    def _tamper(self, due: tuple[int, Tampering]) -> None:
+    def _tamper(self, due: tuple[int, LogTampering]) -> None:
         index, insider = due
         log = self.log
         covered = self._heads.covered
@@ -264,7 +266,7 @@ class Insiders(CompliancePart):
             act.reason = ""
         return bool(news)
 
-    def passed_silently(self) -> list[Act]:
+    def passed_silently(self) -> list[InsiderAction]:
         """Return the insiders' actions that a later inspection should have detected but missed."""
         return [
             act

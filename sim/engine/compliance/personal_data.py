@@ -59,7 +59,7 @@ def name_of(subject: int) -> str:
 
 
 @dataclass(slots=True)
-class Request:
+class SubjectRequest:
     """One row of the table `requests`. A time is -1 until its step has happened."""
 
     request: int
@@ -106,7 +106,7 @@ class DataSubjects(CompliancePart):
         officers = sum("data_officer" in person.roles for person in staff.people.values())
         self._desk = Cpu(max(1, officers))
         self.home = data.regions[0]
-        self.requests: list[Request] = []
+        self.requests: list[SubjectRequest] = []
 
     # The population
 
@@ -165,7 +165,7 @@ class DataSubjects(CompliancePart):
         known = self.manager.subjects.get(name_of(subject))
         now = self._env.now
         token = known.token if known is not None else ""
-        request = Request(len(self.requests), kind, token, now)
+        request = SubjectRequest(len(self.requests), kind, token, now)
         self.requests.append(request)
         if known is None:
             self._refuse(request, "unknown_subject")
@@ -174,12 +174,14 @@ class DataSubjects(CompliancePart):
         else:
             self._env.process(self._handle(request, subject))
 
-    def _refuse(self, request: Request, reason: str) -> None:
+    def _refuse(self, request: SubjectRequest, reason: str) -> None:
         request.outcome = "refused"
         request.reason = reason
         request.decided_ns = self._env.now
 
-    def _withdraw(self, request: Request, subject: int, purpose: str) -> Generator[Any, Any, None]:
+    def _withdraw(
+        self, request: SubjectRequest, subject: int, purpose: str
+    ) -> Generator[Any, Any, None]:
         """Record a withdrawal at once; it is done when every replica has received it."""
         now = self._env.now
         try:
@@ -194,7 +196,7 @@ class DataSubjects(CompliancePart):
         request.done_ns = request.complete_ns = self._env.now
         request.outcome = "done"
 
-    def _handle(self, request: Request, index: int) -> Generator[Any, Any, None]:
+    def _handle(self, request: SubjectRequest, index: int) -> Generator[Any, Any, None]:
         """Wait for a data officer and for the controller's region, then export or erase."""
         now = self._env.now
         yield self._env.timeout(self._desk.serve(now, self._data.handling_ns) - now)
@@ -229,7 +231,7 @@ class DataSubjects(CompliancePart):
 
     # Serving
 
-    def _hand_out(self, request: Request, subject: int) -> None:
+    def _hand_out(self, request: SubjectRequest, subject: int) -> None:
         """Export a subject's data. Raises RequestRefused if it differs from what was stored."""
         now = self._env.now
         name = name_of(subject)
@@ -249,7 +251,7 @@ class DataSubjects(CompliancePart):
         request.outcome = "done"
         request.done_ns = request.complete_ns = now
 
-    def _erase(self, request: Request, subject: int) -> Generator[Any, Any, None]:
+    def _erase(self, request: SubjectRequest, subject: int) -> Generator[Any, Any, None]:
         now = self._env.now
         erasure = self.manager.erase(name_of(subject), now)
         request.decided_ns = now
@@ -263,7 +265,9 @@ class DataSubjects(CompliancePart):
         request.complete_ns = -1 if complete is None else complete
         request.outcome = "done"
 
-    def _delete(self, request: Request, erasure: int, replica: str) -> Generator[Any, Any, None]:
+    def _delete(
+        self, request: SubjectRequest, erasure: int, replica: str
+    ) -> Generator[Any, Any, None]:
         """Request the deletion on one replica until it confirms."""
         fresh = False
         while True:
@@ -279,7 +283,7 @@ class DataSubjects(CompliancePart):
             fresh = True
             yield self._env.timeout(self._data.retry_ns)
 
-    def _acted(self, request: Request, erasure: int, replica: str) -> bool:
+    def _acted(self, request: SubjectRequest, erasure: int, replica: str) -> bool:
         """Delete the rows on a replica; return False if it is down or cannot record it."""
         if self._network.host(replica) is None:
             return False
@@ -292,7 +296,7 @@ class DataSubjects(CompliancePart):
 
     # Tables
 
-    def unexplained(self, explained: Callable[[str], bool]) -> list[Request]:
+    def unexplained(self, explained: Callable[[str], bool]) -> list[SubjectRequest]:
         """Return the completed erasures whose data is still readable without an insider's help.
 
         `explained(token)` says whether a known action of an insider is the cause.

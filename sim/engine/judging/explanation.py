@@ -45,7 +45,7 @@ def _unused_rules(replicate: Replicate) -> list[str]:
         core = node.validator
         while not isinstance(core, LockstepCore):
             core = core.core  # type: ignore[attr-defined]
-        unused -= core.director.used
+        unused -= core.script_runner.used
     return [f"lockstep.script.{index}" for index in sorted(unused)]
 
 

@@ -43,7 +43,7 @@ _RETRY_S = 60.0
 """Wall-clock time until the next attempt, after the disk has refused a checkpoint."""
 
 
-class Spent(NamedTuple):
+class TimeSpent(NamedTuple):
     """Time that a replicate has taken, in all processes that worked on it."""
 
     wall_ns: int = 0
@@ -92,14 +92,14 @@ class CheckpointKeeper:
         self._folder = folder
         self._recorder = recorder
         self._made_by = {"replicate": identity, "validators": core()}
-        self._began = Spent(time.monotonic_ns(), cpu_time_ns())
-        self._before = Spent()
+        self._began = TimeSpent(time.monotonic_ns(), cpu_time_ns())
+        self._before = TimeSpent()
         self._saved_s = time.monotonic()
         self._possible = True
 
     @property
-    def spent(self) -> Spent:
-        return Spent(
+    def spent(self) -> TimeSpent:
+        return TimeSpent(
             self._before.wall_ns + time.monotonic_ns() - self._began.wall_ns,
             self._before.cpu_ns + cpu_time_ns() - self._began.cpu_ns,
         )

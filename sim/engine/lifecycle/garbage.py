@@ -22,7 +22,7 @@ _LONGEST_WAIT_NS = 2_000_000_000
 """CPU time after which a full collection is due, however long it takes."""
 
 
-class OldWorlds:
+class EarlierRunCollector:
     """Frees the objects of earlier runs, which are full of reference cycles.
 
     A full collection traverses everything in the process, which can take longer than a small run.
@@ -59,7 +59,7 @@ class OldWorlds:
             self._due_ns = 0
 
 
-_OLD_WORLDS = OldWorlds()
+_OLD_WORLDS = EarlierRunCollector()
 
 
 @contextmanager

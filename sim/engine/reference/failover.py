@@ -35,7 +35,7 @@ class GatewaySearch:
     """The id of its first registration."""
 
 
-class Failures(NamedTuple):
+class FailuresReference(NamedTuple):
     """The gateways that do not answer, and those that answer without serving."""
 
     silent: set[int]
@@ -65,7 +65,7 @@ class FailoverReference:
         """The agents that counted as waiting in the last time step, by (region, since when)."""
         self.nodes = range(len(self.p.node_region))
         self.commit_waits_ns = [0 for _ in self.nodes]
-        self.unbearable = Failures(set(), set(), falls_back=True)
+        self.unbearable = FailuresReference(set(), set(), falls_back=True)
         """The gateways that agents want to leave."""
         self.failed_ns = [0 for _ in self.nodes]
         """The last step boundary at which each node was among those."""
@@ -101,7 +101,7 @@ class FailoverReference:
             since_ns += [each.since_ns for each in self.model.gates.waiting.get((gate, node), ())]
         return self.model.env.now - min(since_ns, default=self.model.env.now)
 
-    def _judge(self, patience_ns: int, commit_ns: int, *, minds_lies: bool) -> Failures:
+    def _judge(self, patience_ns: int, commit_ns: int, *, minds_lies: bool) -> FailuresReference:
         """Return the gateways that do not answer within `patience_ns`, and the useless ones."""
         slow = {node for node in self.nodes if self._longest_wait_ns(node) > patience_ns}
         stalled = {node for node in self.nodes if self.commit_waits_ns[node] >= commit_ns}
@@ -111,19 +111,19 @@ class FailoverReference:
             if nodes:
                 self.model.ledgers.note(f"{cause}_gateway")
         falls_back = self.p.retries.limit > 0
-        return Failures(
+        return FailuresReference(
             unreachable.silent | slow, unreachable.useless | stalled | lying, falls_back
         )
 
-    def _unreachable(self) -> Failures:
+    def _unreachable(self) -> FailuresReference:
         down = {node for node in self.nodes if self.model.down[node]}
-        return Failures(down, set(filter(self._is_isolated, self.nodes)), falls_back=True)
+        return FailuresReference(down, set(filter(self._is_isolated, self.nodes)), falls_back=True)
 
-    def _is_failed(self, agent: int, failures: Failures) -> bool:
+    def _is_failed(self, agent: int, failures: FailuresReference) -> bool:
         """Return whether an agent is online, and the gateway that it relies on fails it."""
         return self._would_be_failed(agent, failures) and self.model.online(agent)
 
-    def _would_be_failed(self, agent: int, failures: Failures) -> bool:
+    def _would_be_failed(self, agent: int, failures: FailuresReference) -> bool:
         gateway = int(self.population.home[agent])
         if gateway in failures.silent and failures.falls_back:
             gateway = int(self.population.secondary[agent])
@@ -145,7 +145,9 @@ class FailoverReference:
         for node in self.unbearable.silent | self.unbearable.useless:
             self.failed_ns[node] = boundary_ns
 
-    def _rows(self, table: str, failures: Failures, boundary_ns: int) -> list[tuple[int, ...]]:
+    def _rows(
+        self, table: str, failures: FailuresReference, boundary_ns: int
+    ) -> list[tuple[int, ...]]:
         """Return a table's rows for the step that ends now, if the counts of an outage change."""
         before = self.counts.get(table, [])
         counts = self.counts[table] = []
@@ -160,7 +162,7 @@ class FailoverReference:
             return [(boundary_ns - GRID_NS, *row) for row in counts]
         return []
 
-    def _wait_rows(self, failures: Failures, time_ns: int) -> list[tuple[int, ...]]:
+    def _wait_rows(self, failures: FailuresReference, time_ns: int) -> list[tuple[int, ...]]:
         """Return the rows of `service_waits` for the time step that began at `time_ns`."""
         region = self.population.region.tolist()
         for agent in list(self.waiting_since_ns):

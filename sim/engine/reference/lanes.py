@@ -13,7 +13,7 @@ UP, DOWN = range(2)
 
 
 @dataclass(eq=False, slots=True)
-class Sending:
+class MeteredTransmission:
     """A transmission on one link from `start_ns` to `end_ns`, which a crash ends at `cut_ns`.
 
     Bits that would be sent after the time step `last_cell` are counted in that step.
@@ -49,9 +49,9 @@ class MeterReference:
 
     def __init__(self, nodes: int) -> None:
         self.nodes = nodes
-        self.sendings: list[Sending] = []
+        self.sendings: list[MeteredTransmission] = []
 
-    def sends(self, sending: Sending) -> None:
+    def sends(self, sending: MeteredTransmission) -> None:
         self.sendings.append(sending)
 
     def crash(self, node: int, now_ns: int) -> None:

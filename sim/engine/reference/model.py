@@ -70,7 +70,7 @@ from sim.world.agents.parameters import AgentParameters, Traffic, Workers, work_
 from sim.world.agents.population import affine, draw_population
 from sim.world.agents.settings import QUOTA_BUCKETS, AgentQuota, ClosedLoop, TransactionBudget
 from sim.world.agents.state import flow_limits
-from sim.world.agents.tables import STORED, Counters, Drained
+from sim.world.agents.tables import STORED, Counters, DrainedTables
 from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import I64, Chance, mix
 from sim.world.network.stations import serialisation_ns
@@ -209,7 +209,7 @@ class Reference:
         assert self.meter is not None
         return self.meter.take(self.env.now)
 
-    def drain(self, final: bool = False) -> Drained:
+    def drain(self, final: bool = False) -> DrainedTables:
         if final and self.env.now % SECOND_NS:
             self._count_connected()
         return self.ledgers.drain(None if final else (self.env.now - 1) // SECOND_NS)

@@ -10,7 +10,7 @@ from typing import Any, cast
 import numpy as np
 import simpy
 
-from sim.engine.reference.lanes import MeterReference, Sending
+from sim.engine.reference.lanes import MeteredTransmission, MeterReference
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import LinkChange
@@ -18,7 +18,7 @@ from sim.world.agents.draws import below, jittered, scaled
 from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB
 from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.state import CELLS
-from sim.world.agents.tables import Counters, Drained, capped_bucket
+from sim.world.agents.tables import Counters, DrainedTables, capped_bucket
 from sim.world.chance import I64, mix
 from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
@@ -247,9 +247,13 @@ class ReferenceStation:
         if self.of_copies:
             # A copy's bits are counted when it starts, up to the last time step that is kept.
             last = (now - 1) // kinds.GRID_NS + CELLS - 2
-            meter.sends(Sending(self.way, self.node, now, now + job.service_ns, bits, last))
+            meter.sends(
+                MeteredTransmission(self.way, self.node, now, now + job.service_ns, bits, last)
+            )
         else:
-            meter.sends(Sending(self.way, self.node, min(now, end_ns - 1), end_ns, bits))
+            meter.sends(
+                MeteredTransmission(self.way, self.node, min(now, end_ns - 1), end_ns, bits)
+            )
 
     def _end(self, job: QueuedJob) -> None:
         if job in self.serving:
@@ -600,7 +604,7 @@ class Ledgers:
             sum(n for (_, o, _), n in self.totals.items() if o == tables.RETRIED),
         )
 
-    def drain(self, before_second: int | None) -> Drained:
+    def drain(self, before_second: int | None) -> DrainedTables:
         """Return and remove the rows of the seconds before `before_second`, or all for None."""
 
         def due(second: int) -> bool:
@@ -637,7 +641,7 @@ class Ledgers:
         rows += [taken(self.machines), taken(self.copy_links)]
         rows += [taken(self.attack_traffic), counted(self.attack_latency), taken(self.blame)]
         rows += [timed(self.service), counted(self.duplicates), timed(self.service_waits)]
-        return Drained(*map(_columns, tables.COLUMNS, rows))
+        return DrainedTables(*map(_columns, tables.COLUMNS, rows))
 
 
 def _columns(names: tuple[str, ...], rows: list[tuple[int, ...]]) -> dict[str, I64]:

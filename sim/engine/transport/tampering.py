@@ -6,15 +6,15 @@ from typing import Protocol
 
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
-from sim.world.network.links import Delivery, LinkRule
+from sim.world.network.links import LinkRule, LinkVerdict
 
 
 class Tampering(Protocol):
     """The rules of all attackers. A run without such rules has no such object."""
 
     def judge(
-        self, kind: str, source: int, target: int, bits: int, verdict: Delivery | None
-    ) -> Delivery | None:
+        self, kind: str, source: int, target: int, bits: int, verdict: LinkVerdict | None
+    ) -> LinkVerdict | None:
         """Return the `verdict` of a link on some traffic, with what attackers at its ends add."""
 
     def link_rules(self, kind: str) -> list[LinkRule]:

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 from sim.attacks import lies
 from sim.attacks.base import Corrupted
-from sim.engine.validators.script import Director
+from sim.engine.validators.script import ScriptRunner
 from sim.engine.validators.scripted_batches import ScriptedBatches
 from sim.protocol.effects import (
     Broadcast,
@@ -310,7 +310,7 @@ class LockstepCore:
         if lockstep.batches:
             self._node.batches = ScriptedBatches(lockstep.batches, lockstep.round_ns)
         self._lockstep = lockstep
-        self.director = Director(
+        self.script_runner = ScriptRunner(
             lockstep.script or (), lockstep.byzantine or (), size, lockstep.honest_from
         )
         self._envelopes: list[Envelope] = []
@@ -353,7 +353,7 @@ class LockstepCore:
         out = node.play(
             number, self._envelopes, actions + [(d.does, d.peers or d.victim) for d in mine]
         )
-        out = self.director.apply(number, node.core, out)
+        out = self.script_runner.apply(number, node.core, out)
         # Monitors see a round's effects only after all its messages, so they could not tell which
         # messages came after the end of an epoch.
         if self.received and not self._restarted and epoch == getattr(node.core, "epoch", 0):
@@ -364,5 +364,5 @@ class LockstepCore:
         if not self._free:
             return [*out, tick]
         local_ns = now_ns + node.ahead_ns
-        out += self.director.release()
+        out += self.script_runner.release()
         return out + [SetTimer(name, max(0, due - local_ns)) for due, name in node.timers.values()]

@@ -57,7 +57,7 @@ def _among(value: Any, wanted: Any) -> bool:
     return wanted is None or (value is not None and value in wanted)
 
 
-class Director:
+class ScriptRunner:
     """Applies a script to the effects of one of `size` validators.
 
     Rules that name no `round` end before round `honest_from`. `used` has the indices of the rules

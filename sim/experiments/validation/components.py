@@ -22,7 +22,7 @@ from sim.analysis.stats.splitting import LateWeight, split
 from sim.engine.events.loop import Loop
 from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import CallbackTransfer
-from sim.experiments.validation.rows import Compared, frame
+from sim.experiments.validation.rows import ComparedValue, frame
 from sim.protocol.fork_detector import BlockTree
 from sim.protocol.gate import VerifiedBlock, VerifiedQC, genesis
 from sim.protocol.types import QC, Block
@@ -59,7 +59,7 @@ def stations(customers: int = CUSTOMERS) -> pl.DataFrame:
     return frame(_station_rows(customers))
 
 
-def _station_rows(customers: int) -> Iterator[Compared]:
+def _station_rows(customers: int) -> Iterator[ComparedValue]:
     for place, utilisation in enumerate(UTILISATIONS):
         for workers in WORKERS:
             rng = Chance(SEED, workers).stream(f"validation/m_m_c/{place}")
@@ -103,10 +103,12 @@ def _served(arrivals: I64, work: Sequence[int], serve: Callable[[int, int], int]
     return np.array(ends, dtype=np.int64)
 
 
-def _waited(case: str, utilisation: float, expected: float, waits: NDArray[np.float64]) -> Compared:
+def _waited(
+    case: str, utilisation: float, expected: float, waits: NDArray[np.float64]
+) -> ComparedValue:
     """Compare the mean wait, leaving out the first twentieth of the jobs as warm-up."""
     settled = waits[waits.size // 20 :]
-    return Compared(
+    return ComparedValue(
         "waits", case, utilisation, expected, float(settled.mean()), _error(settled), settled.size
     )
 
@@ -190,7 +192,7 @@ def races(trials: int = TRIALS) -> pl.DataFrame:
             expected = law(q, z)
             error = sqrt(expected * (1 - expected) / trials)
             case = f"{name}, q = {q}"
-            rows.append(Compared("races", case, z, expected, found, error, trials))
+            rows.append(ComparedValue("races", case, z, expected, found, error, trials))
     return frame(rows)
 
 
@@ -218,7 +220,9 @@ def shortfalls(draws: int = DRAWS) -> pl.DataFrame:
         error = found.half_width / t_quantile(0.975, draws - 1)
         expected = exact_shortfall(ones, chances, THIRD)
         rows.append(
-            Compared("shortfall, tilting", "tilting", late, expected, found.estimate, error, draws)
+            ComparedValue(
+                "shortfall, tilting", "tilting", late, expected, found.estimate, error, draws
+            )
         )
     for n, over in CHAINS:
         process = LateWeight([1] * n, _FALLS, _RECOVERS)
@@ -227,7 +231,9 @@ def shortfalls(draws: int = DRAWS) -> pl.DataFrame:
         expected = theory.shortfall_in_time(n, _FALLS, _RECOVERS, over, _STEPS)
         case = f"more than {over} of {n}"
         rows.append(
-            Compared("shortfall, splitting", case, over, expected, found.estimate, error, found.n)
+            ComparedValue(
+                "shortfall, splitting", case, over, expected, found.estimate, error, found.n
+            )
         )
     return frame(rows)
 
@@ -260,7 +266,7 @@ def delays(draws: int = PAIR_DRAWS) -> pl.DataFrame:
             part = "delays, cut" if cut else "delays (ms)"
             found, error = _quantile(drawn, probability)
             # Round-trip times are halved and rounded to whole nanoseconds.
-            row = Compared(
+            row = ComparedValue(
                 part, f"p{probability * 100:g}", expected, expected, found, error, draws, 1e-6
             )
             rows.append(row)
@@ -292,7 +298,7 @@ def registry() -> pl.DataFrame:
     return frame([*_refused(), *_agreed(), *_hottest()])
 
 
-def _refused() -> Iterator[Compared]:
+def _refused() -> Iterator[ComparedValue]:
     bucket = TokenBucket(rate_nhz=1_000 * 10**9, burst=1)
     for place, load in enumerate(LOADS):
         rng = Chance(SEED, 0).stream(f"validation/bucket/{place}")
@@ -301,12 +307,12 @@ def _refused() -> Iterator[Compared]:
         refused = meter.admit_many(np.zeros(ARRIVALS, dtype=np.int64), times) != 0
         expected = theory.blocked(load)
         found = float(refused.mean())
-        yield Compared(
+        yield ComparedValue(
             "registry: refused", "burst 1", load, expected, found, _error(refused), ARRIVALS
         )
 
 
-def _agreed() -> Iterator[Compared]:
+def _agreed() -> Iterator[ComparedValue]:
     unit_ns = 1_000_000
     for replicas in REPLICAS:
         rng = Chance(SEED, replicas).stream("validation/quorum")
@@ -314,12 +320,12 @@ def _agreed() -> Iterator[Compared]:
         waits = quorum_waits_ns(trips, replicas) / unit_ns
         error = float(waits.std(ddof=1)) / sqrt(ROWS)
         expected = theory.fastest(replicas - 1, replicas // 2)
-        yield Compared(
+        yield ComparedValue(
             "registry: quorum", "wait", replicas, expected, float(waits.mean()), error, ROWS, 1e-6
         )
 
 
-def _hottest() -> Iterator[Compared]:
+def _hottest() -> Iterator[ComparedValue]:
     for records in RECORDS:
         tops = []
         for placement in range(PLACEMENTS):
@@ -329,6 +335,6 @@ def _hottest() -> Iterator[Compared]:
         most = np.array(tops) / (records / SHARDS)
         error = float(most.std(ddof=1)) / sqrt(PLACEMENTS)
         expected = theory.hottest(records, SHARDS) / (records / SHARDS)
-        yield Compared(
+        yield ComparedValue(
             "registry: hottest", "shard", records, expected, float(most.mean()), error, PLACEMENTS
         )

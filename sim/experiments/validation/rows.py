@@ -39,7 +39,7 @@ COLUMNS = {
 }
 
 
-class Compared(NamedTuple):
+class ComparedValue(NamedTuple):
     """A value that was found beside the expected one, both in the unit that `part` names.
 
     `x` is its position in the figure. `error` is the standard error of `found`, or 0 if nothing is
@@ -57,7 +57,7 @@ class Compared(NamedTuple):
     slack: float = 0.0
 
 
-def frame(rows: Iterable[Compared]) -> pl.DataFrame:
+def frame(rows: Iterable[ComparedValue]) -> pl.DataFrame:
     """Return the rows as a frame, in their order."""
     return pl.DataFrame([row._asdict() for row in rows], schema=COLUMNS)
 

@@ -31,7 +31,7 @@ from sim.experiments.protocols import (
     scenario,
 )
 from sim.experiments.validation.components import SEED
-from sim.experiments.validation.rows import Compared, frame
+from sim.experiments.validation.rows import ComparedValue, frame
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
@@ -52,7 +52,7 @@ from sim.settings.fields import Placement
 from sim.settings.selection import Random
 from sim.world.agents.kinds import STATIONS
 from sim.world.agents.settings import Agents, Messages, Poisson, Station, Workload
-from sim.world.agents.tables import Drained
+from sim.world.agents.tables import DrainedTables
 from sim.world.chance import Chance
 
 NS = 1_000_000_000
@@ -119,13 +119,17 @@ def steps(sizes: Sequence[int] = STEP_SIZES) -> pl.DataFrame:
                 latency -= epoch_ns(n, STEP_NS)
             kind = protocol.kind
             took = latency / STEP_NS
-            rows.append(Compared("delays a block", kind, n, delays, took, 0.0, blocks, _STEP_SLACK))
+            rows.append(
+                ComparedValue("delays a block", kind, n, delays, took, 0.0, blocks, _STEP_SLACK)
+            )
             late = scenario(protocol, n, plan).consensus.late_vote_leaders
             sent = int(found["messages"])
             expected = messages_a_block(kind, n, late)
             # The count is rounded, and the messages of one block may be in flight at each end.
             slack = 1 + expected / blocks
-            rows.append(Compared("messages a block", kind, n, expected, sent, 0.0, blocks, slack))
+            rows.append(
+                ComparedValue("messages a block", kind, n, expected, sent, 0.0, blocks, slack)
+            )
     return frame(rows)
 
 
@@ -192,12 +196,14 @@ def decisions_ns(asked: Scenario, first: int = 4, last: int = 10) -> list[int]:
     return [probe.quorum_ns[when] for when, _, _ in probe.commits[first:last]]
 
 
-def _decision(n: int, costs: str) -> Compared:
+def _decision(n: int, costs: str) -> ComparedValue:
     taken = decisions_ns(clique_scenario(n, costs))
     f = (n - 1) // 3
     found = sum(taken) / len(taken) / MESSAGE_NS
     expected = theory.chained_clique_units(n, f)
-    return Compared("clique (1/mu)", "chained HotStuff", n, expected, found, 0.0, len(taken), 0.1)
+    return ComparedValue(
+        "clique (1/mu)", "chained HotStuff", n, expected, found, 0.0, len(taken), 0.1
+    )
 
 
 # -- chain growth under attack ------------------------------------------------------------------
@@ -216,7 +222,7 @@ GROWTH_SEED = 5
 _TIMER_NS = 400 * MS
 
 
-class _Fates(NullRecorder):
+class _BlockStatusCounts(NullRecorder):
     """A recorder that counts blocks by their final status, such as committed or orphaned."""
 
     def __init__(self) -> None:
@@ -246,7 +252,7 @@ def growth(attack: Attacked, byzantine: int, blocks: int) -> tuple[float, int]:
         if attack == "forking":
             adversary = Forking(kind="forking", nodes=nodes)
         asked = replace(asked, adversaries=(adversary,))
-    fates = _Fates()
+    fates = _BlockStatusCounts()
     probe = Probe(asked, rows=fates)
     # A lost view costs a timer, and fewer than all views are lost.
     probe.run(
@@ -291,7 +297,9 @@ def growths(blocks: int = GROWTH_BLOCKS) -> pl.DataFrame:
             expected, _ = expected_growth(attack, byzantine)
             sides = (("growth", expected, 1e-9), ("growth, published", published, 0.0005))
             for part, should, slack in sides:
-                rows.append(Compared(part, attack, byzantine, should, found, error, settled, slack))
+                rows.append(
+                    ComparedValue(part, attack, byzantine, should, found, error, settled, slack)
+                )
     return frame(rows)
 
 
@@ -338,7 +346,7 @@ def gateways() -> pl.DataFrame:
     return frame(rows)
 
 
-def _gateway_wait(stations: pl.DataFrame) -> Compared:
+def _gateway_wait(stations: pl.DataFrame) -> ComparedValue:
     batch = (pl.col("second") - SETTLED_SECONDS) // BATCH_SECONDS
     here = pl.col("class") == STATIONS.index("ingress")
     batches = (
@@ -355,7 +363,9 @@ def _gateway_wait(stations: pl.DataFrame) -> Compared:
     span_ns = (WAIT_SECONDS - SETTLED_SECONDS) * NS * GATEWAYS
     utilisation = float(served.sum()) * INGRESS_NS / span_ns
     expected = theory.wait_m_d_1(utilisation)
-    return Compared("gateways", "M/D/1", utilisation, expected, found, error, int(served.sum()))
+    return ComparedValue(
+        "gateways", "M/D/1", utilisation, expected, found, error, int(served.sum())
+    )
 
 
 def _population(rate_nhz: int, ingress: Station, seconds: int) -> Scenario:
@@ -421,8 +431,8 @@ def compare_with_reference(scenario: Scenario | str | Path | None = None) -> pl.
     return pl.DataFrame(list(_equal(*drained)), schema=EQUAL)
 
 
-def _equal(columns: Drained, reference: Drained) -> Iterator[dict[str, Any]]:
-    for name in Drained._fields:
+def _equal(columns: DrainedTables, reference: DrainedTables) -> Iterator[dict[str, Any]]:
+    for name in DrainedTables._fields:
         left, right = (_rows(getattr(each, name)) for each in (columns, reference))
         if left or right:
             equal = sum((left & right).values())

@@ -48,7 +48,7 @@ class Bar(NamedTuple):
     kind: str
 
 
-class Row(NamedTuple):
+class TimelineRow(NamedTuple):
     """The periods of one kind of fault or attack, or those of the incidents."""
 
     label: str
@@ -69,8 +69,8 @@ class Picture:
     """The course of a replicate. `ticks` holds the position and the label of each tick."""
 
     curves: list[Curve]
-    incidents: Row
-    rows: list[Row]
+    incidents: TimelineRow
+    rows: list[TimelineRow]
     ticks: list[tuple[float, str]]
     clock: str
 
@@ -159,7 +159,7 @@ def _points(times: F64, values: F64) -> str:
     return " ".join(f"{x:.2f},{y:.1f}" for x, y in zip(across, down, strict=True))
 
 
-def _incident_bars(diagnosis: Diagnosis) -> Row:
+def _incident_bars(diagnosis: Diagnosis) -> TimelineRow:
     """Return all pauses, the final halt or stall, and the fork."""
     end_ns = diagnosis.recorded.end_ns
     periods = [("pause", *pause) for pause in diagnosis.pauses(0, end_ns)]
@@ -167,7 +167,7 @@ def _incident_bars(diagnosis: Diagnosis) -> Row:
     periods += [(each.kind, each.from_ns, each.to_ns) for each in reversed(grave)]
     bars = [_bar(kind, kind, at, to, end_ns) for kind, at, to in periods]
     names = dict.fromkeys(kind for kind, _, _ in reversed(periods))
-    return Row(f"Incidents: {', '.join(names)}", bars)
+    return TimelineRow(f"Incidents: {', '.join(names)}", bars)
 
 
 def _by_kind(lanes: Iterable[EventLane]) -> list[EventLane]:
@@ -204,12 +204,12 @@ def _joined(lanes: Sequence[EventLane], name: str) -> EventLane:
     return replace(lanes[0], name=name, spans=tuple(spans))
 
 
-def _row(lane: EventLane, end_ns: int) -> Row:
+def _row(lane: EventLane, end_ns: int) -> TimelineRow:
     # Periods that are closer than a pixel or two become one, which bounds the size of the page.
     gap_ns = end_ns // _SAMPLES
     padded = merged((at, to + gap_ns) for at, to in lane.spans)
     bars = [_bar(lane.label, lane.nature, at, to - gap_ns, end_ns) for at, to in padded]
-    return Row(f"{capitalised(lane.nature)}: {lane.label}", bars)
+    return TimelineRow(f"{capitalised(lane.nature)}: {lane.label}", bars)
 
 
 def _bar(name: str, kind: str, from_ns: int, to_ns: int, end_ns: int) -> Bar:

@@ -6,7 +6,7 @@ import html
 import re
 from collections.abc import Iterator
 
-from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, Placed, Record, placed
+from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, PlacedText, Record, placed
 from sim.readers.table.grid import refuse
 from sim.text import TextError, TextProblem
 
@@ -19,7 +19,7 @@ def parse_gml(text: str, start: int) -> GraphRecords:
     """Return the graph whose list opens before `start`. Raises TextError."""
     graph = GraphRecords()
     opened: list[tuple[str, Record]] = [("graph", {})]
-    key: Placed | None = None
+    key: PlacedText | None = None
     for word in _words(text, start):
         if word == "]":
             if key is not None:
@@ -45,7 +45,7 @@ def parse_gml(text: str, start: int) -> GraphRecords:
     raise TextError(TextProblem(last_line, 1, "the file ends before `]` has closed the graph"))
 
 
-def _words(text: str, start: int) -> Iterator[Placed]:
+def _words(text: str, start: int) -> Iterator[PlacedText]:
     line = text.count("\n", 0, start) + 1
     line_start = text.rfind("\n", 0, start)
     for found in _TOKEN.finditer(text, start):
@@ -60,7 +60,7 @@ def _words(text: str, start: int) -> Iterator[Placed]:
             yield placed(word, place)
 
 
-def _new_record(graph: GraphRecords, key: Placed) -> Record:
+def _new_record(graph: GraphRecords, key: PlacedText) -> Record:
     """Add a node or an edge. Its empty `id` or `source` gives a place to the lack of one."""
     record: Record = {}
     if key == "node":
@@ -72,7 +72,7 @@ def _new_record(graph: GraphRecords, key: Placed) -> Record:
     return record
 
 
-def _put(record: Record, key: str, word: Placed) -> None:
+def _put(record: Record, key: str, word: PlacedText) -> None:
     """Set an attribute. A key that is repeated makes a list."""
     value = html.unescape(word.strip('"'))
     earlier = record.get(key)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 from xml.parsers import expat
 
-from sim.readers.graph.periods import TIME_KEYS, History, Period, periods_of, settle_time
+from sim.readers.graph.periods import TIME_KEYS, ElementHistory, Period, periods_of, settle_time
 from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, Record, placed
 from sim.readers.table.grid import refuse
 
@@ -35,7 +35,7 @@ def parse_markup(text: str, snapshot: str | None) -> GraphRecords:
     return reader.read(text)
 
 
-class _Reader:
+class _MarkupReader:
     """Walks through the elements of a document, without keeping those that have ended."""
 
     def __init__(self) -> None:
@@ -76,15 +76,15 @@ class _Reader:
         refuse("entities are not supported", self._parser.CurrentLineNumber, 1)
 
 
-class _GraphMl(_Reader):
+class _GraphMl(_MarkupReader):
     """Reads GraphML, and the formats that differ from it only in how they write attributes."""
 
     def __init__(self, snapshot: str | None) -> None:
         super().__init__()
         self._snapshot = snapshot
-        self._owners = [("graph", History(self.graph.own, (0, 0)))]
+        self._owners = [("graph", ElementHistory(self.graph.own, (0, 0)))]
         """The graph and the nodes and edges that are open, each after its kind."""
-        self._histories: dict[str, list[History]] = {"node": [], "edge": []}
+        self._histories: dict[str, list[ElementHistory]] = {"node": [], "edge": []}
         self._names: dict[tuple[str, str], str] = {}
         """The name of each declared attribute, by the kind of its owners and its key."""
         self._defaults: dict[str, Record] = {"graph": {}, "node": {}, "edge": {}}
@@ -166,7 +166,7 @@ class _GraphMl(_Reader):
         record: Record = {"id" if tag == "node" else "source": placed("", place)}
         record |= {key: it for key, it in self._defaults[tag].items() if key not in _STRUCTURE}
         record |= {key: placed(text, place) for key, text in given.items() if key not in TIME_KEYS}
-        history = History(record, place, periods_of(given, place))
+        history = ElementHistory(record, place, periods_of(given, place))
         self._owners.append((tag, history))
         self._histories[tag].append(history)
         if tag == "node":
@@ -206,7 +206,7 @@ def _declared_name(given: dict[str, str]) -> str:
     return "" if is_drawing else given.get("attr.name") or given.get("title") or given.get("id", "")
 
 
-class _Sndlib(_Reader):
+class _Sndlib(_MarkupReader):
     """Reads the nodes and links of a network of SNDlib. Its demands are not links."""
 
     def __init__(self) -> None:

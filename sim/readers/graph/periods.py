@@ -31,7 +31,7 @@ class Period(NamedTuple):
 
 
 @dataclass(slots=True)
-class History:
+class ElementHistory:
     """When a node or an edge exists, and the values that its attributes have at some times."""
 
     record: Record
@@ -78,7 +78,10 @@ def _time(text: str, place: tuple[int, int]) -> float:
 
 
 def settle_time(
-    graph: GraphRecords, nodes: list[History], edges: list[History], snapshot: str | None
+    graph: GraphRecords,
+    nodes: list[ElementHistory],
+    edges: list[ElementHistory],
+    snapshot: str | None,
 ) -> None:
     """Keep what exists at the time `snapshot`. Without one, no node or edge may come or go."""
     histories = [*nodes, *edges]
@@ -106,7 +109,7 @@ def settle_time(
     graph.remarks.append(f"the graph is read at the time {snapshot}, when it has {kept}")
 
 
-def _snapshot_time(snapshot: str, histories: list[History]) -> float:
+def _snapshot_time(snapshot: str, histories: list[ElementHistory]) -> float:
     """Return the time of a snapshot. The year `2024` must not pass for a number of seconds."""
     periods = [period for each in histories for period in each.periods]
     periods += [it for each in histories for timed in each.values.values() for it, _ in timed]
@@ -118,7 +121,7 @@ def _snapshot_time(snapshot: str, histories: list[History]) -> float:
     return _time(snapshot, (0, 0))
 
 
-def _check_one_lifetime(nodes: list[History], edges: list[History]) -> None:
+def _check_one_lifetime(nodes: list[ElementHistory], edges: list[ElementHistory]) -> None:
     limited = [each for each in (*edges, *nodes) if each.periods]
     lifetimes = {frozenset(each.periods) for each in (*limited, *edges)}
     if len(lifetimes) > 1:
@@ -129,7 +132,7 @@ def _check_one_lifetime(nodes: list[History], edges: list[History]) -> None:
         )
 
 
-def _take_constant_values(history: History) -> None:
+def _take_constant_values(history: ElementHistory) -> None:
     """Mark the values that change, which are an error only if their attribute is used."""
     for name, timed in history.values.items():
         values = {value for _, value in timed}
@@ -138,7 +141,7 @@ def _take_constant_values(history: History) -> None:
         history.record[name] = timed[0][1] if len(values) == 1 else placed(CHANGING, history.place)
 
 
-def _take_values_at(history: History, time: float) -> None:
+def _take_values_at(history: ElementHistory, time: float) -> None:
     """Set the values that hold at a time. Where two periods meet, the later one counts."""
     for name, timed in history.values.items():
         for period, value in sorted(timed):
@@ -146,5 +149,5 @@ def _take_values_at(history: History, time: float) -> None:
                 history.record[name] = value
 
 
-def _exists(history: History, time: float) -> bool:
+def _exists(history: ElementHistory, time: float) -> bool:
     return not history.periods or any(it.first <= time <= it.last for it in history.periods)

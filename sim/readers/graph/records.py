@@ -20,16 +20,16 @@ Record: TypeAlias = dict[str, str]
 """The attributes of a node or an edge. A node has an `id`, and an edge `source` and `target`."""
 
 
-class Placed(str):
+class PlacedText(str):
     """A text that knows its line and column in the file, which count from 1."""
 
     __slots__ = ("place",)
     place: tuple[int, int]
 
 
-def placed(text: str, place: tuple[int, int]) -> Placed:
+def placed(text: str, place: tuple[int, int]) -> PlacedText:
     """Return a text at a line and a column."""
-    found = Placed(text)
+    found = PlacedText(text)
     found.place = place
     return found
 
@@ -89,8 +89,8 @@ def grid_of_records(records: list[Record], first: tuple[str, ...]) -> Grid:
     def locate(number: int, column: int) -> tuple[int, int]:
         record = records[number - 1]
         cells = (record.get(header[column]), *record.values())
-        return next((cell.place for cell in cells if isinstance(cell, Placed)), (0, 0))
+        return next((cell.place for cell in cells if isinstance(cell, PlacedText)), (0, 0))
 
-    if any(isinstance(cell, Placed) for cell in records[0].values()):
+    if any(isinstance(cell, PlacedText) for cell in records[0].values()):
         grid.locate = locate
     return grid

@@ -67,7 +67,7 @@ def load_spans(table: CellTable, source: LoadFile) -> tuple[Spans, TimeReader, l
             table.need("time")
         times_ns = np.cumsum([0, *(each or 0 for each in lengths or ())])[:-1].tolist()
     values, unit = load_values(table, source)
-    rows = _Rows(table, source, clock, time or table.headers[0], times_ns, values)
+    rows = _LoadRows(table, source, clock, time or table.headers[0], times_ns, values)
     if end or lengths:
         if end:
             ends_ns = _filled(table, end, clock.ends_ns(end, times_ns), values)
@@ -88,7 +88,7 @@ def _filled(table: CellTable, column: str, cells: Sequence[int | None], values: 
     return found
 
 
-class _Rows:
+class _LoadRows:
     """The rows of a table that have a value, with their times and the series that they form."""
 
     def __init__(

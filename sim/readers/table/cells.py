@@ -40,7 +40,7 @@ def _top_of(grid: Grid, known: Callable[[Row], int]) -> tuple[str, list[str], in
     return title_of(grid.rows[:top]), *column_names(grid.rows, top)
 
 
-class TextTable:
+class InputTable:
     """The cells of a table below its header, and the errors found in them so far."""
 
     def __init__(self, source: TableFile, roles: Roles, grid: Grid) -> None:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import NoReturn
 
-from sim.readers.table.cells import TextTable
+from sim.readers.table.cells import InputTable
 from sim.readers.table.errors import some
 from sim.readers.table.formats import Grid
 from sim.readers.table.headers import (
@@ -27,7 +27,7 @@ from sim.settings.quantities import plural
 from sim.settings.spellings import hint
 
 
-class ColumnTable(TextTable):
+class ColumnTable(InputTable):
     """A table whose columns have roles, such as "stake", and whose rows `where` has filtered."""
 
     def __init__(self, source: TableFile, roles: Roles, grid: Grid) -> None:

@@ -39,7 +39,7 @@ class TableFigure:
         return None if value is None else int(value)
 
 
-class Shared:
+class SharedMetricData:
     """The data from which many metrics of a replicate are derived, so that it is read only once."""
 
     def __init__(
@@ -58,13 +58,13 @@ class Shared:
         self.stopped_since_ns = halted_since_ns or self.stalled_since_ns
 
     @cached_property
-    def honest(self) -> Shared:
+    def honest(self) -> SharedMetricData:
         """The same data without the requests that attacks sent."""
         tables = honest_tables(self.tables)
         return (
             self
             if tables is self.tables
-            else Shared(tables, self._halted_since_ns, self.deadline_ns)
+            else SharedMetricData(tables, self._halted_since_ns, self.deadline_ns)
         )
 
     def latency_ns(self, kinds: tuple[str, ...], ppm: int) -> int | None:
@@ -98,12 +98,12 @@ class Shared:
 
 @dataclass(frozen=True, slots=True)
 class SharedFigure:
-    """A metric that needs no query of its own: `metrics_of` makes one `Shared` for all of them."""
+    """A metric that needs no query of its own: all of them share one `SharedMetricData`."""
 
-    derive: Callable[[Shared], int | None]
+    derive: Callable[[SharedMetricData], int | None]
 
     def __call__(self, tables: Tables, deadline_ns: int = DEADLINE_NS) -> int | None:
-        return self.derive(Shared(tables, deadline_ns=deadline_ns))
+        return self.derive(SharedMetricData(tables, deadline_ns=deadline_ns))
 
 
 Measure: TypeAlias = Callable[[Tables], int | None]
@@ -196,11 +196,11 @@ def in_time(*groups: str) -> SharedFigure:
     )
 
 
-def _request_latency(kinds: tuple[str, ...], ppm: int, shared: Shared) -> int | None:
+def _request_latency(kinds: tuple[str, ...], ppm: int, shared: SharedMetricData) -> int | None:
     return shared.latency_ns(kinds, ppm)
 
 
-def _block_latency(ppm: int, shared: Shared) -> int | None:
+def _block_latency(ppm: int, shared: SharedMetricData) -> int | None:
     """Return a quantile of the latencies of all proposed blocks; None until a quorum commits.
 
     A stalled or halted chain is still waiting for a block. If its waits cover a larger share of the

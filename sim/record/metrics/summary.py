@@ -19,8 +19,8 @@ from sim.record.metrics.catalogue import METRICS, RunMetric
 from sim.record.metrics.measures import (
     CONTAINED_CAUSES,
     Measure,
-    Shared,
     SharedFigure,
+    SharedMetricData,
     TableFigure,
     latency_measure,
     row_count,
@@ -36,8 +36,8 @@ __all__ = [
     "Measure",
     "Metrics",
     "RunMetric",
-    "Shared",
     "SharedFigure",
+    "SharedMetricData",
     "TableFigure",
     "epoch_levels",
     "latency_measure",
@@ -109,7 +109,7 @@ def metrics_of(
     # help if all tables are in memory.
     with ThreadPoolExecutor(2, "metrics") as threads:
         each = map if closed and not closed.files else threads.map
-        begun = each(partial(Shared, tables), [found["halted_since_ns"]], [deadline_ns])
+        begun = each(partial(SharedMetricData, tables), [found["halted_since_ns"]], [deadline_ns])
         measured = each(of_measure, others)
         for row in each(of_table, figures):
             found |= row

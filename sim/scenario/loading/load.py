@@ -17,7 +17,7 @@ from sim.scenario.loading import library, own
 from sim.scenario.loading.inputs import read_files
 from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.run_folders import LATEST, pinned
-from sim.scenario.loading.settle import Settler, settled
+from sim.scenario.loading.settle import AmbiguityResolver, settled
 from sim.scenario.model import DURATION_NS, Point, Scenario, checked_points, validate
 from sim.scenario.rules.validators import MAX_AGENT_REGIONS
 from sim.scenario.sections.sweep import MAX_POINTS
@@ -25,7 +25,7 @@ from sim.scenario.sections.validators import GOVERNMENT_REGIONS, Validators
 from sim.settings.document import (
     MAX_CHARACTERS,
     REFUSED,
-    Nothing,
+    NullValue,
     RefusedValue,
     SourcePlace,
     YamlNode,
@@ -117,7 +117,7 @@ def _resolved(
     """Apply the overrides to a tree and return its scenario. Raises ScenarioErrors."""
     assert isinstance(root.content, dict)
     stated = root.content.get("duration")
-    if stated is None or isinstance(stated.content, Nothing):
+    if stated is None or isinstance(stated.content, NullValue):
         stated = YamlNode(root.place, DURATION.format(DURATION_NS))
     extra = [] if isinstance(overrides, Mapping) else list(overrides)
     extra = [overrides] if isinstance(overrides, str) else extra
@@ -241,7 +241,7 @@ def _merged(child: YamlNode, parent: YamlNode, annotation: Any) -> YamlNode:
         return child
     content = dict(parent.content)
     file = child.content.get("file") if annotation is Validators else None
-    if file is not None and not isinstance(file.content, Nothing):
+    if file is not None and not isinstance(file.content, NullValue):
         content = {key: node for key, node in content.items() if key not in _GIVEN_BY_FILE}
     for key, node in child.content.items():
         if key in content:
@@ -320,7 +320,7 @@ def _override(root: YamlNode, override: str, rank: int, errors: list[ScenarioErr
         return
     value = read_value(text, rank, len(path) + 1, errors)
     if value is not None:
-        _put(root, path, None if isinstance(value.content, Nothing) else value, place, errors)
+        _put(root, path, None if isinstance(value.content, NullValue) else value, place, errors)
 
 
 def _drop_stated_validators(root: YamlNode) -> None:
@@ -342,7 +342,7 @@ def _put(
     errors: list[ScenarioError],
 ) -> None:
     """Set the value at a dotted path, or remove it if `value` is None."""
-    names, annotation = Settler(root, errors).locate(path.split("."))
+    names, annotation = AmbiguityResolver(root, errors).locate(path.split("."))
     if names[0] == "extends":
         errors.append(place.error("`extends` cannot be overridden"))
         return
@@ -350,7 +350,7 @@ def _put(
         _drop_stated_validators(root)
     at = root
     for index, name in enumerate(names):
-        if isinstance(at.content, Nothing):
+        if isinstance(at.content, NullValue):
             at.content = {}
         content: Any = at.content
         if isinstance(content, dict):

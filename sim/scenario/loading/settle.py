@@ -13,7 +13,14 @@ from typing import Any
 
 from sim.scenario.model import Scenario
 from sim.scenario.sections.sweep import LEFT_OUT, Axes, Ranges
-from sim.settings.document import REFUSED, Nothing, RefusedValue, SourcePlace, Unsettled, YamlNode
+from sim.settings.document import (
+    REFUSED,
+    AmbiguousScalar,
+    NullValue,
+    RefusedValue,
+    SourcePlace,
+    YamlNode,
+)
 from sim.settings.errors import Path, ScenarioError
 from sim.settings.fields import (
     Choice,
@@ -33,7 +40,7 @@ from sim.settings.spellings import one_of, unwrapped
 
 
 @dataclass(slots=True)
-class Settler:
+class AmbiguityResolver:
     """Rewrites a tree in place, and collects errors for what is ambiguous.
 
     `own` holds the names of the regions that the scenario defines. It is None while inheritance is
@@ -76,7 +83,7 @@ class Settler:
             for value in node.content.values():
                 for item in value.content if isinstance(value.content, list) else [value]:
                     # The country NO and the version 010 are meant as they are written.
-                    if isinstance(item.content, Unsettled):
+                    if isinstance(item.content, AmbiguousScalar):
                         item.content = str(item.content)
         elif not isinstance(node.content, RefusedValue | list | dict):
             try:
@@ -105,7 +112,7 @@ class Settler:
         """Remove keys whose value is `null`, once that value has replaced the inherited one."""
         assert isinstance(node.content, dict)
         for key, value in list(node.content.items()) if self.own is not None else ():
-            is_null = isinstance(value.content, Nothing) and value.content.text
+            is_null = isinstance(value.content, NullValue) and value.content.text
             if is_null and key in known:
                 del node.content[key]
 
@@ -155,7 +162,7 @@ class Settler:
             values = node.content.get(".".join(names))
             if annotation is not None and values is not None and isinstance(values.content, list):
                 for index, value in enumerate(values.content):
-                    if isinstance(value.content, Nothing) and value.content.text:
+                    if isinstance(value.content, NullValue) and value.content.text:
                         value.content = LEFT_OUT
                     if value.content != LEFT_OUT:
                         self.settle(value, annotation, (*path, ".".join(names), index))
@@ -192,7 +199,7 @@ def settled(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None
         network = _inside(root, "network")
         regions = _inside(network, "regions")
         own = regions.content if regions is not None and isinstance(regions.content, dict) else ()
-    Settler(root, errors, own).settle(root, Scenario)
+    AmbiguityResolver(root, errors, own).settle(root, Scenario)
 
 
 def _fill_empty(node: YamlNode, kind: Any) -> None:
@@ -202,7 +209,7 @@ def _fill_empty(node: YamlNode, kind: Any) -> None:
     """
     assert isinstance(node.content, dict)
     for key, value in list(node.content.items()):
-        if isinstance(value.content, Nothing) and not value.content.text:
+        if isinstance(value.content, NullValue) and not value.content.text:
             field = without_none(item_of(kind, key))
             if typing.get_origin(field) is tuple:
                 value.content = []
@@ -211,7 +218,7 @@ def _fill_empty(node: YamlNode, kind: Any) -> None:
 
 
 def _text(key: str) -> str:
-    return str(key) if isinstance(key, Unsettled) and key.is_text else key
+    return str(key) if isinstance(key, AmbiguousScalar) and key.is_text else key
 
 
 def _inside(node: YamlNode | None, name: str) -> YamlNode | None:

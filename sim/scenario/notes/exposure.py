@@ -57,14 +57,14 @@ GONE = (Crash, FailingDisk, FullDisk, KmsOutage)
 """Faults whose validators do not vote while they last."""
 
 
-class Weighing(NamedTuple):
+class WeightRules(NamedTuple):
     """The rules that turn stakes into voting weights. Without a ledger, everybody is a member."""
 
     weights: Weights
     ledger: LedgerSettings | None
 
     @classmethod
-    def of(cls, protocol: Any, weights: Weights, ledger: LedgerSettings | None) -> Weighing:
+    def of(cls, protocol: Any, weights: Weights, ledger: LedgerSettings | None) -> WeightRules:
         """Return the rules of a protocol. All but the main one count stake alone."""
         if protocol is None or protocol.kind == "creto":
             return cls(weights, ledger)
@@ -104,7 +104,7 @@ def byzantine_ppm(
     bad = [item.nodes for item in attacks if item.signs_twice and not _by_version(item)]
     for item in attacks:
         if isinstance(item, LevelThenSilence):
-            members = named(item.nodes, validators, Weighing(weights, ledger))
+            members = named(item.nodes, validators, WeightRules(weights, ledger))
             if members is not None:
                 bad.append(Ids(ids=tuple(members[: item.provokers])))
     bad += [item.nodes for item in faults if isinstance(item, AmnesiaCrash)]
@@ -200,7 +200,7 @@ def genesis_weights(
     )
 
 
-def named(selection: Any, validators: Validators, weighing: Weighing) -> list[int] | None:
+def named(selection: Any, validators: Validators, weight_rules: WeightRules) -> list[int] | None:
     """Return the validators that a selection chooses, or None if a draw or a rollout decides."""
     if isinstance(selection, RunningVersion | Sybils):
         return None
@@ -208,7 +208,7 @@ def named(selection: Any, validators: Validators, weighing: Weighing) -> list[in
         return _fixed(selection, validators)
     if isinstance(validators.stake, DEALT_STAKES):
         return None
-    weights = weighing.at_genesis(validators)
+    weights = weight_rules.at_genesis(validators)
     return _named(selection, validators, genesis_stakes(validators), weights)
 
 

@@ -15,12 +15,12 @@ from sim.faults.kinds import ClockSkew, Crash, OnLinks, Outage, Partition
 from sim.protocol.rules import FaultModel
 from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import Weighing, named
+from sim.scenario.notes.exposure import WeightRules, named
 from sim.scenario.sections.protocols import OwnProtocol, ProgramSettings, rules_of
 from sim.settings.quantities import DURATION
 
 
-class Excess(NamedTuple):
+class UntoleratedFault(NamedTuple):
     """A part of a scenario that its protocol does not claim to tolerate, and its earliest start."""
 
     key: str
@@ -40,19 +40,21 @@ def fault_model_of(scenario: Scenario) -> FaultModel:
     return FaultModel.declared(*rules_of(scenario.protocol), scenario.consensus.timer_base_ns)
 
 
-def excesses(scenario: Scenario) -> list[Excess]:
+def excesses(scenario: Scenario) -> list[UntoleratedFault]:
     """Return the parts of a scenario that lie outside its protocol's fault model."""
     model = fault_model_of(scenario)
-    found = list[Excess]()
+    found = list[UntoleratedFault]()
     if not model.byzantine:
         reason = "is Byzantine, but the protocol tolerates only crashes"
-        found += [Excess(key, reason, from_ns) for key, _, from_ns in _byzantine(scenario)]
+        found += [
+            UntoleratedFault(key, reason, from_ns) for key, _, from_ns in _byzantine(scenario)
+        ]
     if isinstance(scenario.protocol, ProgramSettings) and not scenario.protocol.restarts:
         reason = "restarts validators, but the program declares `restarts: false`"
         for index, fault in enumerate(scenario.faults):
             if _restarts(fault) and not getattr(fault, "cut_off", False):
                 key = f"faults.{index} ({fault.kind})"
-                found.append(Excess(key, reason, _start_ns(getattr(fault, "at_ns", 0))))
+                found.append(UntoleratedFault(key, reason, _start_ns(getattr(fault, "at_ns", 0))))
     if (bound_ns := model.delay_bound_ns) is not None:
         bound = (
             f"the protocol assumes that every message arrives within {DURATION.format(bound_ns)}"
@@ -82,11 +84,11 @@ def _start_ns(instant: Any) -> int:
 
 def _byzantine(scenario: Scenario) -> Iterator[tuple[str, list[int], int]]:
     """Yield the key, the validators (where they are known) and the start of each attack."""
-    weighing = Weighing.of(scenario.protocol, scenario.weights, scenario.ledger)
+    weight_rules = WeightRules.of(scenario.protocol, scenario.weights, scenario.ledger)
     for index, attack in enumerate(scenario.adversaries):
         # A validator that falls silent does what a crashed one does.
         if isinstance(attack, ValidatorAttack) and attack.kind != "silent":
-            nodes = named(attack.nodes, scenario.validators, weighing) or []
+            nodes = named(attack.nodes, scenario.validators, weight_rules) or []
             yield f"adversaries.{index} ({attack.kind})", nodes, _start_ns(attack.start_ns)
     if (lockstep := scenario.lockstep) is not None:
         if lockstep.byzantine:
@@ -103,21 +105,21 @@ def _spares_honest(scenario: Scenario, *ends: Any) -> bool:
     return any(ids is not None and set(ids) <= byzantine for ids in ends)
 
 
-def _late_in_network(scenario: Scenario, bound_ns: int) -> Iterator[Excess]:
+def _late_in_network(scenario: Scenario, bound_ns: int) -> Iterator[UntoleratedFault]:
     homes = sorted(set(scenario.validators.regions()))
     usual_ns = int(network_tables(scenario.network, homes).median_ns.max())
     if usual_ns > bound_ns:
-        yield Excess("network", f"has delays of {DURATION.approximate(usual_ns)}")
+        yield UntoleratedFault("network", f"has delays of {DURATION.approximate(usual_ns)}")
     for index, attack in enumerate(scenario.adversaries):
         if isinstance(attack, Twins) and attack.cut:
             key = f"adversaries.{index} (twins)"
             from_ns = _start_ns(attack.start_ns)
-            yield Excess(key, "partitions the honest validators", from_ns)
+            yield UntoleratedFault(key, "partitions the honest validators", from_ns)
     for section, items in (("network.rules", scenario.network.rules), ("faults", scenario.faults)):
         for index, item in enumerate(items):
             if reason := _disturbance(scenario, item, bound_ns - usual_ns):
                 start = getattr(item, "start_ns", None) or getattr(item, "at_ns", 0)
-                yield Excess(f"{section}.{index} ({item.kind})", reason, _start_ns(start))
+                yield UntoleratedFault(f"{section}.{index} ({item.kind})", reason, _start_ns(start))
 
 
 def _disturbance(scenario: Scenario, item: Any, slack_ns: int) -> str:
@@ -145,16 +147,16 @@ def _restarts(item: Any) -> bool:
     return is_down and (item.until_ns is not None or item.lasting is not None)
 
 
-def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[Excess]:
+def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[UntoleratedFault]:
     if (lockstep := scenario.lockstep) is None:
         return
     round_ns = lockstep.round_ns
     if round_ns > bound_ns:
-        yield Excess("lockstep.round", f"is {DURATION.format(round_ns)}")
+        yield UntoleratedFault("lockstep.round", f"is {DURATION.format(round_ns)}")
     for index, action in enumerate(lockstep.deeds):
         if action.does in ("early", "hasty") and not _spares_honest(scenario, [action.node]):
             key = f"lockstep.deeds.{index} ({action.does})"
-            yield Excess(key, "lets a timer expire early", action.round * round_ns)
+            yield UntoleratedFault(key, "lets a timer expire early", action.round * round_ns)
     for index, rule in enumerate(lockstep.script or ()):
         is_late = rule.does == "drop" or (1 + (rule.rounds or 0)) * round_ns > bound_ns
         if (
@@ -163,4 +165,4 @@ def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[Excess]:
             and not _spares_honest(scenario, rule.source, rule.target)
         ):
             reason = "loses messages" if rule.does == "drop" else "delays messages"
-            yield Excess(f"lockstep.script.{index}", reason)
+            yield UntoleratedFault(f"lockstep.script.{index}", reason)

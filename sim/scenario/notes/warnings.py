@@ -12,7 +12,7 @@ from sim.scenario.geography import mean_round_trip_ns
 from sim.scenario.model import Scenario
 from sim.scenario.notes.data_notes import latency_warnings
 from sim.scenario.notes.exposure import (
-    Weighing,
+    WeightRules,
     genesis_stakes,
     liveness_limit_ppm,
     unavailable_ppm,
@@ -89,7 +89,7 @@ def _effective_cap(scenario: Scenario) -> list[str]:
 def _liveness(scenario: Scenario) -> list[str]:
     if not any(isinstance(check, LivenessCheck) for check in scenario.expect):
         return []
-    weights, ledger = Weighing.of(scenario.protocol, scenario.weights, scenario.ledger)
+    weights, ledger = WeightRules.of(scenario.protocol, scenario.weights, scenario.ledger)
     away = unavailable_ppm(
         scenario.validators, weights, scenario.adversaries, scenario.faults, ledger
     )

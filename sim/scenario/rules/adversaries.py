@@ -17,7 +17,7 @@ from sim.attacks.patience import LevelThenSilence, Sleeper
 from sim.attacks.sybils import Sybils
 from sim.attacks.triggers import ByLevel, Range, exclude_each_other
 from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLoss
-from sim.scenario.notes.exposure import Weighing, genesis_stakes, named
+from sim.scenario.notes.exposure import WeightRules, genesis_stakes, named
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
 from sim.scenario.sections.chain import Consensus, LedgerSettings, Validators
@@ -40,9 +40,9 @@ _SELECTING = ("agents", "faults", "adversaries", "consensus")
 # -- attacks that contradict each other -----------------------------------------------------------
 
 
-@needs("adversaries", "validators", "weighing", "consensus")
+@needs("adversaries", "validators", "weight_rules", "consensus")
 def _attacks_agree(
-    adversaries: Any, validators: Validators, weighing: Weighing, consensus: Consensus
+    adversaries: Any, validators: Validators, weight_rules: WeightRules, consensus: Consensus
 ) -> Iterator[Finding]:
     """Refuse two attacks that control the same behaviour of one validator at the same time."""
     amounts = validators.placement.amounts
@@ -51,7 +51,9 @@ def _attacks_agree(
 
     def contradiction(first: Any, second: Any) -> tuple[str, str, str] | None:
         shared = _shared_aspect(first.decides, second.decides)
-        whom = None if shared is None else _both(first.nodes, second.nodes, validators, weighing)
+        whom = (
+            None if shared is None else _both(first.nodes, second.nodes, validators, weight_rules)
+        )
         if whom is None:
             return None
         return whom, f" both control {shared}; give them other validators or other times", "nodes"
@@ -114,21 +116,21 @@ def _shared_aspect(first: tuple[str, ...], second: tuple[str, ...]) -> str | Non
     return next((f"its {aspect}" for aspect in first if aspect in second), None)
 
 
-def _members(nodes: Any, validators: Validators, weighing: Weighing) -> list[int] | None:
+def _members(nodes: Any, validators: Validators, weight_rules: WeightRules) -> list[int] | None:
     """Return the validators of an attack, candidates included, or None if chance decides."""
     if isinstance(nodes, selection.Ids):
         return list(nodes.ids)
-    return named(nodes, validators, weighing)
+    return named(nodes, validators, weight_rules)
 
 
-def _both(one: Any, other: Any, validators: Validators, weighing: Weighing) -> str | None:
+def _both(one: Any, other: Any, validators: Validators, weight_rules: WeightRules) -> str | None:
     """Return the subject of a message about a validator in two selections, or None."""
     groups = [nodes for nodes in (one, other) if isinstance(nodes, Sybils)]
     if len(groups) == 2:
         return "the attacker's identities are" if one == other else None
     if groups and not groups[0].seated:
         return None
-    first, second = (_members(nodes, validators, weighing) for nodes in (one, other))
+    first, second = (_members(nodes, validators, weight_rules) for nodes in (one, other))
     if first is None or second is None:
         # A random draw may overlap the other attack, and some replicates would then fail.
         return "a validator may be"
@@ -148,16 +150,16 @@ def _disjoint(first: Any, second: Any) -> bool:
 # -- attacks by validators ------------------------------------------------------------------------
 
 
-@needs("validators", "weighing", maybe=_SELECTING)
+@needs("validators", "weight_rules", maybe=_SELECTING)
 def _selections_choose_somebody(
-    validators: Validators, weighing: Weighing, *selecting: Any
+    validators: Validators, weight_rules: WeightRules, *selecting: Any
 ) -> Iterator[Finding]:
     sections = dict(zip(_SELECTING, selecting, strict=True))
     for path, nodes in (found for key, part in sections.items() for found in inside((key,), part)):
         if not isinstance(nodes, selection.Heaviest | selection.Lightest | selection.DrawnShare):
             continue
         ((key, share),) = to_plain(nodes).items()
-        amounts: Sequence[int] = weighing.at_genesis(validators)
+        amounts: Sequence[int] = weight_rules.at_genesis(validators)
         if isinstance(nodes, selection.DrawnShare):
             amounts, _ = selection.measured_by(nodes, genesis_stakes(validators), amounts)
         if not selection.up_to_share(amounts, SHARE.parse(share), heaviest=key == "heaviest"):
@@ -191,9 +193,9 @@ def _triggers_can_fire(adversaries: Any) -> Iterator[Finding]:
                 yield place, "`to` is before `from`: the attack would never act"
 
 
-@needs("adversaries", "validators", "weighing", "ledger")
+@needs("adversaries", "validators", "weight_rules", "ledger")
 def _attacks_can_be(
-    adversaries: Any, validators: Validators, weighing: Weighing, ledger: LedgerSettings
+    adversaries: Any, validators: Validators, weight_rules: WeightRules, ledger: LedgerSettings
 ) -> Iterator[Finding]:
     for path, attack in each("adversaries", adversaries, ValidatorAttack):
         for within, message in attack.findings():
@@ -208,7 +210,7 @@ def _attacks_can_be(
                     f"{SHARE.format(ceiling_ppm)}: the sleeper would never wake",
                 )
         elif isinstance(attack, LevelThenSilence):
-            count = len(_members(attack.nodes, validators, weighing) or ())
+            count = len(_members(attack.nodes, validators, weight_rules) or ())
             count = attack.nodes.identities if isinstance(attack.nodes, Sybils) else count
             if 0 < count <= attack.provokers:
                 yield (

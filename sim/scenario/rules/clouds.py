@@ -10,7 +10,7 @@ from typing import Any
 
 from sim.faults.kinds import KmsOutage, KmsThrottle
 from sim.protocol.adaptive_quorum import quorum_weight
-from sim.scenario.notes.exposure import Weighing, genesis_weights, named
+from sim.scenario.notes.exposure import WeightRules, genesis_weights, named
 from sim.scenario.rules.faults import unknown_figure
 from sim.scenario.rules.rulebook import Finding, expecting, hint, needs
 from sim.scenario.sections.chain import DEALT_STAKES, Validators
@@ -219,9 +219,9 @@ def _services_are_used(clouds: Clouds | None, validators: Validators) -> Iterato
             )
 
 
-@needs("clouds", "validators", "weighing", "faults")
+@needs("clouds", "validators", "weight_rules", "faults")
 def _key_faults_meet_services(
-    clouds: Clouds | None, validators: Validators, weighing: Weighing, faults: Any
+    clouds: Clouds | None, validators: Validators, weight_rules: WeightRules, faults: Any
 ) -> Iterator[Finding]:
     """Refuse faults of key services on validators that hold their own keys, by `clouds.custody`."""
     if clouds is None or not clouds.custody:
@@ -235,7 +235,7 @@ def _key_faults_meet_services(
         if not isinstance(fault, KmsOutage | KmsThrottle):
             continue
         where = ("faults", index, "nodes")
-        struck = named(fault.nodes, validators, weighing)
+        struck = named(fault.nodes, validators, weight_rules)
         if struck is None:
             if not all(remote.values()):
                 local = ", ".join(region for region, held in remote.items() if not held)

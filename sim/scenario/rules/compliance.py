@@ -43,7 +43,7 @@ def _audit(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
         yield (*path, "rotate_at"), "is a share of the log's capacity: add `capacity`"
     for index, insider in enumerate(compliance.insiders):
         archived = audit.rotate_at_ppm is not None or audit.retention_ns is not None
-        if isinstance(insider, events.Tampering | events.SplitView) and archived:
+        if isinstance(insider, events.LogTampering | events.SplitView) and archived:
             yield (
                 (_WHERE, "insiders", index),
                 "cannot be combined with `rotate_at` or `retention`: the insider cannot rebuild "

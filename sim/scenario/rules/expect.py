@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from sim.faults.rollout import Rollout
-from sim.scenario.notes.exposure import Weighing, byzantine_ppm, safety_limit_ppm
+from sim.scenario.notes.exposure import WeightRules, byzantine_ppm, safety_limit_ppm
 from sim.scenario.rules.rulebook import Finding, each, expecting, hint, needs
 from sim.scenario.rules.validators import unknown_labels
 from sim.scenario.sections.checks import (
@@ -199,7 +199,7 @@ def _safety_can_hold(
     misplaced = amounts is not None and sum(amounts) != validators.count
     if misplaced or all(check.safety != "held" for _, check in stated):
         return
-    weights, ledger = Weighing.of(protocol, weights, ledger)
+    weights, ledger = WeightRules.of(protocol, weights, ledger)
     share = byzantine_ppm(validators, weights, adversaries, faults, ledger)
     limit = safety_limit_ppm(quorum.initial_level)
     if share >= limit and not is_foreign(protocol):

@@ -14,12 +14,12 @@ from sim.faults.base import TimedFault
 from sim.faults.kinds import AmnesiaCrash, Crash, LinkFault, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
-from sim.scenario.notes.exposure import Weighing, named
+from sim.scenario.notes.exposure import WeightRules, named
 from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections.alerts import rules_in_force, shipped_rules
 from sim.scenario.sections.chain import Validators
 from sim.settings.alerting import METRIC
-from sim.settings.distributions import Known, figures
+from sim.settings.distributions import BuiltInDistribution, figures
 from sim.settings.errors import Path
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION, SHARE
@@ -127,9 +127,9 @@ def _faults_end(faults: Any, duration: int) -> Iterator[Finding]:
                 )
 
 
-@needs("faults", "duration", "validators", "weighing")
+@needs("faults", "duration", "validators", "weight_rules")
 def _rates_are_bounded(
-    faults: Any, duration: int, validators: Validators, weighing: Weighing
+    faults: Any, duration: int, validators: Validators, weight_rules: WeightRules
 ) -> Iterator[Finding]:
     for path, fault in each("faults", faults, TimedFault):
         wrong = [
@@ -141,7 +141,7 @@ def _rates_are_bounded(
             continue
         end_ns = duration if fault.until_ns is None else min(duration, fault.until_ns)
         cycle_ns = fault.every.mean_ns + fault.lasting.mean_ns
-        processes = _times_over(fault, validators, weighing)
+        processes = _times_over(fault, validators, weight_rules)
         times = processes * (end_ns - fault.at_ns) // max(1, cycle_ns)
         if times > MOST_OCCURRENCES:
             yield (
@@ -153,22 +153,22 @@ def _rates_are_bounded(
 
 def unknown_figure(path: Path, drawn: Any) -> Iterator[Finding]:
     """Yield a finding if a distribution of kind `known` names no built-in distribution."""
-    if isinstance(drawn, Known) and drawn.figure not in figures():
+    if isinstance(drawn, BuiltInDistribution) and drawn.figure not in figures():
         yield (*path, "figure"), f"`{drawn.figure}` is not known; {hint(drawn.figure, figures())}"
 
 
-def _times_over(fault: Any, validators: Validators, weighing: Weighing) -> int:
+def _times_over(fault: Any, validators: Validators, weight_rules: WeightRules) -> int:
     """Return the number of independent random processes that a fault has."""
     if getattr(fault, "strikes", "all") != "each":
         return 1
     if isinstance(fault, Outage):
         return len(places_of(fault))
-    return _how_many(fault.nodes, validators, weighing)
+    return _how_many(fault.nodes, validators, weight_rules)
 
 
-def _how_many(selection: Any, validators: Validators, weighing: Weighing) -> int:
+def _how_many(selection: Any, validators: Validators, weight_rules: WeightRules) -> int:
     """Return how many validators a selection chooses, or an upper bound if a draw decides."""
-    chosen = named(selection, validators, weighing)
+    chosen = named(selection, validators, weight_rules)
     if chosen is not None:
         return len(chosen)
     return next((n for n in to_plain(selection).values() if isinstance(n, int)), validators.count)
@@ -186,9 +186,9 @@ def _names_differ(faults: Any) -> Iterator[Finding]:
             )
 
 
-@needs("faults", "validators", "weighing", "duration")
+@needs("faults", "validators", "weight_rules", "duration")
 def _crashes_do_not_overlap(
-    faults: Any, validators: Validators, weighing: Weighing, duration: int
+    faults: Any, validators: Validators, weight_rules: WeightRules, duration: int
 ) -> Iterator[Finding]:
     """Refuse a crash of a validator that is certain to be down already.
 
@@ -196,7 +196,7 @@ def _crashes_do_not_overlap(
     the disk was wiped in the meantime.
     """
     crashes = [
-        (path, fault, named(fault.nodes, validators, weighing) or [])
+        (path, fault, named(fault.nodes, validators, weight_rules) or [])
         for path, fault in each("faults", faults, Crash | AmnesiaCrash)
         if fault.every is None and fault.lasting is None
     ]
@@ -236,12 +236,12 @@ def which_links(path: Path, rule: Any) -> Iterator[Finding]:
 # -- rollouts: plans that fit, what can call one off, and who has a bad version -------------------
 
 
-@needs("faults", "duration", "validators", "weighing")
+@needs("faults", "duration", "validators", "weight_rules")
 def _rollouts_can_be(
-    faults: Any, duration: int, validators: Validators, weighing: Weighing
+    faults: Any, duration: int, validators: Validators, weight_rules: WeightRules
 ) -> Iterator[Finding]:
     for path, fault in each("faults", faults, Rollout):
-        nodes = _how_many(fault.nodes, validators, weighing)
+        nodes = _how_many(fault.nodes, validators, weight_rules)
         waves = fault.waves(range(nodes))
         ends_ns = waves[-1].up_ns if waves else fault.at_ns + fault.downtime_ns
         noticed = fault.bad_version is not None and fault.bad_version.noticed_after_ns is not None

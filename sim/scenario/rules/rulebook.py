@@ -9,7 +9,7 @@ from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import fields
 from typing import Any, TypeAlias
 
-from sim.scenario.notes.exposure import Weighing
+from sim.scenario.notes.exposure import WeightRules
 from sim.settings.errors import Finding, Path
 from sim.settings.fields import is_settings, yaml_key
 from sim.settings.spellings import hint
@@ -27,17 +27,17 @@ def needs(*sections: str, maybe: tuple[str, ...] = ()) -> Callable[[Check], Chec
     """Register a check as a rule. It receives `sections` in order, and runs only if all are valid.
 
     A section whose name ends in `!` must also be present. The check then receives the `maybe`
-    sections, each replaced by its default if it is not valid. The name `weighing` stands for the
-    `Weighing` that follows from `weights`, `ledger` and `protocol`.
+    sections, each replaced by its default if it is not valid. The name `weight_rules` stands for
+    the `WeightRules` that follow from `weights`, `ledger` and `protocol`.
     """
     names = [name.removesuffix("!") for name in sections]
     stated = [name.removesuffix("!") for name in sections if name.endswith("!")]
 
     def declare(check: Check) -> Check:
         def rule(valid: Mapping[str, Any]) -> Iterator[Finding]:
-            if "weighing" in names and "weights" in valid:
-                rules = Weighing.of(valid.get("protocol"), valid["weights"], valid.get("ledger"))
-                valid = {**valid, "weighing": rules}
+            if "weight_rules" in names and "weights" in valid:
+                rules = WeightRules.of(valid.get("protocol"), valid["weights"], valid.get("ledger"))
+                valid = {**valid, "weight_rules": rules}
             there = all(name in valid for name in names)
             if there and all(valid[name] is not None for name in stated):
                 optional = (valid.get(name, _ABSENT[name]) for name in maybe)

@@ -28,7 +28,7 @@ class Suspect(Protocol):
     def node(self) -> int: ...
 
 
-class Outcome(Protocol):
+class ReliefOutcome(Protocol):
     """The result of a run with one resource doubled."""
 
     @property
@@ -37,7 +37,7 @@ class Outcome(Protocol):
 
 
 S = TypeVar("S", bound=Suspect)
-T = TypeVar("T", bound=Outcome)
+T = TypeVar("T", bound=ReliefOutcome)
 
 
 def relieve_in_turn(

@@ -115,7 +115,7 @@ class Disturbance:
         return {"kind": "crash", "nodes": {"ids": list(range(scenario.validators.count))}}
 
 
-class Service(NamedTuple):
+class ServiceRates(NamedTuple):
     """The honest requests in some seconds of a trial, as means per second."""
 
     offered: float
@@ -132,19 +132,19 @@ class RecoveryTrial:
     """The service at one amount, `before` the disturbance and at the `end` of the run."""
 
     amount: int
-    before: Service
-    end: Service
+    before: ServiceRates
+    end: ServiceRates
     missed: str
     """Why some replicate did not recover, or "" if all did."""
 
 
 @dataclass(frozen=True, slots=True)
-class Recovery:
+class RecoveryBracket:
     """The hardest amount that recovered and the easiest that did not, with all trials."""
 
     bracket: Bracket
     trials: tuple[RecoveryTrial, ...]
-    overload: Service | None = None
+    overload: ServiceRates | None = None
     """The service at the end of an undisturbed trial beyond the capacity."""
 
 
@@ -156,20 +156,20 @@ def recovery_trial(run: Run, scenario: Scenario, amount: int) -> RecoveryTrial:
     ends = []
     for point, number in run.replicates():
         tables = partial(run.table, point=point, replicate=number)
-        seconds = service_per_second(tables, scenario.deadline_ns).select(Service._fields)
-        befores.append(Service(*seconds[_BEGIN_S - _WINDOW_S : _BEGIN_S].mean().row(0)))
-        ends.append(Service(*seconds[-_WINDOW_S:].mean().row(0)))
+        seconds = service_per_second(tables, scenario.deadline_ns).select(ServiceRates._fields)
+        befores.append(ServiceRates(*seconds[_BEGIN_S - _WINDOW_S : _BEGIN_S].mean().row(0)))
+        ends.append(ServiceRates(*seconds[-_WINDOW_S:].mean().row(0)))
     missed = next(filter(None, map(_shortfall, befores, ends)), "")
     if run.verdict == "violated":
         missed = "an invariant was violated"
     return RecoveryTrial(amount, _mean(befores), _mean(ends), missed)
 
 
-def _mean(services: list[Service]) -> Service:
-    return Service(*map(fmean, zip(*services, strict=True)))
+def _mean(services: list[ServiceRates]) -> ServiceRates:
+    return ServiceRates(*map(fmean, zip(*services, strict=True)))
 
 
-def _shortfall(before: Service, end: Service) -> str:
+def _shortfall(before: ServiceRates, end: ServiceRates) -> str:
     """Say how the service at the end is still clearly worse than before, or return ""."""
     # At low rates, a single request must not decide.
     few = 3 / _WINDOW_S
@@ -187,7 +187,7 @@ def find_recovery(
     attempt: Callable[[int, bool], RecoveryTrial],
     precision_ppm: int,
     expect: Callable[[Iterator[tuple[int, bool]]], None] = lambda _: None,
-) -> Recovery:
+) -> RecoveryBracket:
     """Search downwards from the amount that held.
 
     `attempt(amount, is_calm)` runs a trial, and may raise Unworkable. `expect` gets the arguments
@@ -220,4 +220,4 @@ def find_recovery(
     if beyond is not None:
         with suppress(Unworkable):
             overload = attempt(beyond, True).end
-    return Recovery(bracket, tuple(trials.values()), overload)
+    return RecoveryBracket(bracket, tuple(trials.values()), overload)

@@ -22,7 +22,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.spikes import spikes_of
 from sim.search.capacity import resources
 from sim.search.capacity.edge import Bracket
-from sim.search.capacity.recovery import Recovery
+from sim.search.capacity.recovery import RecoveryBracket
 from sim.search.capacity.resources import Resource, grows
 from sim.search.capacity.trend import (
     CALM,
@@ -95,7 +95,7 @@ class SearchResult:
     doubling that moved the limit."""
     peaks: tuple[str, ...] = ()
     """The busiest times at which the trials held a load that changes with time, in words."""
-    recovery: Recovery | None = None
+    recovery: RecoveryBracket | None = None
     """The search for the most from which the network recovers, if it was asked for."""
 
     @property

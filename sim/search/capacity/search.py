@@ -200,7 +200,7 @@ def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: 
         precision=plan.precision_ppm / 10_000, recover_from=plan.recover_from or None,
     )  # fmt: skip
     write_request(work.path, plan)
-    search = _Search(scenario, peaks, plan, work)
+    search = _CapacitySearch(scenario, peaks, plan, work)
     work.foresee(search.usual_studies(own))
     bracket = search.edge(own)
     reliefs = tuple(search.reliefs(bracket))
@@ -217,7 +217,7 @@ def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: 
 
 
 @dataclass(slots=True)
-class _Search:
+class _CapacitySearch:
     """The trials of one search, each run once."""
 
     scenario: Scenario

@@ -31,7 +31,7 @@ from sim.scenario.loading.load import load_scenario
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
 from sim.search.capacity.edge import Bracket
-from sim.search.capacity.recovery import Recovery, RecoveryTrial, Service
+from sim.search.capacity.recovery import RecoveryBracket, RecoveryTrial, ServiceRates
 from sim.search.capacity.result import CapacityRequest, Forecast, Relieved
 from sim.search.capacity.trials import (
     LATENCIES,
@@ -95,14 +95,16 @@ def _read(where: Path) -> Capacity:
     )
 
 
-def _recovery_of(where: Path) -> Recovery:
+def _recovery_of(where: Path) -> RecoveryBracket:
     stored = json.loads((where / "recovery.json").read_text(encoding="utf-8"))
     trials = (
-        RecoveryTrial(row["amount"], Service(*row["before"]), Service(*row["end"]), row["missed"])
+        RecoveryTrial(
+            row["amount"], ServiceRates(*row["before"]), ServiceRates(*row["end"]), row["missed"]
+        )
         for row in stored["trials"]
     )
-    overload = stored["overload"] and Service(*stored["overload"])
-    return Recovery(Bracket(**stored["bracket"]), tuple(trials), overload)
+    overload = stored["overload"] and ServiceRates(*stored["overload"])
+    return RecoveryBracket(Bracket(**stored["bracket"]), tuple(trials), overload)
 
 
 def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:

@@ -31,7 +31,7 @@ from sim.search.curve.curves import (
 )
 from sim.search.curve.knee import CurvePoint, knee_of
 from sim.search.curve.measured import MeasuredCurve
-from sim.search.curve.ranges import GROWING, LEVEL, Extremes, Rivals
+from sim.search.curve.ranges import GROWING, LEVEL, Extremes, RivalCosts
 from sim.search.curve.runs import CurveRuns
 from sim.search.curve.samples import STATISTICS, own_load, significant
 from sim.search.curve.testbeds import TOLERANCE, Check, Crashed, Testbed, with_costs
@@ -267,7 +267,7 @@ def _one_limit(names: Sequence[str], seen: Sequence[Testbed]) -> Iterator[str]:
     growing = [name for name in names if name in GROWING]
     level = [name for name in names if name in LEVEL]
     has_one_knee = sum(each.knee is not None for each in seen) == 1
-    if rivals := Rivals.among(names, seen):
+    if rivals := RivalCosts.among(names, seen):
         yield (
             f"The seen points cannot tell `{rivals.growing}` from `{rivals.level}`. The knee of "
             "another network may lie anywhere between those that each of them gives alone, and "
@@ -312,7 +312,7 @@ def make_fit(
     """Fit the named costs, predict the other curves, and write the results. Raises Unworkable."""
     count = replicates or scenario.replicates
     runs = CurveRuns(work, [each.scenario for each in seen + unseen])
-    rivals = Rivals.among(names, seen)
+    rivals = RivalCosts.among(names, seen)
     window = None
     if WINDOW in names:
         # The fewer the validators, the more each of their connections carries.

@@ -33,7 +33,7 @@ _FINEST = 1.03
 """Loads that are closer than this factor are not told apart."""
 
 
-class Loaded(Protocol):
+class LoadPoint(Protocol):
     """A measured or simulated point of a curve."""
 
     @property
@@ -41,7 +41,7 @@ class Loaded(Protocol):
         """The committed transactions per second, divided by their latency."""
 
 
-AnyPoint = TypeVar("AnyPoint", bound=Loaded)
+AnyPoint = TypeVar("AnyPoint", bound=LoadPoint)
 
 
 def knee_of(points: Sequence[AnyPoint]) -> AnyPoint | None:

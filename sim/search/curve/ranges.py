@@ -25,7 +25,7 @@ LEVEL = (*CHECKS, "execute")
 
 
 @dataclass(frozen=True)
-class Rivals:
+class RivalCosts:
     """Two fitted costs, each of which can explain the knee of the curve `seen` alone."""
 
     growing: str
@@ -49,7 +49,7 @@ class Rivals:
 class Extremes:
     """Simulates curves with one of two rival costs in place of the fitted mix."""
 
-    rivals: Rivals
+    rivals: RivalCosts
     fitted_ns: Mapping[str, int]
     window_bytes: int | None
     runs: CurveRuns

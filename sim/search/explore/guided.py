@@ -15,7 +15,7 @@ from random import Random
 from typing import NamedTuple
 
 from sim.search.explore.coverage import RuleCoverage
-from sim.search.explore.rounds.execution import NO_GOAL, Execution
+from sim.search.explore.rounds.execution import NO_GOAL, ScheduleExecution
 from sim.search.explore.rounds.history import PROPOSAL, REPORT, VOTE, History, Support
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import STABLE, Schedule, Step
@@ -72,7 +72,7 @@ class TimedSearch:
     def states(self) -> int:
         return len(self._starts)
 
-    def afresh(self) -> tuple[Execution, str]:
+    def afresh(self) -> tuple[ScheduleExecution, str]:
         """Play a new schedule. Return it, and its violation or ""."""
         rng = self._rng
         # An attack from the first round on seldom lets the chain reach a change of validators.
@@ -80,7 +80,7 @@ class TimedSearch:
         start = 1 if is_early else rng.randint(1, self.network.last_fault)
         return self._play(Start(start, opening(rng, self.network)), rng.choice((1, 2, 2, 3, 4, 7)))
 
-    def guided(self) -> tuple[Execution, str]:
+    def guided(self) -> tuple[ScheduleExecution, str]:
         """Go on from a state that an earlier schedule has reached, preferring tense ones."""
         if not self._buckets:
             return self.afresh()
@@ -96,7 +96,7 @@ class TimedSearch:
         bucket.work += execution.work
         return execution, broke
 
-    def _play(self, start: Start, views: int) -> tuple[Execution, str]:
+    def _play(self, start: Start, views: int) -> tuple[ScheduleExecution, str]:
         execution = self.network.execution(start.schedule, is_open=True)
         self._coverage.watch([node.core for node in execution.nodes.values()])
         adversary = Adversary(self._rng, self.network, self._pool, execution, start.round, views)
@@ -123,7 +123,7 @@ class TimedSearch:
             self._pool.learn(execution.ongoing)
         return execution, broke
 
-    def _note(self, execution: Execution, history: History) -> None:
+    def _note(self, execution: ScheduleExecution, history: History) -> None:
         """Keep the state before the faults of this round, if it is new."""
         stage, details = _summary(execution, history, self.network)
         state = hash((stage, details))
@@ -159,14 +159,14 @@ def _tension(stage: Stage) -> float:
     return weight
 
 
-def _settled(execution: Execution, network: SmallNetwork) -> int:
+def _settled(execution: ScheduleExecution, network: SmallNetwork) -> int:
     """Return the height that more than f honest validators have committed, which ends a rivalry."""
     lengths = sorted(len(node.chain) for node in execution.nodes.values() if not node.liar)
     return lengths[-1 - min(network.tolerated, len(lengths) - 1)]
 
 
 def _summary(
-    execution: Execution, history: History, network: SmallNetwork
+    execution: ScheduleExecution, history: History, network: SmallNetwork
 ) -> tuple[Stage, Hashable]:
     """Return the stage of a schedule, and the details that tell its states apart."""
     honest = {me: node for me, node in execution.nodes.items() if not node.liar}

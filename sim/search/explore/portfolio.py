@@ -44,11 +44,11 @@ from sim.search.explore.workers import (
     RANDOM,
     REPORT_EVERY_S,
     STRATEGIES,
-    Covered,
     ExploreRequest,
     ExploreTask,
     FoundViolation,
     Worker,
+    WorkerCoverage,
     go_on,
     in_simplest_network,
 )
@@ -56,7 +56,7 @@ from sim.search.protocols import ProtocolLike, is_scenario, parts_of, scenario_o
 from sim.study.dask_cluster import DaskSlots
 from sim.study.progress import time_left
 from sim.study.runner import pool_of
-from sim.study.workers import HereSlot, WorkerSlot, cores
+from sim.study.workers import InProcessSlot, WorkerSlot, cores
 
 __all__ = ["Explored", "explore"]
 
@@ -150,12 +150,12 @@ def _searched(
     request: ExploreRequest, work: Work, workers: Workers, folder: Path | None, shorten: bool
 ) -> Explored:
     with graceful() as stop:
-        search = _Search(request, work, ProgressFile(folder), lambda: stop.requested)
+        search = _PortfolioSearch(request, work, ProgressFile(folder), lambda: stop.requested)
         search.run(workers)
         return search.result(_SHORTENING_S if shorten else 0, folder)
 
 
-def searched_alone(protocol: dict[str, Any], seed: int, cpu_s: float) -> Covered:
+def searched_alone(protocol: dict[str, Any], seed: int, cpu_s: float) -> WorkerCoverage:
     """Run the default search in this process for so much CPU time, and return what it covered.
 
     If the protocol fails without any fault, the finding has an empty schedule.
@@ -165,7 +165,7 @@ def searched_alone(protocol: dict[str, Any], seed: int, cpu_s: float) -> Covered
     request = _request(protocol, None, None, strategies=STRATEGIES, **asked)
     network = request.network(request.sizes[0])
     if (broke := network.outcome(network.execution(()))) and is_real(network, (), broke):
-        return Covered(finding=FoundViolation(broke, (), EXHAUSTIVE, network.size))
+        return WorkerCoverage(finding=FoundViolation(broke, (), EXHAUSTIVE, network.size))
     worker = Worker(request, 0)
 
     def is_over(share: float = 1) -> bool:
@@ -244,7 +244,7 @@ def _request(
     return request
 
 
-class _Search:
+class _PortfolioSearch:
     """Runs one worker in this process, and keeps one busy in each slot.
 
     Each worker that starts gets the next number, also after a kill. It therefore plays other
@@ -262,8 +262,8 @@ class _Search:
         self._work = work
         self._file = file
         self._is_stopped = is_stopped
-        kept: tuple[float, int, list[Covered]] | None = file.read(
-            lambda p: (p["seconds"], p["cores"], [*map(Covered.of, p["workers"])])
+        kept: tuple[float, int, list[WorkerCoverage]] | None = file.read(
+            lambda p: (p["seconds"], p["cores"], [*map(WorkerCoverage.of, p["workers"])])
         )
         self._took_s, self._cores, self._covered = kept or (0.0, 1, [])
         self._earlier_s = self._took_s
@@ -273,7 +273,7 @@ class _Search:
         self._worker = Worker(request, len(self._covered))
         self._all_rules = self._worker.covered.unfired
         self._slots: Sequence[WorkerSlot] = ()
-        self._running: dict[WorkerSlot, tuple[ExploreTask, Future[Covered]]] = {}
+        self._running: dict[WorkerSlot, tuple[ExploreTask, Future[WorkerCoverage]]] = {}
 
     def run(self, workers: Workers) -> None:
         request = self._request
@@ -300,7 +300,7 @@ class _Search:
         worker.sample(self._is_over)
         self._report()
 
-    def _finder(self) -> Covered | None:
+    def _finder(self) -> WorkerCoverage | None:
         return next((each for each in self._covered if each.finding), None)
 
     def _is_over(self, share: float = 1) -> bool:
@@ -308,7 +308,7 @@ class _Search:
         if isinstance(self._slots, DaskSlots):
             self._slots.refresh()
         for slot in self._slots:
-            if slot.accepts_tasks and not isinstance(slot, HereSlot):
+            if slot.accepts_tasks and not isinstance(slot, InProcessSlot):
                 self._keep_busy(slot)
         if time.monotonic() > self._report_s:
             self._report()
@@ -320,7 +320,7 @@ class _Search:
         try:
             if task is None or report is None:
                 task = ExploreTask(self._request, len(self._covered))
-                self._covered.append(Covered(unfired=self._all_rules))
+                self._covered.append(WorkerCoverage(unfired=self._all_rules))
             elif report.done():
                 self._covered[task.number] = report.result()
                 self._cores = max(self._cores, 1 + len(self._slots))

@@ -20,7 +20,7 @@ from sim.answers.progress_file import INTERRUPTED
 from sim.compiled.cache import SWITCH
 from sim.plots.simple import bars
 from sim.protocol.rules import FaultModel
-from sim.search.explore.counterexample.counterexample import Counterexample, Saved
+from sim.search.explore.counterexample.counterexample import Counterexample, SavedCounterexample
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import fault_count
 from sim.search.explore.rounds.script_rules import listed
@@ -33,8 +33,8 @@ from sim.search.explore.workers import (
     NEAR_MISS,
     RANDOM,
     TIMED,
-    Covered,
     ExploreRequest,
+    WorkerCoverage,
     can_steer,
 )
 from sim.settings.quantities import DURATION
@@ -75,7 +75,7 @@ class Explored(Answer):
     request: ExploreRequest
     model: FaultModel
     """The fault model that the protocol declares."""
-    lanes: tuple[Covered, ...]
+    lanes: tuple[WorkerCoverage, ...]
     """What each worker has covered, including those of earlier calls that this one continued."""
     rules: int
     """The number of places in the protocol's source that send, commit or enter a view."""
@@ -90,7 +90,7 @@ class Explored(Answer):
     shortfall: str = ""
     """What to say if the time ran out before all the schedules that were asked for were tried."""
     kind = "explore"
-    saved: Saved | None = field(default=None, init=False)
+    saved: SavedCounterexample | None = field(default=None, init=False)
     """The files of the counterexample, once it is saved."""
 
     @property
@@ -158,7 +158,7 @@ class Explored(Answer):
             return FAILED
         return MET if self.is_complete else INTERRUPTED if self.interrupted else INCONCLUSIVE
 
-    def save(self, folder: str | os.PathLike[str]) -> Saved:
+    def save(self, folder: str | os.PathLike[str]) -> SavedCounterexample:
         """Save the counterexample as a scenario, run that scenario, and draw the run."""
         if self.counterexample is None:
             raise ValueError("there is no counterexample to save")

@@ -56,7 +56,7 @@ class Exploration:
 
 
 @dataclass(slots=True, eq=False)
-class _Local:
+class _LocalState:
     """The state of one validator. Equal states share one object."""
 
     key: Hashable
@@ -67,15 +67,15 @@ class _Local:
     lies: tuple[Any, ...] = ()
 
 
-_DOWN = _Local(None, None, lies=("down",))
+_DOWN = _LocalState(None, None, lies=("down",))
 Links: TypeAlias = tuple[Post, ...]
 """For each sender and receiver, 1 if messages arrive and 0 if they are dropped."""
-_State: TypeAlias = tuple[tuple[_Local, ...], tuple[Post, ...], Links, Chain, int]
+_State: TypeAlias = tuple[tuple[_LocalState, ...], tuple[Post, ...], Links, Chain, int]
 """The validators, their inboxes, the links, the final chain, and the length that it must reach."""
 _Layer: TypeAlias = dict[_State, Schedule]
 
 
-class _Over(Exception):
+class _SearchEnded(Exception):
     """The search has found a violation, or was asked to stop."""
 
 
@@ -130,8 +130,8 @@ class Explorer:
         self._snapshots: Snapshots | SymmetricSnapshots = (
             SymmetricSnapshots(network.nodes()[0]) if self._symmetry else Snapshots()
         )
-        self._locals: dict[Hashable, _Local] = {}
-        self._played: dict[tuple[Any, ...], tuple[_Local, Post]] = {}
+        self._locals: dict[Hashable, _LocalState] = {}
+        self._played: dict[tuple[Any, ...], tuple[_LocalState, Post]] = {}
         self._bundles: list[tuple[int, ...]] = [()]
         self._bundle_numbers: dict[tuple[int, ...], int] = {(): 0}
         self._silence: Post = (0,) * size
@@ -145,7 +145,7 @@ class Explorer:
         """Try all schedules of up to `faults` faults."""
         if not can_copy(self.network, symmetry=self._symmetry):
             raise ValueError(f"the states of a compiled protocol cannot be copied: set {SWITCH}=0")
-        with _no_collections(), suppress(_Over):
+        with _no_collections(), suppress(_SearchEnded):
             while self.found.complete < faults:
                 self._all_of(self.found.complete + 1)
                 self.found.complete += 1
@@ -191,7 +191,7 @@ class Explorer:
             if not (self._symmetry or count % 1024):
                 gc.collect(0)
             if not count % 16 and self._look(self.found):
-                raise _Over
+                raise _SearchEnded
         return after
 
     def _end(self, state: _State, schedule: Schedule) -> str:
@@ -256,7 +256,7 @@ class Explorer:
                 if after[1] != uncut[1] or not self._postpone:
                     yield after, (*so_far, Step(self.found.round, *cut))
 
-    def _is_tolerated(self, nodes: list[_Local]) -> bool:
+    def _is_tolerated(self, nodes: list[_LocalState]) -> bool:
         """Return whether at most f validators are faulty, apart from the declared crashes."""
         faulty = sum(bool(each.lies) for each in nodes)
         return faulty - min(self._crashes, nodes.count(_DOWN)) <= self.network.tolerated
@@ -288,10 +288,10 @@ class Explorer:
 
     def _judge(self, schedule: Schedule, broke: str) -> None:
         if self._breaks(schedule, broke):
-            raise _Over
+            raise _SearchEnded
 
     def _options(
-        self, nodes: tuple[_Local, ...], me: int, envelopes: Post
+        self, nodes: tuple[_LocalState, ...], me: int, envelopes: Post
     ) -> Iterator[tuple[Any, Schedule]]:
         """Yield each possible result of one validator's round, with the fault that causes it."""
         local = nodes[me]
@@ -310,7 +310,9 @@ class Explorer:
             if not (self._postpone and lasting and result[1] == plain[1]):
                 yield result, (Step(number, kind, struck),)
 
-    def _play(self, local: _Local, envelopes: Post, action: Any = None) -> tuple[_Local, Post]:
+    def _play(
+        self, local: _LocalState, envelopes: Post, action: Any = None
+    ) -> tuple[_LocalState, Post]:
         if known := self._played.get((local, envelopes, action)):
             return known
         number = self.found.round
@@ -343,9 +345,9 @@ class Explorer:
                 self._bundles.append(bundle)
         return tuple(numbers)
 
-    def _local(self, node: Any) -> _Local:
+    def _local(self, node: Any) -> _LocalState:
         key, snapshot = self._snapshots.take(node)
-        new = _Local(key, snapshot, node.next_round(), node.chain, node.broke, node.lies)
+        new = _LocalState(key, snapshot, node.next_round(), node.chain, node.broke, node.lies)
         return self._locals.setdefault(key, new)
 
 

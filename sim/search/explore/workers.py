@@ -25,7 +25,7 @@ from sim.search.explore.counterexample.judging import breach, is_real
 from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.near_misses.search import NearMissSearch
-from sim.search.explore.rounds.execution import Execution
+from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import rival_phases
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import (
@@ -134,7 +134,7 @@ class FoundViolation(NamedTuple):
 
 
 @dataclass
-class Covered:
+class WorkerCoverage:
     """What one worker has covered so far."""
 
     schedules: Counter[tuple[str, int]] = field(default_factory=Counter)
@@ -178,7 +178,7 @@ class Covered:
         return vars(self) | counters | {"finding": finding}
 
     @classmethod
-    def of(cls, plain: Mapping[str, Any]) -> Covered:
+    def of(cls, plain: Mapping[str, Any]) -> WorkerCoverage:
         """Rebuild a worker's progress from the JSON values that `plain` returned."""
         values = {name: _frozen(value) for name, value in plain.items()}
         values.update({name: Counter(dict(values.get(name, ()))) for name in _COUNTERS})
@@ -240,7 +240,7 @@ class Worker:
         self._rng = Rng(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
         self.coverage = RuleCoverage(smallest.rules)
-        self.covered = Covered(unfired=self.coverage.unfired)
+        self.covered = WorkerCoverage(unfired=self.coverage.unfired)
         self.exploration: Exploration | None = None
         """The progress of the exhaustive search, while it runs."""
         self._shares = _shares_of(request, smallest)
@@ -258,7 +258,7 @@ class Worker:
         self.covered.unfired = self.coverage.unfired
         self.covered.states = sum(search.states for search in self._searches.values())
 
-    def _play(self, strategy: str, shape: NetworkShape) -> Execution:
+    def _play(self, strategy: str, shape: NetworkShape) -> ScheduleExecution:
         is_first = shape not in self._searches
         if is_first:
             network = self._request.network(shape)
@@ -404,7 +404,7 @@ def _worker_of(task: ExploreTask) -> Worker:
     return Worker(task.request, task.number)
 
 
-def go_on(task: ExploreTask) -> Covered:
+def go_on(task: ExploreTask) -> WorkerCoverage:
     """Go on with a worker in another process for a moment, and return what it has covered."""
     began_s = time.process_time()
     end_s = time.monotonic() + REPORT_EVERY_S

@@ -18,7 +18,7 @@ from sim.scenario.notes.estimate import memory_shortage
 from sim.search.capacity.bottleneck import ReliefTest, confirmed, relieve_in_turn
 from sim.search.capacity.resources import Relief, relief
 from sim.search.plan.records import FULL, BindingTest, Limit, Option, TestedLoad
-from sim.search.plan.runs import Bench
+from sim.search.plan.runs import PlanBench
 from sim.search.plan.variants import deployed, round_up, thinned
 from sim.world.memory import machine_memory_bytes
 
@@ -62,7 +62,7 @@ class BindingTrial:
     option: Option
     agents: int
     design_for: Callable[[int], Scenario]
-    bench: Bench
+    bench: PlanBench
 
     def run(self, steady: Collection[str]) -> BindingTest:
         """Run the test. A short run may show the overload of resources that are `steady`."""

@@ -26,7 +26,7 @@ from sim.search.capacity.resources import checked
 from sim.search.plan import costs, pauses, tolerance
 from sim.search.plan.connections import ConnectionNeeds, with_ample_edges
 from sim.search.plan.records import Deployment, Rejection, Stage
-from sim.search.plan.runs import Bench, TestedPoint
+from sim.search.plan.runs import PlanBench, TestedPoint
 from sim.search.plan.short_runs import short_pilot
 from sim.search.plan.sizing import (
     Candidate,
@@ -80,7 +80,7 @@ class Catalogue:
     sizes: Sequence[int]
     suspects: Sequence[str]
     prices: Prices
-    bench: Bench
+    bench: PlanBench
     skipping_from: int | None = None
     """The fewest validators that have needed leader reputation to outlive a loss."""
     may_add_edges: bool = False

@@ -17,7 +17,7 @@ from sim.search.plan import tolerance
 from sim.search.plan.records import PlanRequest
 from sim.search.plan.recovery import plan_to_recover
 from sim.search.plan.result import REQUEST, Plan, write_plan
-from sim.search.plan.runs import Bench
+from sim.search.plan.runs import PlanBench
 from sim.search.plan.search import plan_demand, scenarios_for
 from sim.search.plan.sizing import ample, offers, short_timer_ns
 from sim.search.plan.variants import shaped
@@ -45,7 +45,7 @@ def check_plannable(scenario: Scenario, request: PlanRequest, prices: Prices, wo
 
 
 def _usual_studies(
-    scenario: Scenario, request: PlanRequest, name: str, bench: Bench
+    scenario: Scenario, request: PlanRequest, name: str, bench: PlanBench
 ) -> Iterator[Scenario]:
     """Yield studies like those for a demand whose first candidate holds, to estimate its time.
 
@@ -74,7 +74,7 @@ def _usual_studies(
 def make_plan(scenario: Scenario, request: PlanRequest, prices: Prices, work: Work) -> Plan:
     """Search for the best deployment for each demand, and store the plan."""
     write_json(work.path / REQUEST, asdict(request))
-    bench = Bench(work, request.survive)
+    bench = PlanBench(work, request.survive)
     work.foresee(
         [
             study

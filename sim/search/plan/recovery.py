@@ -13,7 +13,7 @@ from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.search.capacity.recovery import Disturbance, recovery_trial
 from sim.search.plan.records import DemandPlan, Option, PlanRequest, TestedLoad
-from sim.search.plan.runs import Bench
+from sim.search.plan.runs import PlanBench
 from sim.search.plan.search import label, plan_demand, scenarios_for
 from sim.search.plan.variants import agents_of, deployed
 
@@ -22,7 +22,7 @@ _FACTORS = (1, 1.5, 2, 3, 4, 6)
 
 
 def plan_to_recover(
-    scenario: Scenario, request: PlanRequest, name: str, prices: Prices, bench: Bench
+    scenario: Scenario, request: PlanRequest, name: str, prices: Prices, bench: PlanBench
 ) -> DemandPlan:
     """Return the first plan for one of `_FACTORS` whose best deployment recovers."""
     disturbance = Disturbance.parse(request.recover_from)
@@ -48,7 +48,9 @@ def plan_to_recover(
     return replace(found, best=None, failed=tuple(failed), changes=())
 
 
-def _tested(disturbance: Disturbance, scenario: Scenario, words: str, bench: Bench) -> TestedLoad:
+def _tested(
+    disturbance: Disturbance, scenario: Scenario, words: str, bench: PlanBench
+) -> TestedLoad:
     words = f"full run, {words}, {disturbance.words}"
     disturbed = disturbance.applied(scenario)
     run = bench.run(disturbed, words)

@@ -88,7 +88,7 @@ def _study(
 
 
 @dataclass(frozen=True, slots=True)
-class Bench:
+class PlanBench:
     """Runs the tests of one plan in the folder of its `work`.
 
     A test is not run again if it is stored there, or in another plan of the same scenario.

@@ -41,7 +41,7 @@ from sim.search.plan.records import (
     next_cheaper,
 )
 from sim.search.plan.request import with_headroom
-from sim.search.plan.runs import Bench
+from sim.search.plan.runs import PlanBench
 from sim.search.plan.sizing import Candidate, as_stated
 from sim.search.plan.variants import (
     agents_of,
@@ -74,7 +74,7 @@ def scenarios_for(scenario: Scenario, request: PlanRequest, name: str) -> tuple[
 
 
 def plan_demand(
-    scenario: Scenario, request: PlanRequest, name: str, prices: Prices, bench: Bench
+    scenario: Scenario, request: PlanRequest, name: str, prices: Prices, bench: PlanBench
 ) -> DemandPlan:
     """Return the cheapest deployment for one of the request's demands, and the next best ones."""
     usual, design = scenarios_for(scenario, request, name)
@@ -83,7 +83,7 @@ def plan_demand(
         larger = replace(request, demands={name: agents}, headroom_ppm=0)
         return scenarios_for(scenario, larger, name)[1]
 
-    search = _Search(usual, design, request, prices, bench, design_for)
+    search = _PlanSearch(usual, design, request, prices, bench, design_for)
     cheapest = search.best()
     best = cheapest or search.as_stated()
     if best is not None:
@@ -130,14 +130,14 @@ def label(deployment: Deployment) -> str:
 
 
 @dataclass(slots=True)
-class _Search:
+class _PlanSearch:
     """The state of the search for one demand. `options` holds every deployment that was run."""
 
     usual: Scenario
     design: Scenario
     request: PlanRequest
     prices: Prices
-    bench: Bench
+    bench: PlanBench
     design_for: Callable[[int], Scenario]
     """Returns the design for another number of agents."""
     options: dict[Deployment, Option] = field(default_factory=dict)

@@ -57,7 +57,7 @@ def places(scenario: Scenario, survive: Survive) -> dict[str, float]:
     return {name: shares[name] for name in heaviest.values()}
 
 
-class Halt(NamedTuple):
+class HaltingLoss(NamedTuple):
     """A place whose loss the chain does not survive, and the reason."""
 
     place: str
@@ -66,7 +66,7 @@ class Halt(NamedTuple):
 
 def worst_halt(
     scenario: Scenario, survive: Survive, *, only_if_expected: bool = False
-) -> Halt | None:
+) -> HaltingLoss | None:
     """Return the heaviest loss of a place through which the chain does not go on, or None.
 
     With `only_if_expected`, there is no run unless arithmetic expects a halt. The load is left out,
@@ -82,11 +82,11 @@ def worst_halt(
         place, found = stopping
         remedy = "; `quorum.adaptive: false` avoids this, but changes the design"
         reason = f"the chain {found.verb}: {found.reason()}"
-        return Halt(place.name, reason + remedy if found.has_risen else reason)
+        return HaltingLoss(place.name, reason + remedy if found.has_risen else reason)
     return _halt_with_another_deal(scenario, survive)
 
 
-def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> Halt | None:
+def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> HaltingLoss | None:
     """Return the place that stakes which are dealt at random may make too heavy, or None."""
     if not isinstance(scenario.validators.stake, DEALT_STAKES):
         return None
@@ -99,7 +99,7 @@ def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> Halt | None
         f"the chain may halt: another seed can deal that place {share * 100:.0f} % of the voting "
         f"weight, too much for a quorum of {_quorum(level)} ({UNCONFIRMED})"
     )
-    return Halt(place, reason)
+    return HaltingLoss(place, reason)
 
 
 def tolerated(scenario: Scenario, validators: int) -> tuple[int, int]:

@@ -24,7 +24,7 @@ from sim.scenario.sections.chain import Weights
 from sim.scenario.sybils import evenly, honest_stake, seats_taken
 from sim.search.worst.floods import flood
 from sim.search.worst.listed import LISTED
-from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, Plan, Space
+from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, AttackSpace, Plan
 from sim.settings.errors import Finding
 from sim.settings.fields import is_settings, to_plain, yaml_key
 from sim.settings.quantities import SHARE
@@ -90,7 +90,9 @@ class CalmNetwork:
         fewest += plan["second/by"] not in ("nobody", "all")
         return min(most, max(fewest, int(most * plan["size/split"])))
 
-    def attacked(self, space: Space, plan: Plan, stake_ppm: int, seed: int) -> Attacked | None:
+    def attacked(
+        self, space: AttackSpace, plan: Plan, stake_ppm: int, seed: int
+    ) -> AttackedNetwork | None:
         """Return the network under a plan, or None if the plan is impossible with this stake."""
         genesis = stakes(self.calm.validators, Chance(seed, 0))
         if plan == LISTED:
@@ -112,15 +114,17 @@ class CalmNetwork:
             attacks.append({**space.corruption, "when": {"epochs": {"from": 2}}})
         return self.under(attacks, seed, victim)
 
-    def under(self, attacks: list[dict[str, Any]], seed: int, victim: int = 0) -> Attacked | None:
+    def under(
+        self, attacks: list[dict[str, Any]], seed: int, victim: int = 0
+    ) -> AttackedNetwork | None:
         """Return the network with some attacks, or None if a scenario may not state them."""
         plain = {**self.plain, "seed": seed, "adversaries": attacks}
         scenario, _ = validate({**plain, "duration": _LONGEST})
-        return None if scenario is None else Attacked(plain, scenario, victim)
+        return None if scenario is None else AttackedNetwork(plain, scenario, victim)
 
 
 @dataclass(frozen=True, slots=True)
-class Attacked:
+class AttackedNetwork:
     """A network under attack, as plain values and as a scenario, and the validator aimed at."""
 
     plain: dict[str, Any]

@@ -46,7 +46,7 @@ _SECOND_SHARES = {"a quarter": 0.25, "half": 0.5}
 
 
 @dataclass(frozen=True, slots=True)
-class Space:
+class AttackSpace:
     """The choices that one scenario and request leave to the attacker."""
 
     moves: Mapping[str, Variants]
@@ -157,7 +157,7 @@ def simpler(plan: Plan) -> list[dict[str, Any]]:
     return [*spread, *single, {CORRUPTS: False}, {"second/turn": "at once"}, {"size/split": 0.0}]
 
 
-def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> Space:
+def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> AttackSpace:
     """Return the choices for attacks on a scenario that are followed for some epochs."""
     is_main = scenario.protocol.kind == "creto"
     moves = _shipped_moves(scenario, request)
@@ -191,7 +191,7 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> Space:
         corruption = {"kind": "adaptive_corruption", "nodes": {"share": "100 %"}, "budget": 1}
         corruption |= delay
     listed = ListedAttacks.of(scenario, request.powers)
-    return Space(moves, turns, tuple(places), corruption, listed)
+    return AttackSpace(moves, turns, tuple(places), corruption, listed)
 
 
 def _regions(scenario: Scenario) -> list[str]:

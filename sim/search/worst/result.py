@@ -28,7 +28,7 @@ from sim.search.worst.request import GOALS, POWERS, WorstRequest
 from sim.search.worst.slowdowns.finding import Slowdown, table_of
 from sim.search.worst.strategy import Strategy, TestedAttack, epochs_followed
 from sim.search.worst.trial import FOUND_PPM, AttackOutcome
-from sim.search.worst.unstaked import DHT_MOVES, Unstaked
+from sim.search.worst.unstaked import DHT_MOVES, UnstakedAttack
 from sim.search.worst.words import how_it_works, identities_text
 from sim.settings.quantities import DURATION, Share
 
@@ -90,7 +90,7 @@ class Attempt:
         return cls(*cost, attacks, (outcome,) * found.seeds, how=found.sentences(), is_seated=True)
 
     @classmethod
-    def unstaked(cls, found: Unstaked) -> Attempt:
+    def unstaked(cls, found: UnstakedAttack) -> Attempt:
         scenario = found.attacked.scenario
         attacks = found.attacked.plain["adversaries"][:1]
         count = scenario.validators.count

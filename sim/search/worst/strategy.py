@@ -22,8 +22,8 @@ from sim.extras import missing_library
 from sim.protocol.units import PPM
 from sim.search.worst.floods import FLOODERS, flood_plans, flood_stake_ppm
 from sim.search.worst.listed import LISTED
-from sim.search.worst.networks import Attacked, CalmNetwork
-from sim.search.worst.plans import Plan, Space, simpler
+from sim.search.worst.networks import AttackedNetwork, CalmNetwork
+from sim.search.worst.plans import AttackSpace, Plan, simpler
 from sim.search.worst.request import WorstRequest
 from sim.search.worst.runs import AttackRuns
 from sim.search.worst.trial import AttackOutcome, Job
@@ -102,7 +102,7 @@ class Strategy:
     def __init__(
         self,
         request: WorstRequest,
-        space: Space,
+        space: AttackSpace,
         networks: tuple[CalmNetwork, CalmNetwork],
         runs: AttackRuns,
         say: Callable[[TestedAttack], None],
@@ -162,7 +162,7 @@ class Strategy:
         is_patient = plan == LISTED and self.request.goal != "slow"
         return replace(self.job(network, attacked), until_ns=self.listed_until_ns * is_patient)
 
-    def job(self, network: CalmNetwork, attacked: Attacked) -> Job:
+    def job(self, network: CalmNetwork, attacked: AttackedNetwork) -> Job:
         """Return the run of an attack on a network. For `slow`, the calm network is run first."""
         length = network.epoch_blocks
         calm = replace(network.calm, seed=attacked.scenario.seed)

@@ -94,7 +94,7 @@ class AttackOutcome:
     cpu_s: float = 0.0
 
 
-class _Run:
+class _AttackRun:
     """A running attack. Each goal is a method that returns the damage and the proof, if any."""
 
     def __init__(self, job: Job, scenario: Scenario) -> None:
@@ -370,7 +370,7 @@ def _hidden(job: Job) -> AttackOutcome:
 
 
 def _outcome(job: Job) -> AttackOutcome:
-    run = _Run(job, job.scenario)
+    run = _AttackRun(job, job.scenario)
     more = {}
     if job.goal == "censor":
         # The victim acts when the attacker has had time to prepare. Only a run can tell that time.
@@ -385,7 +385,7 @@ def _outcome(job: Job) -> AttackOutcome:
         plain["amount"] = 1
         operation = OperationSettings(**plain, at_ns=at_ns)
         more = {"operations": [{**plain, "at": DURATION.format(at_ns)}]}
-        run = _Run(job, replace(job.scenario, operations=(operation,)))
+        run = _AttackRun(job, replace(job.scenario, operations=(operation,)))
     try:
         damage, expect = getattr(run, job.goal)()
     finally:

@@ -18,7 +18,7 @@ from sim.scenario.model import Scenario, validate
 from sim.scenario.sybils import evenly
 from sim.search.worst.denial import Denial, denials
 from sim.search.worst.floods import stakeless_attacks
-from sim.search.worst.networks import Attacked, CalmNetwork, findings_text, stated
+from sim.search.worst.networks import AttackedNetwork, CalmNetwork, findings_text, stated
 from sim.search.worst.strategy import Strategy
 from sim.search.worst.trial import AttackOutcome, Job
 from sim.settings.quantities import DURATION
@@ -41,10 +41,10 @@ _IDLE = {"timer_base": "1 min", "min_block_interval": "30 s"}
 
 
 @dataclass(frozen=True, slots=True)
-class Unstaked:
+class UnstakedAttack:
     """An attack without stake: its run under the first seed, and its outcome under each seed."""
 
-    attacked: Attacked
+    attacked: AttackedNetwork
     identities: int
     """The number of DHT identities or of peers without stake, or 0 for corruption."""
     outcomes: tuple[AttackOutcome, ...]
@@ -59,13 +59,13 @@ class PowerSearch:
     """The trials of powers alone. The attributes hold what was found, should the time run out."""
 
     def __init__(
-        self, scenario: Scenario, strategy: Strategy, say: Callable[[Unstaked], None]
+        self, scenario: Scenario, strategy: Strategy, say: Callable[[UnstakedAttack], None]
     ) -> None:
         self._scenario = scenario
         self._strategy = strategy
         self._say = say
-        self.tried: list[Unstaked] = []
-        self.confirmed: Unstaked | None = None
+        self.tried: list[UnstakedAttack] = []
+        self.confirmed: UnstakedAttack | None = None
 
     def search(self) -> None:
         """Try each granted power alone, until one reaches the goal at full size."""
@@ -99,21 +99,21 @@ class PowerSearch:
                 return
 
     def _run(
-        self, runs: list[tuple[Attacked, Job]], identities: int, denial: Denial | None = None
-    ) -> Unstaked:
+        self, runs: list[tuple[AttackedNetwork, Job]], identities: int, denial: Denial | None = None
+    ) -> UnstakedAttack:
         """Run an attack under its first seed, and under the others if it succeeds there."""
         jobs = [job for _, job in runs]
         outcomes = self._strategy.runs.outcomes(jobs[:1])
         if outcomes[0].reached:
             outcomes += self._strategy.runs.outcomes(jobs[1:])
-        found = Unstaked(runs[0][0], identities, tuple(outcomes), denial)
+        found = UnstakedAttack(runs[0][0], identities, tuple(outcomes), denial)
         if found not in self.tried:
             self.tried.append(found)
             if found.reached:
                 self._say(found)
         return found
 
-    def _corrupted(self, network: CalmNetwork) -> Unstaked:
+    def _corrupted(self, network: CalmNetwork) -> UnstakedAttack:
         strategy = self._strategy
         runs = []
         for seed in strategy.seeds(network):
@@ -133,7 +133,7 @@ class PowerSearch:
                 self.confirmed = found
                 return
 
-    def _denied(self, denial: Denial, seed: int) -> tuple[Attacked, Job]:
+    def _denied(self, denial: Denial, seed: int) -> tuple[AttackedNetwork, Job]:
         """Return the run of the scenario's validators and agents under an attack."""
         given = stated(self._scenario)
         kept = {key: given[key] for key in ("agents", "request_deadline") if key in given}
@@ -144,7 +144,7 @@ class PowerSearch:
         if scenario is None:
             raise Unworkable(f"the agents cannot run alone: {findings_text(findings)}")
         job = Job(scenario=scenario, goal="deny", blocks=0, epoch_blocks=0)
-        return Attacked(plain, scenario, 0), job
+        return AttackedNetwork(plain, scenario, 0), job
 
     def _search_dht(self) -> None:
         """Double the identities until some attack hides the victim, and then price that attack."""
@@ -171,7 +171,9 @@ class PowerSearch:
                 return
             failed = identities
 
-    def _fewest(self, move: dict[str, Any], agents: int, failed: int, enough: int) -> Unstaked:
+    def _fewest(
+        self, move: dict[str, Any], agents: int, failed: int, enough: int
+    ) -> UnstakedAttack:
         """Bisect between a number of identities that fails and one that is enough."""
         while enough - failed > 1:
             middle = (failed + enough) // 2
@@ -182,7 +184,7 @@ class PowerSearch:
         assert found is not None
         return found
 
-    def _hides(self, move: dict[str, Any], identities: int, agents: int) -> Unstaked | None:
+    def _hides(self, move: dict[str, Any], identities: int, agents: int) -> UnstakedAttack | None:
         """Return an attack on the DHT if it succeeds; None if it fails or has too many nodes."""
         attack = {"kind": move["kind"], "nodes": {"random": identities}, **move}
         plain = self._lookups(agents, attack)
@@ -194,7 +196,7 @@ class PowerSearch:
             if scenario is None:
                 raise Unworkable(f"the DHT cannot run alone: {findings_text(findings)}")
             job = Job(scenario=scenario, goal="hide", blocks=0, epoch_blocks=0)
-            runs.append((Attacked({**plain, "seed": seed}, scenario, 0), job))
+            runs.append((AttackedNetwork({**plain, "seed": seed}, scenario, 0), job))
         found = self._run(runs, identities)
         return found if found.reached else None
 

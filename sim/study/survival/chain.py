@@ -29,7 +29,7 @@ from sim.study.survival.outcomes import (
     MAY_HALT,
     RECOVERS,
     STALLS,
-    Survival,
+    LossSurvival,
 )
 
 STANDBY_PATIENCE_NS = 3 * 3_600 * SECOND_NS
@@ -60,11 +60,11 @@ def highest_level(scenario: Scenario, absent: int) -> int:
 
 def follow_chain(
     scenario: Scenario, loss: Loss, budget: Budget, *, at_ns: int, cut_off: bool
-) -> Survival | None:
+) -> LossSurvival | None:
     """Run one loss, and return what the chain did. Return None if the budget ends too early."""
     faults = loss.faults(at_ns, cut_off=cut_off)
     probe = Probe(replace(scenario, faults=faults, duration_ns=_FOREVER_NS), rows=NullRecorder())
-    watch = _Watch(probe.world, loss, at_ns)
+    watch = _SurvivalWatch(probe.world, loss, at_ns)
     probe.run(lambda world: watch.has_outcome() or budget.is_spent_by(world), every_ns=_STEP_NS)
     budget.charge(probe.world)
     probe.world.end_program()
@@ -85,11 +85,11 @@ def time_within_epoch_ns(scenario: Scenario, budget: Budget) -> int:
     return block_ns * scenario.consensus.epoch_blocks // 3
 
 
-class _Watch:
+class _SurvivalWatch:
     """Looks at a run after each step, until it has an `outcome`."""
 
     def __init__(self, world: Replicate, loss: Loss, at_ns: int) -> None:
-        self.outcome: Survival | None = None
+        self.outcome: LossSurvival | None = None
         self._world = world
         self._loss = loss
         self._at_ns = at_ns
@@ -99,9 +99,9 @@ class _Watch:
         self._state: ChainState | None = None
         self._epoch = 0
         self._first_epoch = 0
-        self._risk: Survival | None = None
+        self._risk: LossSurvival | None = None
         """The first time that an unlucky epoch would have halted the chain."""
-        self._stop: Survival | None = None
+        self._stop: LossSurvival | None = None
         """The stop that a standby site has ended."""
         world.chain_rows.first_commits.append(self._committed)
 
@@ -114,7 +114,7 @@ class _Watch:
             self.outcome = self._look()
         return self.outcome is not None
 
-    def _look(self) -> Survival | None:
+    def _look(self) -> LossSurvival | None:
         world = self._world
         epoch = world.chain_rows.epochs()[-1].epoch
         is_new = epoch != self._epoch
@@ -141,7 +141,7 @@ class _Watch:
             return None
         return self._stop or self._settled()
 
-    def _settled(self) -> Survival | None:
+    def _settled(self) -> LossSurvival | None:
         """Return the outcome for a chain that commits, or None while its quorum may still rise."""
         scenario = self._world.scenario
         top = highest_level(scenario, len(self._loss.validators))
@@ -195,12 +195,14 @@ class _Watch:
         lost = sum(weights.weights[node.id] for node in self._world.nodes if not node.up)
         return min(self._state.signing_ppm, (weights.total - lost) * PPM // weights.total)
 
-    def _found(self, chain: str) -> Survival:
+    def _found(self, chain: str) -> LossSurvival:
         assert self._state is not None
         quorum_ppm = self._state.quorum_ppm
-        return Survival(down=chain, basis=BY_RUN, left_ppm=self._left_ppm, quorum_ppm=quorum_ppm)
+        return LossSurvival(
+            down=chain, basis=BY_RUN, left_ppm=self._left_ppm, quorum_ppm=quorum_ppm
+        )
 
-    def _stopped(self, chain: str) -> Survival:
+    def _stopped(self, chain: str) -> LossSurvival:
         world = self._world
         found = self._found(chain)
         first = world.resolved.first

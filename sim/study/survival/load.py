@@ -15,7 +15,7 @@ from sim.record.metrics.outcomes import GROUPS, Outcomes
 from sim.scenario.model import Scenario
 from sim.study.survival.budget import Budget
 from sim.study.survival.losses import Loss
-from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND, GOES_ON, UNSETTLED, Survival
+from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND, GOES_ON, UNSETTLED, LossSurvival
 
 _LOSS_NS = SECOND_NS
 _TIMERS = 30
@@ -30,7 +30,9 @@ _REFUSED = 0.01
 """The largest share of requests that may be refused at a limit in a run's last quarter."""
 
 
-def follow_load(scenario: Scenario, loss: Loss, budget: Budget, found: Survival) -> Survival:
+def follow_load(
+    scenario: Scenario, loss: Loss, budget: Budget, found: LossSurvival
+) -> LossSurvival:
     """Add to what the chain does the agents' recovery and, if it goes on, the state of the load."""
     span_ns = min(max(_TIMERS * scenario.consensus.timer_base_ns, _SHORTEST_NS), _LONGEST_NS)
     goes_on = found.chain == GOES_ON

@@ -38,7 +38,7 @@ class Loss:
 
 
 @dataclass(frozen=True, slots=True)
-class Split(Loss):
+class GraphSplit(Loss):
     """A cut of a graph. Its `validators` are those outside the heaviest part that is left."""
 
     down: frozenset[int] = frozenset()

@@ -29,7 +29,7 @@ UNSETTLED = "not settled"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Survival:
+class LossSurvival:
     """The answer for one loss. A text is empty if there was no run that could tell."""
 
     down: str

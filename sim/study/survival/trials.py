@@ -26,7 +26,7 @@ from sim.study.survival.outcomes import (
     HALTS,
     MAY_HALT,
     RECOVERS,
-    Survival,
+    LossSurvival,
 )
 from sim.world.chance import Chance
 
@@ -51,7 +51,7 @@ class Trials:
         self._budget = Budget()
         self._load_budget = Budget()
 
-    def expected(self, loss: Loss) -> Survival:
+    def expected(self, loss: Loss) -> LossSurvival:
         """Return what arithmetic on the weights at genesis expects, without any run."""
         total = sum(self.weights)
         left = total - self._weight(loss)
@@ -59,7 +59,7 @@ class Trials:
         may_rise = top > self._scenario.quorum.initial_level
         is_exposed = may_rise and self.quorum <= left < quorum_weight(total, top)
         quorum = quorum_weight(total, top) if is_exposed else self.quorum
-        return Survival(
+        return LossSurvival(
             down=MAY_HALT if is_exposed else GOES_ON if left >= quorum else HALTS,
             basis=BY_ARITHMETIC,
             left_ppm=left * PPM // total,
@@ -67,7 +67,7 @@ class Trials:
             has_risen=is_exposed,
         )
 
-    def survives(self, loss: Loss, *, with_load: bool = True) -> Survival:
+    def survives(self, loss: Loss, *, with_load: bool = True) -> LossSurvival:
         """Lose some validators for good, down and cut off, and return what the runs show.
 
         If the budget ends first, the answer is that of `expected`. With `with_load`, a further run
@@ -82,13 +82,13 @@ class Trials:
 
     def survives_each(
         self, losses: Sequence[Loss], *, with_load: bool = True, crowded: Loss | None = None
-    ) -> list[Survival]:
+    ) -> list[LossSurvival]:
         """Return `survives` for each of some losses, which are run the heaviest first.
 
         Unless runs are cheap, those that a heavier loss covers are left out. The load is
         followed through the `crowded` loss in any case, which is the one that affects most agents.
         """
-        found: dict[Loss, Survival] = {}
+        found: dict[Loss, LossSurvival] = {}
         for loss in sorted(losses, key=lambda each: -self._weight(each)):
             heavier = list(found.values())
             answer = self._inferred(loss, heavier) or self.survives(loss, with_load=False)
@@ -100,9 +100,9 @@ class Trials:
             found[loss] = answer
         return [found[loss] for loss in losses]
 
-    def first_to_stop(self, losses: Sequence[Loss]) -> tuple[Loss, Survival] | None:
+    def first_to_stop(self, losses: Sequence[Loss]) -> tuple[Loss, LossSurvival] | None:
         """Return the heaviest loss through which the chain does not go on, without any load."""
-        heavier = list[Survival]()
+        heavier = list[LossSurvival]()
         for loss in sorted(losses, key=lambda each: -self._weight(each)):
             found = self._inferred(loss, heavier) or self.survives(loss, with_load=False)
             if found.chain != GOES_ON:
@@ -110,7 +110,7 @@ class Trials:
             heavier.append(found)
         return None
 
-    def _inferred(self, loss: Loss, heavier: Sequence[Survival]) -> Survival | None:
+    def _inferred(self, loss: Loss, heavier: Sequence[LossSurvival]) -> LossSurvival | None:
         """Return the answer for a loss that needs no run after the heavier ones, or None."""
         scenario = self._scenario
         expected = self.expected(loss)
@@ -124,7 +124,7 @@ class Trials:
         is_covered = any(each.chain == GOES_ON and each.is_confirmed for each in heavier)
         return replace(expected, basis=BY_HEAVIER) if is_covered else None
 
-    def _one_way(self, loss: Loss, *, cut_off: bool) -> Survival | None:
+    def _one_way(self, loss: Loss, *, cut_off: bool) -> LossSurvival | None:
         """Run a loss at the start of an epoch and, if the quorum may rise too far, within one.
 
         A loss at the start fills the whole window of the adaptive quorum at once. A later one gives
@@ -152,13 +152,13 @@ class Trials:
             later = follow_chain(scenario, loss, self._budget, at_ns=at_ns, cut_off=cut_off)
         return _both_times(early, later)
 
-    def _is_far_short(self, early: Survival, expected: Survival) -> bool:
+    def _is_far_short(self, early: LossSurvival, expected: LossSurvival) -> bool:
         """Return whether a chain that stopped would not be saved by a later rise of its quorum."""
         gained_ppm = max(0, early.left_ppm - expected.left_ppm)
         epochs = quorum_parameters(self._scenario).window_epochs
         return early.stops and early.left_ppm + epochs * gained_ppm < early.quorum_ppm
 
-    def _with_load(self, loss: Loss, found: Survival) -> Survival:
+    def _with_load(self, loss: Loss, found: LossSurvival) -> LossSurvival:
         scenario = self._loaded
         has_backlog = scenario.clients is not None and found.chain == GOES_ON
         if scenario.agents is None and not has_backlog:
@@ -172,7 +172,7 @@ class Trials:
         return sum(self.weights[each] for each in loss.validators)
 
 
-def _both_times(early: Survival, later: Survival | None) -> Survival | None:
+def _both_times(early: LossSurvival, later: LossSurvival | None) -> LossSurvival | None:
     """Join the runs of a loss at two times. The chain halts or goes on only if both agree."""
     if later is not None and early.chain == later.chain:
         return later
@@ -182,7 +182,7 @@ def _both_times(early: Survival, later: Survival | None) -> Survival | None:
     return next((each for each in (later, early) if each and each.chain == MAY_HALT), None)
 
 
-def _both_ways(down: Survival, cut_off: Survival | None) -> Survival:
+def _both_ways(down: LossSurvival, cut_off: LossSurvival | None) -> LossSurvival:
     """Join the two ways of a loss. The figures are those of the way that decides `chain`."""
     if cut_off is None:
         return down

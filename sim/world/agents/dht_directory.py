@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import SECOND_NS
-from sim.world.agents.dht_nodes import Askers, DhtNodes
+from sim.world.agents.dht_nodes import DhtNodes, LookupOrigins
 from sim.world.agents.kernels.dht import list_requests, send_queries
 from sim.world.agents.state import ROUTING, AgentModelState, bytes_of
 from sim.world.kernels.compiler import is_interpreted, patient
@@ -52,7 +52,7 @@ class Router:
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), ()
 
-    def route(self, state: AgentModelState, bundle: Bundle, askers: Askers) -> Any:
+    def route(self, state: AgentModelState, bundle: Bundle, askers: LookupOrigins) -> Any:
         """Return a LOOKUP record for each query of the interval. The next call overwrites them."""
         count = int(state.pending.size[ROUTING])
         if count > len(self._requests):
@@ -81,7 +81,7 @@ class Router:
         return self._results[:count]
 
     def _run(
-        self, state: AgentModelState, bundle: Bundle, askers: Askers, chunks: Iterator[slice]
+        self, state: AgentModelState, bundle: Bundle, askers: LookupOrigins, chunks: Iterator[slice]
     ) -> None:
         """Run chunks of lookups until none is left; both threads take from the same iterator."""
         for chunk in chunks:

@@ -26,7 +26,7 @@ from sim.world.routing.nodes import Bundle, change_states, with_states
 from sim.world.routing.parameters import AIMED, HONEST
 
 
-class Askers(NamedTuple):
+class LookupOrigins(NamedTuple):
     """Where each gateway's lookups start."""
 
     node: NDArray[np.int32]
@@ -71,7 +71,7 @@ class DhtNodes:
         numbers: dict[str, int] = {}
         region_of = [numbers.setdefault(split_site(s)[0], len(numbers)) for s in network.regions]
         served_by = Neighbours(parameters, network.median_ns.tolist()).served_by
-        self.askers = Askers(
+        self.askers = LookupOrigins(
             _own_nodes(parameters, dht, self.bundle),
             np.array([region_of[region] for region in served_by], dtype=np.int16),
         )

@@ -66,7 +66,7 @@ from sim.world.agents.state import (
     build_state,
     bytes_of,
 )
-from sim.world.agents.tables import Counters, Drained
+from sim.world.agents.tables import Counters, DrainedTables
 from sim.world.agents.traffic_rows import TrafficRows, drained
 from sim.world.agents.workload import Arrivals, WorkloadDraws, room_for
 from sim.world.chance import I64, Chance, mix_array
@@ -717,7 +717,7 @@ class AgentModel:
 
     # -- results -----------------------------------------------------------------------------------
 
-    def drain(self, final: bool = False) -> Drained:
+    def drain(self, final: bool = False) -> DrainedTables:
         """Return the table rows of all completed seconds and, if `final`, of the current one."""
         present = (self._now_ns - 1) // SECOND_NS
         if self.is_ahead:

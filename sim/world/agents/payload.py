@@ -62,7 +62,7 @@ class OpenBatches(NamedTuple):
 
 
 @by_address
-class Book(NamedTuple):
+class ClosedBatches(NamedTuple):
     """The closed batches. The columns up to `place` have one row per batch."""
 
     batch: I64
@@ -93,7 +93,7 @@ class PayloadBook:
         self._retain_ns = parameters.retain_ns
         self._size = 0
         self._base = 0
-        self._book = Book(
+        self._book = ClosedBatches(
             batch=np.zeros((_FIRST_ROWS, len(COLUMNS)), dtype=np.int64),
             handed=np.zeros((_FIRST_ROWS, nodes), dtype=np.bool_),
             committed=np.zeros(_FIRST_ROWS, dtype=np.int64),

@@ -12,7 +12,7 @@ from sim.world.kernels.shared import holds_gil, inlined, records, sparse_zeros
 from sim.world.kernels.slots import USED, WORD, grown
 
 
-class Needs(NamedTuple):
+class RequiredRows(NamedTuple):
     """The number of rows that each table must have."""
 
     messages: int
@@ -25,7 +25,7 @@ class Needs(NamedTuple):
 
 
 @inlined
-def needs(model: Any, fresh: int, idle: int, released: int) -> Needs:
+def needs(model: Any, fresh: int, idle: int, released: int) -> RequiredRows:
     """Return the table sizes for an interval with `fresh` new and `released` stored messages.
 
     At least `idle` messages only wait for their commit. Every other message in flight may need a
@@ -39,7 +39,7 @@ def needs(model: Any, fresh: int, idle: int, released: int) -> Needs:
     # Besides its own query, a message may raise a `re_home` query for its sender.
     queries = model.queries.marks[USED] + flight * (2 if constants["re_home"] else 1)
     batches = model.batches.marks[USED] + flight
-    return Needs(
+    return RequiredRows(
         messages,
         model.offline_store.marks[USED] + flight + released,
         queries,
@@ -73,7 +73,7 @@ def slice_adds(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int
 
 def fitted(state: AgentModelState, fresh: int, idle: int, released: int) -> AgentModelState:
     """Return the state with its tables grown to the sizes that `needs` gives."""
-    need = Needs._make(map(int, needs(state, fresh, idle, released)))
+    need = RequiredRows._make(map(int, needs(state, fresh, idle, released)))
     for name in ("messages", "offline_store", "queries", "batches"):
         table = getattr(state, name)
         if (longer := grown(table, getattr(need, name))) is not table:

@@ -123,13 +123,13 @@ COLUMNS = (
     *(RECORDS, COPIES, COPY_STATIONS, AVAILABILITY, MACHINES, COPY_LINKS),
     *(ATTACK_TRAFFIC, ATTACK_LATENCY, BLAME, SERVICE, DUPLICATES, SERVICE_WAITS),
 )
-"""The columns of each table in the order of `Drained`, under the names that the recorder uses."""
+"""The columns of each table in the order of `DrainedTables`, as the recorder names them."""
 
 BUCKETS = (45 - SUB_BITS + 1) << SUB_BITS
 """There are 32 buckets per power of two. Latencies above 2**45 ns (ten hours) share the last."""
 
 
-class Drained(NamedTuple):
+class DrainedTables(NamedTuple):
     """The tables, each a mapping from the column names in this module to int64 arrays."""
 
     traffic: dict[str, I64]

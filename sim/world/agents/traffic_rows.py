@@ -31,7 +31,7 @@ from sim.world.agents.state import (
     Histogram,
     TrafficCounts,
 )
-from sim.world.agents.tables import Counters, Drained
+from sim.world.agents.tables import Counters, DrainedTables
 from sim.world.chance import I64
 from sim.world.kernels.precompile import KernelCall
 
@@ -164,15 +164,17 @@ def message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
     return rows
 
 
-def drained(seconds: list[Rows]) -> Drained:
+def drained(seconds: list[Rows]) -> DrainedTables:
     """Combine the rows of several seconds into tables."""
-    parts = {name: [rows[name] for rows in seconds if name in rows] for name in Drained._fields}
+    parts = {
+        name: [rows[name] for rows in seconds if name in rows] for name in DrainedTables._fields
+    }
     for name in ("traffic", "copies", "attack_traffic"):
         parts[name] = [
             np.stack((second, *flow, _OUTCOME[column], _REASON[column], messages, size))
             for second, column, *flow, messages, size in parts[name]
         ]
-    return Drained(*map(_table, tables.COLUMNS, parts.values()))
+    return DrainedTables(*map(_table, tables.COLUMNS, parts.values()))
 
 
 def _latency_rows(histogram: Histogram, regions: int, second: int) -> I64:

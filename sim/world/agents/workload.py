@@ -29,8 +29,8 @@ from sim.world.agents.kernels.offered import (
     SOURCE,
     THIN,
     THINNED,
-    Crowd,
     Drafts,
+    PopulationArrays,
     alias_columns,
     alias_table,
     draw_cell,
@@ -333,9 +333,11 @@ def _exponent_micro(traffic: Traffic) -> int:
     return to.exponent_micro if addressed and not isinstance(to, Uniform) else 0
 
 
-def _crowd(p: AgentParameters, keys: dict[str, int], chance: Chance, tables: int) -> Crowd:
+def _crowd(
+    p: AgentParameters, keys: dict[str, int], chance: Chance, tables: int
+) -> PopulationArrays:
     digit_bits = (p.agents.bit_length() + 1) // 2
-    return Crowd(
+    return PopulationArrays(
         starts=np.concatenate(([0], np.cumsum(p.placement))).astype(np.int64),
         registration=_words(registration_order(p, keys)),
         mates=_words(affine(chance.key("agents/communities"), 0, p.agents)),

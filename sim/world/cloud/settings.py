@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal, TypeAlias, TypeVar
 
-from sim.settings.distributions import Distribution, Instant, Known, Lognormal
+from sim.settings.distributions import BuiltInDistribution, Distribution, Instant, Lognormal
 from sim.settings.fields import (
     ByKind,
     Count,
@@ -29,7 +29,7 @@ _DAY_NS = 86_400 * 10**9
 _MINUTE_NS = 60 * 10**9
 ANYWHERE = "0.0.0.0/0"
 _DECISION = Lognormal(kind="lognormal", median_ns=10 * _MINUTE_NS, sigma_micro=700_000)
-_RESTART = Known(kind="known", figure="vm_restart")
+_RESTART = BuiltInDistribution(kind="known", figure="vm_restart")
 _LAG = Lognormal(kind="lognormal", median_ns=_MINUTE_NS // 2, sigma_micro=1_000_000)
 TUNNEL_BITS_PER_S = 1_250_000_000
 """The AWS Site-to-Site VPN quota of 1.25 Gbit/s per tunnel."""

@@ -318,7 +318,7 @@ Event: TypeAlias = Annotated[
 
 
 @settings
-class Tampering:
+class LogTampering:
     """An insider with full access to the audit log's store tampers with it.
 
     `edit` changes a record but not the hash tree. `rewrite` changes a record and rebuilds the tree.
@@ -383,7 +383,7 @@ class ErasureEvasion:
 
 
 Insider: TypeAlias = Annotated[
-    Tampering | SplitView | PrivilegeEscalation | ErasureEvasion, ByKind()
+    LogTampering | SplitView | PrivilegeEscalation | ErasureEvasion, ByKind()
 ]
 
 

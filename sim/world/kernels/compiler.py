@@ -16,7 +16,7 @@ from typing import Any
 from sim.world.kernels.cache import is_tuned
 from sim.world.kernels.interpreter import (
     COMPILING_S,
-    Patience,
+    InterpretedTime,
     interpreted,
     is_interpreted,
     patient,
@@ -24,7 +24,7 @@ from sim.world.kernels.interpreter import (
 from sim.world.kernels.layouts import by_address, kernel_arguments, side_by_side
 
 __all__ = [
-    "COMPILING_S", "Patience", "by_address", "dispatcher_of", "inner", "interpreted",
+    "COMPILING_S", "InterpretedTime", "by_address", "dispatcher_of", "inner", "interpreted",
     "is_interpreted", "kept", "patient", "side_by_side", "whole",
 ]  # fmt: skip
 

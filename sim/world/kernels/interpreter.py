@@ -43,7 +43,7 @@ COMPILING_S = 20.0
 """The CPU time worth spending in interpreted kernels: about the least that compiling them takes."""
 
 
-class Patience:
+class InterpretedTime:
     """CPU time that this process has spent in interpreted kernels."""
 
     spent_s = 0.0
@@ -62,8 +62,8 @@ _UNCOUNTED = nullcontext()
 
 @contextmanager
 def _counted() -> Iterator[None]:
-    offset_s = Patience.spent_s - time.thread_time()
+    offset_s = InterpretedTime.spent_s - time.thread_time()
     yield
-    Patience.spent_s = offset_s + time.thread_time()
-    if Patience.spent_s > COMPILING_S:
+    InterpretedTime.spent_s = offset_s + time.thread_time()
+    if InterpretedTime.spent_s > COMPILING_S:
         _INTERPRETED.set(_ALWAYS)

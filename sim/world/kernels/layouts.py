@@ -15,7 +15,7 @@ def kernel_arguments(arguments: tuple[Any, ...]) -> list[Any]:
     return [getattr(each, "laid_out", each) for each in arguments]
 
 
-class Addressed:
+class PassedByAddress:
     """The base class of the tuples that kernels know by an address."""
 
     laid_out_by: str
@@ -37,7 +37,7 @@ def by_address(kind: type[T]) -> type[T]:
     for the state of the agent model. The kernel must be compiled without Numba's run time
     (`_nrt=False`), because this layout does not count references.
     """
-    return _passed_as(kind, laid_out_by="LaidOut")
+    return _passed_as(kind, laid_out_by="TupleLayout")
 
 
 def side_by_side(length: int) -> Callable[[type[T]], type[T]]:
@@ -49,6 +49,6 @@ def side_by_side(length: int) -> Callable[[type[T]], type[T]]:
 
 
 def _passed_as(kind: type[T], **members: Any) -> type[T]:
-    """Return a subclass that is `Addressed` and has extra `members`."""
+    """Return a subclass that is `PassedByAddress` and has extra `members`."""
     members |= {name: getattr(kind, name) for name in ("__module__", "__qualname__", "__doc__")}
-    return type(kind.__name__, (Addressed, kind), members)
+    return type(kind.__name__, (PassedByAddress, kind), members)

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.layouts import Addressed
+from sim.world.kernels.layouts import PassedByAddress
 
 # Numba has no type annotations, and fills some modules at run time.
 extending: Any = import_module("numba.extending")
@@ -19,10 +19,10 @@ typeof: Any = import_module("numba.core.typing.typeof")
 
 _WORD_BITS = 64
 
-typeof.typeof_impl.register(Addressed, lambda value, context: value.laid_out._numba_type_)
+typeof.typeof_impl.register(PassedByAddress, lambda value, context: value.laid_out._numba_type_)
 
 
-class ShortlyNamed(types.NamedTuple):  # type: ignore[misc]
+class ShortNameTupleType(types.NamedTuple):  # type: ignore[misc]
     """The type of a named tuple, with a digest of its members in place of their list.
 
     Numba prints, hashes and mangles types all the time, and the list has up to 19,000 characters.
@@ -55,7 +55,7 @@ def type_of(value: Any) -> Any:
     return _known_types[form]
 
 
-def _tuple_type(kind: type[ShortlyNamed], value: Any) -> Any:
+def _tuple_type(kind: type[ShortNameTupleType], value: Any) -> Any:
     """Return the type of a named tuple, which is worked out once for all that have its form."""
     form = (type(value), *map(_form, value))
     if form not in _known_types:
@@ -69,7 +69,7 @@ def _form(part: Any) -> Any:
         flags = part.flags
         layout = (part.ndim, flags.c_contiguous, flags.f_contiguous, flags.writeable)
         return type(part), part.dtype, part.dtype.isalignedstruct, layout
-    if isinstance(part, Addressed):
+    if isinstance(part, PassedByAddress):
         return part.laid_out._numba_type_
     if isinstance(part, tuple):
         return type(part), *map(_form, part)
@@ -77,11 +77,11 @@ def _form(part: Any) -> Any:
     return type(part), is_unsigned
 
 
-class Pointed(ShortlyNamed):
+class TuplePointerType(ShortNameTupleType):
     """The type of a named tuple that kernels know by its address."""
 
 
-class LaidOut:
+class TupleLayout:
     """The memory layout of a tuple as kernels read it, built once because its arrays never move.
 
     Numba would inspect the type and address of every array at every call, which takes as long as
@@ -89,7 +89,7 @@ class LaidOut:
     """
 
     def __init__(self, value: Any) -> None:
-        self._numba_type_ = _tuple_type(Pointed, value)
+        self._numba_type_ = _tuple_type(TuplePointerType, value)
         self._words = np.array([word for part in value for word in _words(part)], dtype=np.int64)
         self.address = self._words.ctypes.data
 
@@ -105,8 +105,8 @@ def _words(part: Any) -> tuple[int, ...]:
     return (part,)
 
 
-@extending.register_model(Pointed)
-class _PointedModel(models.PrimitiveModel):  # type: ignore[misc]
+@extending.register_model(TuplePointerType)
+class _TuplePointerModel(models.PrimitiveModel):  # type: ignore[misc]
     """Represents the tuple as a pointer to Numba's usual tuple structure."""
 
     def __init__(self, manager: Any, kind: Any) -> None:
@@ -117,9 +117,9 @@ class _PointedModel(models.PrimitiveModel):  # type: ignore[misc]
 _WORD = llvm.IntType(32)
 
 
-@extending.unbox(Pointed)
+@extending.unbox(TuplePointerType)
 def _address(kind: Any, value: Any, c: Any) -> Any:
-    """Unbox a `LaidOut` or a `FirstColumn` to the address that it holds."""
+    """Unbox a `TupleLayout` or a `FirstColumn` to the address that it holds."""
     assert not c.context.enable_nrt, "a tuple by its address needs _nrt=False"
     number = c.pyapi.object_getattr_string(value, "address")
     address = c.pyapi.long_as_voidptr(number)
@@ -128,7 +128,7 @@ def _address(kind: Any, value: Any, c: Any) -> Any:
     return extending.NativeValue(pointer, is_error=c.pyapi.c_api_error())
 
 
-@extending.lower_getattr_generic(Pointed)
+@extending.lower_getattr_generic(TuplePointerType)
 def _read_part(context: Any, builder: Any, kind: Any, value: Any, name: str) -> Any:
     index = kind.fields.index(name)
     return _loaded(builder, builder.gep(value, [_WORD(0), _WORD(index)], inbounds=True))
@@ -149,7 +149,7 @@ def _loaded(builder: Any, place: Any) -> Any:
     return loaded
 
 
-class Abreast(ShortlyNamed):
+class ColumnsPointerType(ShortNameTupleType):
     """The type of a named tuple of columns that kernels know by the address of the first."""
 
 
@@ -157,7 +157,7 @@ class FirstColumn:
     """The address of the first column, which kernels receive in place of the tuple."""
 
     def __init__(self, value: Any) -> None:
-        self._numba_type_ = _tuple_type(Abreast, value)
+        self._numba_type_ = _tuple_type(ColumnsPointerType, value)
         self.address = value[0].ctypes.data
         step = value.length * _COLUMN_ITEM_BYTES
         for place, column in enumerate(value):
@@ -167,16 +167,16 @@ class FirstColumn:
 _COLUMN_ITEM_BYTES = 8
 
 
-@extending.register_model(Abreast)
-class _AbreastModel(models.PrimitiveModel):  # type: ignore[misc]
+@extending.register_model(ColumnsPointerType)
+class _ColumnsPointerModel(models.PrimitiveModel):  # type: ignore[misc]
     def __init__(self, manager: Any, kind: Any) -> None:
         super().__init__(manager, kind, llvm.IntType(8 * _COLUMN_ITEM_BYTES).as_pointer())
 
 
-extending.unbox(Abreast)(_address)
+extending.unbox(ColumnsPointerType)(_address)
 
 
-@extending.lower_getattr_generic(Abreast)
+@extending.lower_getattr_generic(ColumnsPointerType)
 def _read_column(context: Any, builder: Any, kind: Any, value: Any, name: str) -> Any:
     place = kind.fields.index(name)
     length = kind.instance_class.length

@@ -30,7 +30,7 @@ _KM_PER_UNIT = {
 }
 
 
-class Derived(NamedTuple):
+class DerivedDelays(NamedTuple):
     """The delays of the edges that had none, by their rows, and the nodes that are left out."""
 
     delays_ns: dict[int, int]
@@ -40,7 +40,7 @@ class Derived(NamedTuple):
 
 def derive_delays(
     tables: GraphTables, source: GraphFile, delays_ns: Values, ends: Ends, names: Sequence[str]
-) -> Derived:
+) -> DerivedDelays:
     """Return what the distances add to the stated delays, and note what is then still missing."""
     edges = tables.edges
     missing = [row for row, each in enumerate(delays_ns) if each is None and ends[row]]
@@ -53,14 +53,14 @@ def derive_delays(
             way = possible[0]
         else:
             _complain_of_missing(tables, missing, possible)
-            return Derived({})
+            return DerivedDelays({})
     if source.unlocated and way != "coordinates":
         edges.complain_of_file("`unlocated` has no effect without `derive: coordinates`")
     if source.detour_micro and way is None:
         edges.complain_of_file("`detour` has no effect, because no latency is derived")
     if way is None:
-        return Derived({})
-    found = Derived({})
+        return DerivedDelays({})
+    found = DerivedDelays({})
     if way == "length":
         km = _lengths_km(edges, missing)
     else:
@@ -73,7 +73,7 @@ def derive_delays(
     text = f"the latencies of {plural(len(derived), 'edge')} are derived from {basis}, at "
     text += f"{FIBRE_KM_PER_MS:.0f} km/ms"
     text += f" with a detour of {detour:g}" if detour > 1 else ", which is a lower bound"
-    return Derived(derived, found.dropped, (text, *found.remarks))
+    return DerivedDelays(derived, found.dropped, (text, *found.remarks))
 
 
 def _possible(tables: GraphTables) -> list[str]:
@@ -135,7 +135,7 @@ def _lengths_km(edges: CellTable, rows: list[int]) -> dict[int, float]:
 
 def _distances_km(
     tables: GraphTables, source: GraphFile, rows: list[int], ends: Ends, names: Sequence[str]
-) -> tuple[dict[int, float], Derived]:
+) -> tuple[dict[int, float], DerivedDelays]:
     """Return the great-circle length of some edges, and what became of nodes without a place."""
     nodes = tables.nodes
     if nodes is None:
@@ -165,7 +165,7 @@ def _distances_km(
         for row, (first, second) in pairs.items()
         if (a := points[first]) and (b := points[second])
     }
-    return km, Derived({}, frozenset(dropped), tuple(remarks))
+    return km, DerivedDelays({}, frozenset(dropped), tuple(remarks))
 
 
 def _put_among_neighbours(points: list[Point | None], pairs: list[tuple[int, int]]) -> None:

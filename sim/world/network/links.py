@@ -176,7 +176,7 @@ def partition(
     )
 
 
-class Delivery(NamedTuple):
+class LinkVerdict(NamedTuple):
     """The combined effect of all rules on a message.
 
     `extra_ns` is the added delay. `copies_ns` says how long after the message each duplicate
@@ -189,31 +189,31 @@ class Delivery(NamedTuple):
     copies_ns: tuple[int, ...] = ()
 
 
-DROPPED: Final = Delivery(True)
+DROPPED: Final = LinkVerdict(True)
 
 
-def stopped(verdict: Delivery | None) -> bool:
+def stopped(verdict: LinkVerdict | None) -> bool:
     """Return whether a message is dropped or corrupted."""
     return verdict is not None and (verdict.dropped or verdict.corrupted)
 
 
-def added_ns(verdict: Delivery | None) -> int:
+def added_ns(verdict: LinkVerdict | None) -> int:
     """Return the delay that rules add to a message."""
     return 0 if verdict is None else verdict.extra_ns
 
 
-def _effect(verdict: str, delay_ns: int) -> Delivery:
+def _effect(verdict: str, delay_ns: int) -> LinkVerdict:
     """Return the effect of a single link rule on a message that matches it."""
     if verdict == DUPLICATE:
-        return Delivery(False, False, 0, (delay_ns,))
-    return DROPPED if verdict == DROP else Delivery(False, verdict == CORRUPT, delay_ns, ())
+        return LinkVerdict(False, False, 0, (delay_ns,))
+    return DROPPED if verdict == DROP else LinkVerdict(False, verdict == CORRUPT, delay_ns, ())
 
 
-def _combined(one: Delivery, other: Delivery) -> Delivery:
+def _combined(one: LinkVerdict, other: LinkVerdict) -> LinkVerdict:
     """Return the joint effect of two verdicts, neither of which drops the message."""
     corrupted = one.corrupted or other.corrupted
     extra_ns = one.extra_ns + other.extra_ns
-    return Delivery(False, corrupted, extra_ns, one.copies_ns + other.copies_ns)
+    return LinkVerdict(False, corrupted, extra_ns, one.copies_ns + other.copies_ns)
 
 
 def _cause_of(rule: LinkRule) -> str:
@@ -273,13 +273,13 @@ class LinkRules:
         """Whether there is no rule at all."""
         return not self.rules
 
-    def judge(self, src: int, dst: int, now_ns: int, bits: int) -> Delivery | None:
+    def judge(self, src: int, dst: int, now_ns: int, bits: int) -> LinkVerdict | None:
         """Return the verdict on a message sent now; None if no rule concerns it."""
         if not self._from_ns <= now_ns < self._until_ns:
             self._enter(now_ns)
         like = self._like
         resume = 0
-        found: Delivery | None = None
+        found: LinkVerdict | None = None
         for each in self._in_force:
             if not each.matches[like[src]][like[dst]] or each.place < resume:
                 continue

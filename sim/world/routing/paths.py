@@ -64,7 +64,7 @@ class Lookup:
 
 
 @dataclass(slots=True)
-class _Heard:
+class _ShortlistEntry:
     """A node on a shortlist."""
 
     node: int
@@ -79,7 +79,7 @@ class _Flight:
 
     finish_ns: int
     number: int
-    entry: _Heard
+    entry: _ShortlistEntry
     wave: int
     answered: bool
 
@@ -112,7 +112,7 @@ class Paths:
         self.aimed = key in self.bundle.aims.tolist()
         whole = Lookup()
         for number in range(c.disjoint_paths):
-            run = _Run(self, source, key, goal, t_ns, (ident, attempt, number))
+            run = _LookupPath(self, source, key, goal, t_ns, (ident, attempt, number))
             path = run.iterative() if c.iterative else run.recursive()
             whole = path if number == 0 else _combined(whole, path)
         if whole.outcome in (POISONED, TIMED_OUT):
@@ -318,11 +318,11 @@ def _combined(whole: Lookup, path: Lookup) -> Lookup:
     )
 
 
-class _Late(Exception):
+class _DeadlinePassed(Exception):
     """Raised when a lookup's deadline has passed."""
 
 
-class _Run:
+class _LookupPath:
     """One path of one lookup."""
 
     def __init__(
@@ -343,7 +343,7 @@ class _Run:
         self.number = attempt << 20 | self.path << 16
         self.deadline_ns = int(paths.c.deadline_ns)
         self.out = Lookup()
-        self.shortlist: list[_Heard] = []
+        self.shortlist: list[_ShortlistEntry] = []
 
     def distance(self, node: int) -> int:
         return self.p.ids[node] ^ self.key
@@ -366,7 +366,7 @@ class _Run:
         self.at = self.source
         try:
             poisoned = self.descend()
-        except _Late:
+        except _DeadlinePassed:
             out.outcome = TIMED_OUT
         else:
             out.outcome = POISONED if poisoned else self.judge_end()
@@ -425,7 +425,7 @@ class _Run:
 
     def check_deadline(self) -> None:
         if 0 < self.deadline_ns < self.out.delay_ns:
-            raise _Late
+            raise _DeadlinePassed
 
     def judge_end(self) -> int:
         """Return the outcome of a recursive path from the node at which it ended."""
@@ -477,11 +477,11 @@ class _Run:
     def hear(self, node: int, depth: int) -> None:
         if any(heard.node == node for heard in self.shortlist):
             return
-        self.shortlist.append(_Heard(node, depth))
+        self.shortlist.append(_ShortlistEntry(node, depth))
         self.shortlist.sort(key=lambda heard: self.distance(heard.node))
         del self.shortlist[SHORTLIST_FACTOR * int(self.p.c.k) :]
 
-    def next_unasked(self) -> _Heard | None:
+    def next_unasked(self) -> _ShortlistEntry | None:
         hopeful = [heard for heard in self.shortlist if heard.status != "silent"]
         unasked = [h for h in hopeful[: int(self.p.c.k)] if h.status == "unasked"]
         return unasked[0] if unasked else None
@@ -510,7 +510,7 @@ class _Run:
                 out.timeouts += 1
         out.back_ns = now_ns
 
-    def ask(self, entry: _Heard, now_ns: int, wave: int) -> _Flight:
+    def ask(self, entry: _ShortlistEntry, now_ns: int, wave: int) -> _Flight:
         p = self.p
         out = self.out
         node = entry.node
@@ -526,7 +526,7 @@ class _Run:
         back_ns = p.message_ns(node, self.source, self.ident, number + 1)
         return _Flight(entry.arrive_ns + back_ns, order, entry, wave, True)
 
-    def learn(self, entry: _Heard) -> None:
+    def learn(self, entry: _ShortlistEntry) -> None:
         p = self.p
         out = self.out
         if p.behaviour(entry.node) == POISON:
@@ -550,7 +550,7 @@ class _Run:
         nearer = [h for h in self.shortlist if not counts or self.distance(h.node) < own]
         answered = [h for h in nearer if h.status == "answered"]
         honest = [h for h in answered if p.behaviour(h.node) == HONEST]
-        best = honest[0] if honest else _Heard(self.source, 0)
+        best = honest[0] if honest else _ShortlistEntry(self.source, 0)
         out.owner = best.node
         out.depth = best.depth
         out.delay_ns = best.arrive_ns

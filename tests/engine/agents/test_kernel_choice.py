@@ -17,7 +17,7 @@ from sim.study.runner import WorkerPool
 from sim.world.agents import dht_directory
 from sim.world.agents.model import AgentModel
 from sim.world.kernels import interpreter
-from sim.world.kernels.compiler import COMPILING_S, Patience, is_interpreted
+from sim.world.kernels.compiler import COMPILING_S, InterpretedTime, is_interpreted
 from tests.engine.worlds import AGENTS, ran, scenario, scenario_text, written
 from tests.support.paths import ROOT
 
@@ -58,7 +58,7 @@ def test_a_run_that_goes_over_to_machine_code_gives_the_same(
     digests = []
     for sources, spent_s in ((False, 0.0), (True, COMPILING_S - 0.05)):
         monkeypatch.setattr(kernel_choice, "takes_sources", lambda _, now=sources: now)
-        monkeypatch.setattr(Patience, "spent_s", spent_s)
+        monkeypatch.setattr(InterpretedTime, "spent_s", spent_s)
         compiled.clear()
         digests.append(ran(tmp_path / str(sources), agents=AGENTS).digests())
     assert from_sources
@@ -71,15 +71,15 @@ def test_only_small_runs_begin_on_the_sources(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(kernel_choice, "is_compiled", lambda kernel: False)
-    monkeypatch.setattr(Patience, "spent_s", 0.0)
+    monkeypatch.setattr(InterpretedTime, "spent_s", 0.0)
     small = scenario(tmp_path, agents=AGENTS)
     assert takes_sources(small)
     assert takes_sources(load_scenario("smoke"))
     assert not takes_sources(scenario(tmp_path, agents={**AGENTS, "count": 60_000}))
     assert not takes_sources(scenario(tmp_path))
-    monkeypatch.setattr(Patience, "spent_s", COMPILING_S)
+    monkeypatch.setattr(InterpretedTime, "spent_s", COMPILING_S)
     assert not takes_sources(small)
-    monkeypatch.setattr(Patience, "spent_s", 0.0)
+    monkeypatch.setattr(InterpretedTime, "spent_s", 0.0)
     monkeypatch.setattr(kernel_choice, "is_compiled", lambda kernel: True)
     assert not takes_sources(small)
     # An interrupted compilation leaves only some of the large kernels.
@@ -91,7 +91,7 @@ def test_many_lookups_in_a_dht_begin_on_machine_code(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(kernel_choice, "is_compiled", lambda kernel: False)
-    monkeypatch.setattr(Patience, "spent_s", 0.0)
+    monkeypatch.setattr(InterpretedTime, "spent_s", 0.0)
     assert takes_sources(scenario(tmp_path, agents=LOOKING_UP | {"directory": {}}))
     assert not takes_sources(scenario(tmp_path, agents=LOOKING_UP))
 
@@ -109,7 +109,7 @@ def test_a_run_goes_over_to_machine_code_between_two_lookups(
         route_all(bundle, requests, results)
         monkeypatch.setattr(interpreter, "COMPILING_S", 0.0)
 
-    monkeypatch.setattr(Patience, "spent_s", 0.0)
+    monkeypatch.setattr(InterpretedTime, "spent_s", 0.0)
     monkeypatch.setattr(kernel_choice, "takes_sources", lambda _: False)
     compiled = ran(tmp_path, agents=LOOKING_UP, duration="200 ms").digests()
     monkeypatch.setattr(kernel_choice, "takes_sources", lambda _: True)
@@ -165,6 +165,6 @@ def test_a_checkpoint_is_resumed_whatever_the_cache_holds_by_then(
         sim.run_study(path, out, workers=pool, progress=False)
     assert list(out.glob("*/latest/checkpoints/*/world"))
     monkeypatch.setattr(kernel_choice, "takes_sources", lambda _: True)
-    monkeypatch.setattr(Patience, "spent_s", 0.0)
+    monkeypatch.setattr(InterpretedTime, "spent_s", 0.0)
     resumed = sim.resume_study(next(out.glob("*/latest")), workers=0, progress=False)
     assert (resumed.state, resumed.digest) == ("complete", whole.digest)

@@ -10,7 +10,7 @@ import pytest
 
 from sim.engine.persistence import checked_log
 from sim.record.folder.runs import RunError
-from sim.record.rocks import FOLDER, Kept, RocksStore, StoreError
+from sim.record.rocks import FOLDER, RocksStore, StoredAccount, StoreError
 from sim.settings.errors import ScenarioErrors
 from sim.world.compliance.merkle import MerkleTree
 from tests.engine.compliance.worlds import AUDIT, PEOPLE, PLACES, world
@@ -36,7 +36,7 @@ def test_the_store_holds_what_the_tables_hold(first: Ran, tmp_path: Path) -> Non
     """Stakes, reputations and every record, in three column families; no path of this machine."""
     store = RocksStore.read(store_of(first))
     rows = first.frame("validators").filter(epoch=first.frame("validators")["epoch"].max())
-    kept = [Kept(r["stake"], r["unbonding"], r["reputation"]) for r in rows.to_dicts()]
+    kept = [StoredAccount(r["stake"], r["unbonding"], r["reputation"]) for r in rows.to_dicts()]
     assert store.accounts() == kept
     assert len({account.stake for account in kept}) == 2
     records = first.frame("audit").height

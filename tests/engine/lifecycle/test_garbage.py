@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from sim.engine.lifecycle.garbage import OldWorlds
+from sim.engine.lifecycle.garbage import EarlierRunCollector
 
 MS = 1_000_000
 
@@ -37,7 +37,7 @@ def test_when_a_full_collection_is_due(
 
     monkeypatch.setattr(time, "process_time_ns", lambda: sum(spent_ms) * MS)
     monkeypatch.setattr(gc, "collect", collect)
-    worlds = OldWorlds()
+    worlds = EarlierRunCollector()
     for run in range(12):
         worlds.collect(large=run in large)
         spent_ms.append(run_ms)

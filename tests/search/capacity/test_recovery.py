@@ -9,7 +9,7 @@ import pytest
 
 import sim
 from sim.search.capacity.edge import Bracket
-from sim.search.capacity.recovery import Disturbance, RecoveryTrial, Service, find_recovery
+from sim.search.capacity.recovery import Disturbance, RecoveryTrial, ServiceRates, find_recovery
 
 SECOND = 10**9
 QUIET = {"workers": 0, "progress": False}
@@ -75,7 +75,7 @@ def test_an_outage_replaces_the_faults_of_a_trial(text: str) -> None:
 
 @pytest.mark.parametrize(("limit", "held"), [(2_000, 1_000), (400, 385), (10, None)])
 def test_the_search_goes_down_from_the_capacity(limit: int, held: int | None) -> None:
-    service = Service(1, 1, 0, 0, 0)
+    service = ServiceRates(1, 1, 0, 0, 0)
 
     def attempt(amount: int, is_calm: bool) -> RecoveryTrial:
         return RecoveryTrial(amount, service, service, "a storm" * (amount > limit))

@@ -15,7 +15,7 @@ from sim.search.explore.portfolio import explore
 from sim.search.explore.rounds.history import Slot
 from sim.search.explore.rounds.schedule import BYZANTINE, STABLE, Step, fault_count
 from sim.search.explore.rounds.script_rules import drop, replace, send
-from sim.search.explore.workers import NEAR_MISS, Covered, ExploreRequest, Worker
+from sim.search.explore.workers import NEAR_MISS, ExploreRequest, Worker, WorkerCoverage
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
 from sim.settings.fields import to_plain
@@ -67,7 +67,7 @@ def test_the_written_schedule_makes_honest_validators_sign_and_commit_the_same(k
 )
 def test_a_near_miss_becomes_a_fork_that_the_engine_repeats(kind, size, tmp_path):
     request, covered = steered(kind, size, 2_000)
-    finding = Covered.of(covered.plain()).finding
+    finding = WorkerCoverage.of(covered.plain()).finding
     assert (finding.broke, finding.shape) == ("conflict", covered.finding.shape)
     small = request.network(finding.shape)
     told = Counterexample(small, shortened(small, finding.schedule, finding.broke))
@@ -124,7 +124,7 @@ def test_the_account_shows_the_votes_that_honest_timeouts_report():
 def test_two_certificates_are_a_warning_unless_they_are_declared(name, warns, monkeypatch):
     turns = count()
     monkeypatch.setattr(
-        "sim.search.explore.portfolio._Search._is_over", lambda *_: next(turns) >= 30
+        "sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: next(turns) >= 30
     )
     kind = f"{HERE}/harmless_rivals.py:{name}"
     found = explore(kind, nodes=4, strategies=[NEAR_MISS], workers=0, progress=False)

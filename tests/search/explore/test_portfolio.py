@@ -225,7 +225,7 @@ def test_an_error_that_a_false_field_causes_is_told_with_its_line():
 def test_nothing_found_says_what_was_covered_and_which_rules_never_fired(monkeypatch):
     turns = count()
     monkeypatch.setattr(
-        "sim.search.explore.portfolio._Search._is_over", lambda *_: next(turns) >= 25
+        "sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: next(turns) >= 25
     )
     found = explore(f"{OWN}:WithDeadRule", nodes=4, strategies=DRAWN, workers=0)
     assert (found.finding, found.schedules, found.found_after_s) == ("", 25, None)
@@ -239,7 +239,7 @@ def test_nothing_found_says_what_was_covered_and_which_rules_never_fired(monkeyp
 
 def test_a_search_without_a_schedule_is_inconclusive(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("sim.search.explore.portfolio._Search._is_over", lambda *_: True)
+    monkeypatch.setattr("sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: True)
     told = CliRunner().invoke(app, ["explore", "simplex", "--minutes", "1", "--jobs", "1"])
     assert (told.exit_code, "nothing was tested" in told.output) == (3, True)
     assert told.output.count("nothing: it had no time\n") == 5

@@ -14,7 +14,7 @@ from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.portfolio import _request
 from sim.search.explore.rounds.shapes import NetworkShape
 from sim.search.explore.rounds.stakes import lopsided, may_be_faulty
-from sim.search.explore.workers import Covered, ExploreRequest, Worker
+from sim.search.explore.workers import ExploreRequest, Worker, WorkerCoverage
 from sim.search.protocols import parts_of
 
 HEADS = f"{Path(__file__).with_name('protocols.py')}:QuorumOfHeads"
@@ -54,7 +54,7 @@ def test_a_quorum_of_heads_forks_only_with_unequal_stakes_and_the_engine_agrees(
     request, covered = searched(HEADS, (lopsided(4, 3),), 300)
     finding = covered.finding
     assert (finding.broke, finding.weights) == ("conflict", (3, 3, 1, 1))
-    assert Covered.of(covered.plain()) == covered
+    assert WorkerCoverage.of(covered.plain()) == covered
     found = Counterexample(request.network(finding.shape), finding.schedule)
     assert found.store(tmp_path).outcome == "violated"
 

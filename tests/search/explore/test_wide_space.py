@@ -12,7 +12,7 @@ from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import HASTY, SLOW, STABLE, Step, faulty_of, liars_of
 from sim.search.explore.rounds.shapes import NetworkShape, share_of, sizes_of
 from sim.search.explore.search import Explorer
-from sim.search.explore.workers import Covered, ExploreRequest, Worker
+from sim.search.explore.workers import ExploreRequest, Worker, WorkerCoverage
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
 from sim.settings.fields import to_plain
@@ -63,7 +63,7 @@ def test_networks_that_tolerate_two_faults_get_a_fifth_of_the_time(model, sizes)
 def test_a_flaw_of_the_wider_space_is_found_and_the_engine_repeats_it(name, shape, broke, tmp_path):
     request, covered = searched(f"{WIDE}:{name}", shape, 400)
     assert (covered.finding.broke, covered.finding.shape) == (broke, shape)
-    assert Covered.of(covered.plain()) == covered
+    assert WorkerCoverage.of(covered.plain()) == covered
     Counterexample(request.network(shape), covered.finding.schedule).save(tmp_path / "found.yaml")
     assert probe(to_plain(sim.load_scenario(tmp_path / "found.yaml"))).breaches
 

@@ -232,14 +232,14 @@ def test_a_plan_without_candidates_tries_the_scenario_as_it_is(tmp_path, monkeyp
 @pytest.mark.slow
 def test_slow_blocks_that_pause_too_long_do_not_rule_out_faster_ones(tmp_path, monkeypatch) -> None:
     """Blocks of 1 s are the cheapest, and their rehearsal is made to fail as after a long pause."""
-    record = search._Search._record
+    record = search._PlanSearch._record
 
     def pausing(self: Any, found: Any, evidence: Any) -> bool:
         if found.deployment.block_interval_ns == 10**9:
             evidence = [replace(each, lost="it", missed=("a pause",)) for each in evidence]
         return record(self, found, evidence)
 
-    monkeypatch.setattr(search._Search, "_record", pausing)
+    monkeypatch.setattr(search._PlanSearch, "_record", pausing)
     scenario = network(["aws:us-east-1", "az:eastus"], 20, "1 /s", "messages")
     changes = {"consensus.timer_base": "2 s", "validators.count": 16, "duration": "6 s"}
     plan = planned(scenario.set(changes), tmp_path)

@@ -9,7 +9,7 @@ import pytest
 import sim
 from sim.answers.work import Work
 from sim.search.plan.cautions import too_late
-from sim.search.plan.runs import Bench
+from sim.search.plan.runs import PlanBench
 from sim.search.plan.short_runs import short_pilot, shortened
 
 SECOND = 10**9
@@ -44,7 +44,7 @@ def poisson(rate):
 def bench(tmp_path):
     with Work(0, False) as work:
         work.begin("plan", tmp_path / "plan")
-        yield Bench(work, "none")
+        yield PlanBench(work, "none")
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from sim.answers.work import Work
 from sim.attacks.rule_settings import MessageRule, PeersByWeight
 from sim.engine.probe import Probe
 from sim.search.worst.networks import full_network
-from sim.search.worst.slowdowns.bench import Bench, WaitRuns
+from sim.search.worst.slowdowns.bench import SlowdownBench, WaitRuns
 from sim.search.worst.slowdowns.networks import attacked_networks, small_copy
 from sim.search.worst.slowdowns.search import RuleSearch
 from sim.search.worst.slowdowns.words import rules_text
@@ -147,7 +147,7 @@ def test_a_run_does_not_end_as_harmless_before_the_attacker_has_led(tmp_path: Pa
     duration_ns = 6 * 10**9
     with Work(0, False, None, []) as work:
         runs = WaitRuns(work, tmp_path, network.calm)
-        bench = Bench(network, duration_ns, range(6), runs, is_quick=True)
+        bench = SlowdownBench(network, duration_ns, range(6), runs, is_quick=True)
         firsts_ns = {seed: run.led_ns[0] for seed, run in bench.calm.items() if run.led_ns}
         seed = next(seed for seed, ns in firsts_ns.items() if 0.4 < ns / duration_ns < 0.8)
         idle = (MessageRule(action="drop", message="timeouts"),)
@@ -162,7 +162,9 @@ def test_harm_that_needs_a_lucky_turn_as_leader_is_not_confirmed(tmp_path: Path)
     with Work(0, False, None, []) as work:
         runs = WaitRuns(work, tmp_path, network.calm)
         search = RuleSearch(runs, "slow", print, trials=1, seed=1, seeds=1)
-        benches = (Bench(network, duration_ns, [seed], runs, is_quick=False) for seed in range(6))
+        benches = (
+            SlowdownBench(network, duration_ns, [seed], runs, is_quick=False) for seed in range(6)
+        )
         lucky = next(each for each in benches if each.slowdown(SILENT_LEADER) > 1.2)
         assert not search._confirm(SILENT_LEADER, lucky, "stay silent")
         longer = search.confirming(network, search._lengthened_ns(network, 2 * duration_ns))

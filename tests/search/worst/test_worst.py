@@ -16,7 +16,7 @@ from sim.scenario.notes.exposure import genesis_stakes
 from sim.search.worst.denial import denials
 from sim.search.worst.listed import ListedAttacks
 from sim.search.worst.networks import CalmNetwork, full_network, small_network
-from sim.search.worst.plans import EVERYBODY, VICTIM, Space, alone, space_of
+from sim.search.worst.plans import EVERYBODY, VICTIM, AttackSpace, alone, space_of
 from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.request import WorstRequest
 from sim.search.worst.strategy import epochs_followed
@@ -57,7 +57,7 @@ def search(scenario: Any, out: Path, goal: str = "halt", **more: Any) -> sim.Wor
     return sim.worst(scenario, goal, **quiet | more)
 
 
-def space_for(network: CalmNetwork, goal: str, *powers: str) -> Space:
+def space_for(network: CalmNetwork, goal: str, *powers: str) -> AttackSpace:
     request = WorstRequest(
         goal=goal, stake_ppm=None, powers=powers, seed=1, trials=1, seeds=1, small=12
     )

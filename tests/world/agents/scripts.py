@@ -14,7 +14,7 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import changes
 from sim.world.agents.kinds import GRID_NS, UNDER_WAY
 from sim.world.agents.model import AgentModel
-from sim.world.agents.tables import Counters, Drained
+from sim.world.agents.tables import Counters, DrainedTables
 from sim.world.chance import Chance, mix
 from tests.world.agents.cases import MS, Case, fixed_cases
 
@@ -43,7 +43,7 @@ class Model(Protocol):
     def resend(self, closed_by_ns: int) -> None: ...
     def commit(self, refs: tuple[PayloadRef, ...], now_ns: int) -> None: ...
     def take_use(self) -> Any: ...
-    def drain(self, final: bool = False) -> Drained: ...
+    def drain(self, final: bool = False) -> DrainedTables: ...
     def counters(self) -> Counters: ...
 
 
@@ -133,7 +133,7 @@ def lend(model: Model, case: Case, now_ns: int) -> list[list[int]]:
     return used
 
 
-def rows(drained: Drained) -> dict[str, Counter[tuple[int, ...]]]:
+def rows(drained: DrainedTables) -> dict[str, Counter[tuple[int, ...]]]:
     """Turn drained columns into multisets of rows, so that order does not matter."""
     return {
         name: Counter(zip(*(column.tolist() for column in table.values()), strict=True))

@@ -22,7 +22,7 @@ PROMPT = s.Failover(detection_ns=300 * MS, jitter_ns=0, timeout_ns=200 * MS)
 LOSS = ((200 * MS, changes.NodeDown(0)), (200 * MS, changes.NodeDown(1)))
 
 
-def lose_region(failover: s.Failover | None, *more: Any, **changed: Any) -> tables.Drained:
+def lose_region(failover: s.Failover | None, *more: Any, **changed: Any) -> tables.DrainedTables:
     """Lose the first of three regions, with its 12 agents, at 0.2 s. Regions are 20 ms apart."""
     values = {
         "placement": (12, 4, 4),
@@ -39,18 +39,18 @@ def lose_region(failover: s.Failover | None, *more: Any, **changed: Any) -> tabl
     return agents.drain(final=True)
 
 
-def cut_off(drained: tables.Drained) -> list[tuple[int, int]]:
+def cut_off(drained: tables.DrainedTables) -> list[tuple[int, int]]:
     """Return (time in ms, agents cut off) for the first region."""
     found = sorted(rows(drained)["availability"])
     return [(time_ns // MS, count) for time_ns, region, _, count in found if region == 0]
 
 
-def counted(drained: tables.Drained, outcome: int) -> int:
+def counted(drained: tables.DrainedTables, outcome: int) -> int:
     traffic = drained.traffic
     return int(traffic["messages"][traffic["outcome"] == outcome].sum())
 
 
-def arrivals(drained: tables.Drained) -> Counter[int]:
+def arrivals(drained: tables.DrainedTables) -> Counter[int]:
     """Return the number of agents that failed over to each region."""
     found: Counter[int] = Counter()
     for _, node, event, count, _ in rows(drained)["registry"]:

@@ -13,7 +13,7 @@ from sim.world.agents import changes, kinds, tables
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
 from sim.world.agents.model import AgentModel
-from sim.world.agents.tables import Drained
+from sim.world.agents.tables import DrainedTables
 from sim.world.chance import Chance
 from sim.world.routing.parameters import ITERATIVE, KADEMLIA, RECURSIVE, RoutingParameters
 from tests.world.agents.cases import MS, SECOND, Case, basic, network
@@ -22,7 +22,7 @@ from tests.world.agents.scripts import rows, run_script
 LANE_BPS = 400_000
 
 
-def drained(until_ns: int, *script: tuple[int, Any], **changed: Any) -> Drained:
+def drained(until_ns: int, *script: tuple[int, Any], **changed: Any) -> DrainedTables:
     case = Case(basic(**changed), network(2), 1, script, until_ns)
     model = AgentModel(case.parameters, case.network, Chance(case.seed, 0))
     run_script(model, case)

@@ -22,7 +22,7 @@ from sim.world.agents import settings as s
 from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.model import AgentModel
 from sim.world.agents.population import AGENT_ROW, CONTACT_ROW
-from sim.world.agents.tables import BUCKETS, Drained, capped_bucket
+from sim.world.agents.tables import BUCKETS, DrainedTables, capped_bucket
 from sim.world.chance import Chance
 from tests.world.agents.bench_world import bench_network, bench_parameters, commit_all, measure
 from tests.world.agents.cases import MS, PPM, SECOND, Case, basic, fixed_cases, network
@@ -46,7 +46,7 @@ def many_small_batches(retain_ns: int) -> AgentModel:
     )
 
 
-def digest(drained: Drained) -> str:
+def digest(drained: DrainedTables) -> str:
     """Digest over sorted rows of every table."""
     whole = hashlib.sha256()
     for name, table in rows(drained).items():
@@ -233,7 +233,7 @@ def test_tables_know_nothing_of_slices_or_drains() -> None:
     digests = set()
     for step, drains in ((100 * MS, False), (33 * MS, True), (7 * MS + 3, True)):
         source = model(seed=9)
-        parts: list[Drained] = []
+        parts: list[DrainedTables] = []
         now = 0
         while now < 2 * SECOND:
             now = min(now + step, 2 * SECOND)
@@ -243,9 +243,9 @@ def test_tables_know_nothing_of_slices_or_drains() -> None:
         parts.append(source.drain(final=True))
         merged = [
             {name: np.concatenate([part[i][name] for part in parts]) for name in parts[0][i]}
-            for i in range(len(Drained._fields))
+            for i in range(len(DrainedTables._fields))
         ]
-        digests.add(digest(Drained(*merged)))
+        digests.add(digest(DrainedTables(*merged)))
     assert len(digests) == 1
 
 

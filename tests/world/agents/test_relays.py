@@ -12,7 +12,7 @@ from sim.world.agents import changes, kinds
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
 from sim.world.agents.model import AgentModel
-from sim.world.agents.tables import Drained
+from sim.world.agents.tables import DrainedTables
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, PPM, SECOND, basic, network
 
@@ -45,7 +45,7 @@ def made(relay: p.RelayParameters | None, **more: Any) -> AgentModel:
     return AgentModel(basic(**{**SIX, **more}, relay=relay), network(2), Chance(5, 0))
 
 
-def settled(model: AgentModel) -> Drained:
+def settled(model: AgentModel) -> DrainedTables:
     """Let agents talk for two seconds and leave, and what they said arrive or be kept."""
     model.advance(2 * SECOND)
     model.apply(changes.Disconnect(share_ppm=PPM, back_ns=60 * SECOND))
@@ -56,7 +56,7 @@ def settled(model: AgentModel) -> Drained:
     return model.drain(final=True)
 
 
-def sums(found: Drained, leg: int, across: bool) -> tuple[int, int, int]:
+def sums(found: DrainedTables, leg: int, across: bool) -> tuple[int, int, int]:
     """Sum batches, messages and bytes of a leg, between regions or inside them."""
     table = found.batches
     chosen = (table["leg"] == leg) & (
@@ -68,7 +68,7 @@ def sums(found: Drained, leg: int, across: bool) -> tuple[int, int, int]:
     return batches, messages, size
 
 
-def median_ns(found: Drained) -> float:
+def median_ns(found: DrainedTables) -> float:
     samples = found.samples
     across = samples["source_region"] != samples["destination_region"]
     return float(np.median((samples["finished_ns"] - samples["created_ns"])[across]))

@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from sim.world.kernels import pointers
 from sim.world.kernels.compiler import (
     COMPILING_S,
-    Patience,
+    InterpretedTime,
     by_address,
     interpreted,
     is_interpreted,
@@ -83,14 +83,14 @@ def test_interpretation_ends_with_its_block() -> None:
 def test_machine_code_takes_over_once_the_sources_took_too_long(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(Patience, "spent_s", 0.0)
+    monkeypatch.setattr(InterpretedTime, "spent_s", 0.0)
     with interpreted():
         state = fresh()
         with patient():
             assert count(state, 2) == 12
         assert is_interpreted()
-        assert 0 < Patience.spent_s < COMPILING_S
-        monkeypatch.setattr(Patience, "spent_s", COMPILING_S)
+        assert 0 < InterpretedTime.spent_s < COMPILING_S
+        monkeypatch.setattr(InterpretedTime, "spent_s", COMPILING_S)
         with patient():
             assert count(state, 1) == 15
         assert not is_interpreted()

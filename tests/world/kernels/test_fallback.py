@@ -49,7 +49,7 @@ def test_plain_kernels_give_the_released_digests():
     tests = "tests/release/test_release_digests.py"
     program = (
         "import sys, pytest, sim.world.kernels.compiler as compiler\n"
-        "compiler.Patience.spent_s = float('inf')  # No run may interpret its kernels.\n"
+        "compiler.InterpretedTime.spent_s = float('inf')  # No run may interpret its kernels.\n"
         f"sys.exit(pytest.main(['-q', '-p', 'no:cacheprovider', '{tests}']))"
     )
     python("-c", program, CRETO_SIM_PLAIN_NUMBA="1", CRETO_SIM_COMPILED="0")

@@ -18,9 +18,9 @@ from sim.world.network.links import (
     EVERYONE,
     FOREVER_NS,
     PASS,
-    Delivery,
     LinkRule,
     LinkRules,
+    LinkVerdict,
     NodeGroup,
     partition,
 )
@@ -41,9 +41,9 @@ def test_among_rules_that_shield_the_first_match_decides() -> None:
     cut = LinkRule(DROP)
     slow = replace(slow, shields=True)
     links = LinkRules((shield, slow, cut), SITES)
-    assert links.judge(0, 4, 0, 0) == Delivery()
-    assert links.judge(1, 4, 0, 0) == Delivery(extra_ns=7)
-    assert links.judge(4, 1, 0, 0) == Delivery(extra_ns=7)
+    assert links.judge(0, 4, 0, 0) == LinkVerdict()
+    assert links.judge(1, 4, 0, 0) == LinkVerdict(extra_ns=7)
+    assert links.judge(4, 1, 0, 0) == LinkVerdict(extra_ns=7)
     assert links.judge(2, 3, 0, 0) == DROPPED
     reordered = LinkRules((cut, slow, shield), SITES)
     assert reordered.judge(0, 4, 0, 0) == DROPPED
@@ -64,7 +64,7 @@ def test_delays_add_up_and_each_duplication_adds_a_copy(causes: str) -> None:
         LinkRule(verdict, delay_ns=delay_ns, cause=cause)
         for (verdict, delay_ns), cause in zip(effects, causes, strict=True)
     ]
-    expected = Delivery(corrupted=True, extra_ns=12, copies_ns=(3, 3))
+    expected = LinkVerdict(corrupted=True, extra_ns=12, copies_ns=(3, 3))
     assert LinkRules(rules, SITES).judge(0, 1, 0, 0) == expected
 
 
@@ -81,7 +81,11 @@ def test_equal_losses_compound_and_keep_their_own_draws() -> None:
 
 def test_a_suspended_cause_does_nothing() -> None:
     links = LinkRules((LinkRule(DROP, cause="a"), LinkRule(DELAY, delay_ns=1)), SITES)
-    for suspended, expected in ((False, DROPPED), (True, Delivery(extra_ns=1)), (False, DROPPED)):
+    for suspended, expected in (
+        (False, DROPPED),
+        (True, LinkVerdict(extra_ns=1)),
+        (False, DROPPED),
+    ):
         links.suspend("a", on=suspended)
         assert links.judge(0, 1, 5, 0) == expected
 
@@ -102,7 +106,7 @@ def test_overlapping_windows_change_at_each_edge() -> None:
     )
     links = LinkRules(rules, SITES)
     verdicts = [links.judge(0, 1, now, 0) for now in range(0, 50, 5)]
-    assert verdicts == [None] * 2 + [Delivery(extra_ns=1)] * 2 + [DROPPED] * 4 + [None] * 2
+    assert verdicts == [None] * 2 + [LinkVerdict(extra_ns=1)] * 2 + [DROPPED] * 4 + [None] * 2
 
 
 def test_one_way_rules_leave_the_way_back_open() -> None:
@@ -191,7 +195,7 @@ def test_verdicts_depend_on_the_message_alone() -> None:
 
 def test_duplicates_say_how_much_later_the_copy_comes() -> None:
     links = LinkRules((LinkRule(DUPLICATE, delay_ns=40),), SITES)
-    assert links.judge(0, 1, 0, 0) == Delivery(copies_ns=(40,))
+    assert links.judge(0, 1, 0, 0) == LinkVerdict(copies_ns=(40,))
 
 
 @pytest.mark.parametrize(

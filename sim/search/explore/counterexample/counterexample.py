@@ -108,7 +108,7 @@ _REPEATS = 3
 """How often some views must recur to count as a cycle."""
 
 
-class Saved(NamedTuple):
+class SavedCounterexample(NamedTuple):
     """The files of a counterexample, the verdict of its scenario, and why a picture is missing."""
 
     files: tuple[Path, ...]
@@ -383,21 +383,21 @@ class Counterexample:
             height += f": {self._name.contents(message.value)}"
         return f"{phase}{subject} in view {message.view}{height}"
 
-    def store(self, folder: Path, command: Sequence[str] = ()) -> Saved:
+    def store(self, folder: Path, command: Sequence[str] = ()) -> SavedCounterexample:
         """Save the scenario under a new name, run it, and draw that run."""
         name = f"{short_name(self.network.protocol)}_{self.broke}"
         names = (name + (f"_{number}" if number > 1 else "") for number in count(1))
         name = next(each for each in names if not (folder / f"{each}.yaml").exists())
         self.save(file := folder / f"{name}.yaml")
         if self.broke == ERROR:
-            return Saved((file,), "error", "the run ends with the error")
+            return SavedCounterexample((file,), "error", "the run ends with the error")
         outcome = run(file, folder, command=command)
         verdict = str(outcome.verdict.outcome)
         try:
             figure = self._drawn = self.figure(open_run(outcome.path))
         except ModuleNotFoundError as error:
-            return Saved((file,), verdict, str(error))
-        return Saved((file, *save_figure(figure, folder, name, png=True)), verdict)
+            return SavedCounterexample((file,), verdict, str(error))
+        return SavedCounterexample((file, *save_figure(figure, folder, name, png=True)), verdict)
 
     def plot(self) -> Figure:
         """Return the space-time diagram, and run the counterexample first if it is not stored."""

@@ -20,7 +20,7 @@ from sim.search.explore.near_misses.courier import Courier
 from sim.search.explore.near_misses.hindsight import ChainObserver, DagObserver, PossibleCommit
 from sim.search.explore.near_misses.liar import FreeLiar
 from sim.search.explore.near_misses.signed import SignedSoFar, Statement
-from sim.search.explore.rounds.execution import Execution
+from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import Slot
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import (
@@ -429,11 +429,11 @@ class NearMissAttempt:
         steps.append(Step(self._courier.round + 1, STABLE))
         return tuple(sorted(steps, key=lambda step: step.round))
 
-    def healed(self, ending: Schedule) -> Execution:
+    def healed(self, ending: Schedule) -> ScheduleExecution:
         """Return the execution that goes on from here, with the faults of an `ending`."""
         number = self._courier.round + 1
         faults = (*self._faults, *ending)
-        execution = Execution(self._network.size, self.nodes, faults, number, number)
+        execution = ScheduleExecution(self._network.size, self.nodes, faults, number, number)
         execution.post = self._direct
         execution.chain = self.chain
         execution.blocks_due = self._network.blocks_due

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from sim.engine.validators.lockstep import signed
-from sim.engine.validators.script import Director
+from sim.engine.validators.script import ScriptRunner
 from sim.protocol.types import Block, BlockId
 from sim.protocol.words import NIL, YES, BlockWord, Certificate, Word
 from sim.search.explore.near_misses.signed import SignedSoFar
@@ -44,7 +44,7 @@ class ScriptSigner:
     def __init__(self, core: Any, so_far: SignedSoFar) -> None:
         self._core = core
         self._so_far = so_far
-        self._director = Director((), so_far.liars, core.electorate.size)
+        self._script_runner = ScriptRunner((), so_far.liars, core.electorate.size)
         self._numbers: dict[BlockId, int] = {}
         """The numbers by which the script knows the liar's blocks."""
 
@@ -65,7 +65,7 @@ class ScriptSigner:
         except _NamelessError:
             return None
         blank = type(draft)(draft.view, draft.height, YES, self._core.me)
-        word = self._director.forge(self._core, blank, value, proof)
+        word = self._script_runner.forge(self._core, blank, value, proof)
         if word is None:
             return None
         if isinstance(word, BlockWord) and is_new_block:

@@ -19,7 +19,7 @@ from sim.engine.programs.wire import NotRepeatable
 from sim.scenario.model import Scenario
 from sim.search.explore.programs.account import told
 from sim.search.explore.programs.result import ProgramExplored
-from sim.search.explore.programs.series import RUNS_PER_PROCESS, Ran, Series, run_series
+from sim.search.explore.programs.series import RUNS_PER_PROCESS, Series, SeriesRun, run_series
 from sim.search.explore.programs.shrinking import MOST_RUNS, shrunk
 from sim.search.explore.programs.trials import TWIN_ERROR, ProgramUnderTest, under_test
 from sim.study.runner import warm_up
@@ -38,7 +38,7 @@ class _Runs:
     file: ProgressFile
     counts: Counter[str] = field(default_factory=Counter)
     given: int = 0
-    findings: dict[int, Ran] = field(default_factory=dict)
+    findings: dict[int, SeriesRun] = field(default_factory=dict)
     errors: list[str] = field(default_factory=list)
     twin_error: str = ""
     """The first failure of a twin. Its run has no result, but the search goes on."""
@@ -54,7 +54,7 @@ class _Runs:
         self.given += RUNS_PER_PROCESS if self.tested.can_be_reset else 1
         return Series(self.tested, self.seed, range(first, self.given), self.work.deadline_s)
 
-    def done(self, task: Series, result: list[Ran]) -> None:
+    def done(self, task: Series, result: list[SeriesRun]) -> None:
         for number, ran in zip(task.numbers, result, strict=False):
             self._count(number, ran)
         # After a finding, the same request starts again, to show whether the bug is still there.
@@ -62,7 +62,7 @@ class _Runs:
         self.file.write({"counts": counts, "given": given})
         self.work.status(f"{plural(self.counts['runs'], 'run')} of the program")
 
-    def _count(self, number: int, ran: Ran) -> None:
+    def _count(self, number: int, ran: SeriesRun) -> None:
         finding = ran.finding
         if finding is not None and finding.monitor == TWIN_ERROR:
             text = f"runs in which a twin fails are left out, as run {number}: {finding.text}"
@@ -122,7 +122,7 @@ def explore_program(
 
 
 def _explained(
-    result: ProgramExplored, ran: Ran, work: Work, stop: Callable[[], bool]
+    result: ProgramExplored, ran: SeriesRun, work: Work, stop: Callable[[], bool]
 ) -> ProgramExplored:
     """Add a finding to a result: shrunk, and then repeated as `creto-sim run` would run it."""
     if ran.finding is None:

@@ -35,7 +35,7 @@ class Series(NamedTuple):
     deadline_s: float
 
 
-class Ran(NamedTuple):
+class SeriesRun(NamedTuple):
     """What one run has tried, and its finding or else why it is not repeatable."""
 
     counts: Counter[str]
@@ -56,10 +56,10 @@ class Ran(NamedTuple):
         return self.finding.monitor != TWIN_ERROR
 
 
-def run_series(series: Series) -> list[Ran]:
+def run_series(series: Series) -> list[SeriesRun]:
     """Return the results of a series in order, up to the first that ends the search."""
     began_ns = cpu_time_ns()
-    results: list[Ran] = []
+    results: list[SeriesRun] = []
     with KeptProcesses() as kept:
         for number in series.numbers:
             results.append(_confirmed(series, number, kept))
@@ -70,7 +70,7 @@ def run_series(series: Series) -> list[Ran]:
     return results
 
 
-def _confirmed(series: Series, number: int, kept: KeptProcesses) -> Ran:
+def _confirmed(series: Series, number: int, kept: KeptProcesses) -> SeriesRun:
     """Make a run, and repeat it in new processes if it goes wrong in one that was reset."""
     resets = kept.resets
     # The last run of a series is the one in which most state can have been left.
@@ -84,7 +84,7 @@ def _confirmed(series: Series, number: int, kept: KeptProcesses) -> Ran:
     return again._replace(why_not_repeatable=f"{_LEAK}\n{ran.trouble}")
 
 
-def _run(series: Series, number: int, kept: KeptProcesses | None, *, twice: bool) -> Ran:
+def _run(series: Series, number: int, kept: KeptProcesses | None, *, twice: bool) -> SeriesRun:
     nemesis = Nemesis(series.tested, series.seed, number)
     finding = None
     why_not_repeatable = None
@@ -95,4 +95,4 @@ def _run(series: Series, number: int, kept: KeptProcesses | None, *, twice: bool
     counts = Counter({f"after {label}": count for label, count in nemesis.labels.items()})
     counts.update(each["kind"] for each in (*nemesis.faults, *nemesis.plain.get("adversaries", ())))
     counts.update(["runs", f"among {nemesis.plain['validators']['count']}"])
-    return Ran(counts, nemesis.plain, finding, why_not_repeatable)
+    return SeriesRun(counts, nemesis.plain, finding, why_not_repeatable)

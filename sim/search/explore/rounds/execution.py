@@ -11,7 +11,7 @@ from itertools import product
 from typing import Any, TypeAlias
 
 from sim.engine.validators.lockstep import Envelope, RoundAction
-from sim.engine.validators.script import Director
+from sim.engine.validators.script import ScriptRunner
 from sim.protocol.rules import AuthorError
 from sim.protocol.types import Block
 from sim.search.explore.rounds.history import History
@@ -40,7 +40,7 @@ Witness: TypeAlias = Callable[[int, WatchedNode, list[Envelope]], None]
 """An observer. It gets a round, a validator after that round, and the messages that it sent."""
 
 
-class Execution:
+class ScheduleExecution:
     """A network of `size` validators under a schedule, before round `number`.
 
     `healed` is the first round without faults, unless a step of the kind `STABLE` comes earlier.
@@ -87,7 +87,7 @@ class Execution:
         self._due: dict[int, list[Step]] = {}
         self._liars: list[int] = []
         self._script: list[Any] = []
-        self._directors: list[Director] = []
+        self._directors: list[ScriptRunner] = []
         self._wake = [NO_GOAL] * size
         """For each validator, the next round in which the script sends something for it."""
         for step in schedule:
@@ -195,9 +195,9 @@ class Execution:
 
     def _begin_rule(self, rule: Any) -> None:
         if not self._directors:
-            self._directors = [Director((), self._liars, self.size) for _ in range(self.size)]
-            for director in self._directors:
-                director.script = self._script
+            self._directors = [ScriptRunner((), self._liars, self.size) for _ in range(self.size)]
+            for script_runner in self._directors:
+                script_runner.script = self._script
         self._script.append(rule)
         for me in rule.source if rule.does == "send" else ():
             self._wake[me] = self.number
@@ -220,9 +220,9 @@ class Execution:
         for me, node in self.nodes.items():
             out = effects.get(me)
             if (out and self._script) or wake[me] <= number:
-                director = self._directors[me]
-                out = director.apply(number, node.core, out or [])
-                wake[me] = director.next_round
+                script_runner = self._directors[me]
+                out = script_runner.apply(number, node.core, out or [])
+                wake[me] = script_runner.next_round
             if out is None:
                 continue
             sent = node.envelopes(out)

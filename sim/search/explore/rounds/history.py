@@ -33,7 +33,7 @@ class Slot(NamedTuple):
     height: int
 
 
-class Said(NamedTuple):
+class SentMessage(NamedTuple):
     """A signed message, when its sender first sends it. `to` is None for a broadcast."""
 
     by: int
@@ -65,18 +65,18 @@ class History:
         self.has_rules = all(hasattr(node.core, "rules") for node in nodes.values())
         """Whether the protocol is written as `Rules`, and is not the main one."""
         self.round = self.last_news = 0
-        self.said: dict[Slot, dict[int, Said]] = {}
+        self.said: dict[Slot, dict[int, SentMessage]] = {}
         self.blocks: dict[bytes, Block] = {}
-        self.proposals: dict[bytes, Said] = {}
+        self.proposals: dict[bytes, SentMessage] = {}
         """For each block that a validator's own rules proposed, its latest proposal."""
         self.support: dict[tuple[Slot, bytes], Support] = {}
         self.certified: list[Support] = []
         """The votes that have formed a certificate, in that order."""
         self.views: dict[tuple[int, int], int | None] = {}
         """Each height and view in which a message was signed, with its first proposer."""
-        self.fresh: list[Said] = []
+        self.fresh: list[SentMessage] = []
         """The messages that were signed in this round."""
-        self.opened: list[Said] = []
+        self.opened: list[SentMessage] = []
         """Those of `fresh` that are the first of their slot and role."""
         self.entered: list[tuple[int, int]] = []
         """The heights and views that were added to `views` in this round."""
@@ -134,7 +134,7 @@ class History:
         role = VOTE if is_vote else REPORT
         if type(value) is Block:
             role = PROPOSAL
-        said = known[me] = Said(me, to, slot, role, value, message, self.round)
+        said = known[me] = SentMessage(me, to, slot, role, value, message, self.round)
         self.fresh.append(said)
         if (slot, role) not in self._roles:
             self._roles.add((slot, role))

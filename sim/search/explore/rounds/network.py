@@ -26,7 +26,7 @@ from sim.protocol.words import BlockWord, phases_of
 from sim.scenario.model import validate
 from sim.scenario.sections.lockstep import LockstepBatch
 from sim.scenario.sections.script import Numbers, ScriptRule
-from sim.search.explore.rounds.execution import NO_GOAL, Execution, Witness
+from sim.search.explore.rounds.execution import NO_GOAL, ScheduleExecution, Witness
 from sim.search.explore.rounds.history import PROPOSAL, REPORT, VOTE, History, Slot
 from sim.search.explore.rounds.schedule import (
     BUNDLES,
@@ -331,10 +331,10 @@ class SmallNetwork:
         other.nodes()[0].core.electorate.order = tuple(order)
         return other
 
-    def execution(self, schedule: Schedule, *, is_open: bool = False) -> Execution:
+    def execution(self, schedule: Schedule, *, is_open: bool = False) -> ScheduleExecution:
         """Return a schedule, ready to be played. If it `is_open`, an adversary will end it."""
         healed = NO_GOAL if is_open else self.heal_of(schedule)
-        execution = Execution(self.size, dict(enumerate(self.nodes())), schedule, healed)
+        execution = ScheduleExecution(self.size, dict(enumerate(self.nodes())), schedule, healed)
         execution.blocks_due = self.blocks_due
         if self.shape.has_batches:
             batches = ScriptedBatches(self.batches(schedule), self.round_ns)
@@ -358,13 +358,13 @@ class SmallNetwork:
         goal: int = NO_GOAL,
     ) -> tuple[str, int]:
         """Run a fault schedule from round `number` to a violation, or to commits after healing."""
-        execution = Execution(self.size, nodes, schedule, self.heal_of(schedule), number)
+        execution = ScheduleExecution(self.size, nodes, schedule, self.heal_of(schedule), number)
         execution.post = post
         execution.chain = chain
         execution.goal = goal
         return self.finish(execution), execution.number
 
-    def finish(self, execution: Execution) -> str:
+    def finish(self, execution: ScheduleExecution) -> str:
         """Play on until a violation, which is returned, or until commits after healing."""
         while not (broke := execution.play_round()) and len(execution.chain) < execution.goal:
             waited = execution.number - execution.healed
@@ -379,7 +379,7 @@ class SmallNetwork:
             return self._order_batches(execution)
         return broke
 
-    def _order_batches(self, execution: Execution) -> str:
+    def _order_batches(self, execution: ScheduleExecution) -> str:
         """Go on with a run without faults until some validator has ordered every batch."""
         count = len(self.batches(()))
         while all(len(node.ordered) < count for node in execution.nodes.values()):
@@ -389,7 +389,7 @@ class SmallNetwork:
                 return STARVATION
         return ""
 
-    def outcome(self, execution: Execution) -> str:
+    def outcome(self, execution: ScheduleExecution) -> str:
         """Finish an execution, and count an error in the protocol's code as a violation."""
         try:
             return self.finish(execution)

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from random import Random
 
 from sim.scenario.sections.script import ScriptRule
-from sim.search.explore.rounds.execution import Execution
+from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import PROPOSAL, VOTE, History
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import (
@@ -29,7 +29,7 @@ from sim.search.explore.rounds.schedule import (
 from sim.search.explore.rounds.script_rules import send
 from sim.search.explore.tactics.anchors import Anchors
 from sim.search.explore.tactics.collusion import Collusion
-from sim.search.explore.tactics.falsehoods import Falsehoods, Habits
+from sim.search.explore.tactics.falsehoods import Falsehoods, LastingActions
 from sim.search.explore.tactics.forged_blocks import PrivateChain, SecondProposal
 from sim.search.explore.tactics.ongoing_attack import BehaviourPool
 from sim.search.explore.tactics.rewrites import FalseReports, Takeover
@@ -87,7 +87,7 @@ class Adversary:
         rng: Random,
         network: SmallNetwork,
         pool: BehaviourPool,
-        execution: Execution,
+        execution: ScheduleExecution,
         start: int,
         views: float,
     ) -> None:
@@ -229,7 +229,9 @@ class Adversary:
                 *(each for each in kinds if each is not Partitions and rng.random() < 0.5),
             ]
         elif self._liars:
-            kinds.append(Falsehoods if network.has_rules and rng.random() < 0.88 else Habits)
+            kinds.append(
+                Falsehoods if network.has_rules and rng.random() < 0.88 else LastingActions
+            )
             if is_bounded and network.chained and rng.random() < 0.4:
                 kinds = [Staggering]
             elif network.has_rules and network.chained and rng.random() < self._collusion:

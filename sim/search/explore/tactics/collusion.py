@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from random import Random
 
 from sim.protocol.words import YES, phases_of
-from sim.search.explore.rounds.history import PROPOSAL, REPORT, History, Said, Slot
+from sim.search.explore.rounds.history import PROPOSAL, REPORT, History, SentMessage, Slot
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import block_name, drop, replace, send
 from sim.search.explore.tactics.tactics import AdversaryPowers, Tactic
@@ -37,7 +37,7 @@ class Collusion(Tactic):
                 later = said.slot._replace(view=said.slot.view + self.rng.choice((1, 1, 2, 5)))
                 yield send(said.round, later, self.powers.liars, self._victims, None)
 
-    def _back(self, proposal: Said) -> Iterator[Step]:
+    def _back(self, proposal: SentMessage) -> Iterator[Step]:
         number = proposal.round
         liars = self.powers.liars
         victims = self._victims
@@ -54,7 +54,7 @@ class Collusion(Tactic):
             # The other liars can name the block once they have received it.
             yield send(number + 1, slot, liars, victims, name)
 
-    def _slot_of(self, phase: str, proposal: Said) -> Slot:
+    def _slot_of(self, phase: str, proposal: SentMessage) -> Slot:
         """Return the slot in which a phase names a proposal, to judge by its messages so far."""
         history = self.history
         (_, view, height) = proposal.slot

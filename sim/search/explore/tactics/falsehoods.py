@@ -14,7 +14,7 @@ from typing import Any, get_args, get_origin
 
 from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE
 from sim.protocol.words import YES, Certificate, Word
-from sim.search.explore.rounds.history import PROPOSAL, VOTE, History, Said, Slot
+from sim.search.explore.rounds.history import PROPOSAL, VOTE, History, SentMessage, Slot
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import (
     block_name,
@@ -75,14 +75,14 @@ class Falsehoods(Tactic):
                 in_chorus = self._in_chorus and said.role != PROPOSAL
                 yield from self._lie_together(said) if in_chorus else self._lie(said)
 
-    def _lie_together(self, said: Said) -> Iterator[Step]:
+    def _lie_together(self, said: SentMessage) -> Iterator[Step]:
         """Yield the lies of the first liar that speaks in a slot, as lies of all liars."""
         liars = tuple(sorted(self.powers.liars))
         if next(me for me in self.history.said[said.slot] if me in liars) == said.by:
             for step in self._lie(said):
                 yield step._replace(detail=dataclasses.replace(step.detail, source=liars))
 
-    def _agree(self, said: Said) -> Iterator[Step]:
+    def _agree(self, said: SentMessage) -> Iterator[Step]:
         """Vote for whatever an honest validator votes for, towards whoever counts that vote."""
         number = self.history.round
         slot = said.slot
@@ -107,7 +107,7 @@ class Falsehoods(Tactic):
                 if liar == liars[-1]:
                     self._agreed.add((slot, said.value, to))
 
-    def _lie(self, said: Said) -> Iterator[Step]:
+    def _lie(self, said: SentMessage) -> Iterator[Step]:
         number = self.history.round
         slot = said.slot
         me = said.by
@@ -129,7 +129,7 @@ class Falsehoods(Tactic):
                 proof = () if word.proof else None
                 yield replace(number, slot, me, None, None if is_true else value, proof)
 
-    def _propose(self, said: Said) -> Iterator[Step]:
+    def _propose(self, said: SentMessage) -> Iterator[Step]:
         """Propose another block: to some validators or to all, at once or after the true one."""
         if not self.chance(max(self._equivocates, self._invents)):
             return
@@ -158,19 +158,19 @@ class Falsehoods(Tactic):
             yield replace(history.round, said.slot, said.by, to, value, proof)
             yield from self._keep_votes_back(said, to)
 
-    def _of_true_proof(self, proposal: Said) -> Any:
+    def _of_true_proof(self, proposal: SentMessage) -> Any:
         """Name what a false proposal keeps of the true proof: its messages, or all of it."""
         proof = proposal.message.proof
         whole = self.chance(0.5)
         return name_of(self.history, tuple(e for e in proof if whole or isinstance(e, Word)))
 
-    def _keep_votes_back(self, proposal: Said, to: list[int] | None) -> Iterator[Step]:
+    def _keep_votes_back(self, proposal: SentMessage, to: list[int] | None) -> Iterator[Step]:
         """Withhold votes for the true block from those who get a false one, or they would count."""
         phases = dict.fromkeys(each.slot.phase for each in self.history.support.values())
         for phase in phases if self._agrees else ():
             yield drop(proposal.round, proposal.slot._replace(phase=phase), [proposal.by], to)
 
-    def _invent(self, said: Said, to: list[int] | None) -> Iterator[Step]:
+    def _invent(self, said: SentMessage, to: list[int] | None) -> Iterator[Step]:
         """Falsify one field of a message: its view, height or proof, or a part of its value."""
         history = self.history
         word = said.message
@@ -254,7 +254,7 @@ class Falsehoods(Tactic):
         return certificate_name(self._recent(slots, Slot(phase, 0, 0)))
 
     @staticmethod
-    def _is_plain(said: dict[int, Said]) -> bool:
+    def _is_plain(said: dict[int, SentMessage]) -> bool:
         return all(each.role != VOTE and type(each.value) is bytes for each in said.values())
 
     def _recent(self, options: list[Any], oldest: Any) -> Any:
@@ -263,7 +263,7 @@ class Falsehoods(Tactic):
         return options[-1 - back] if back < len(options) else oldest
 
 
-class Habits(Tactic):
+class LastingActions(Tactic):
     """Gives a Byzantine validator the lasting actions of the exhaustive search, at an event.
 
     They are the only false messages that the main protocol can be sent.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
-from sim.search.explore.rounds.history import PROPOSAL, History, Said
+from sim.search.explore.rounds.history import PROPOSAL, History, SentMessage
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import block_name, place_name, replace, send
 from sim.search.explore.tactics.falsehoods import Falsehoods
@@ -32,7 +32,7 @@ class PrivateChain(Falsehoods):
                 self._on_tip = f"new block on {place_name(said.slot, me)}"
         yield from super().steps()
 
-    def _lie(self, said: Said) -> Iterator[Step]:
+    def _lie(self, said: SentMessage) -> Iterator[Step]:
         if said.role == PROPOSAL and said.by == self.powers.liars[0] and self._on_tip:
             yield replace(said.round, said.slot, said.by, None, self._on_tip)
             yield from self._keep_votes_back(said, None)

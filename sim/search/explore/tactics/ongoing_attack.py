@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from sim.protocol.hosting.replica import REPAIR
 from sim.protocol.words import YES, Word
-from sim.search.explore.rounds.history import PROPOSAL, REPORT, VOTE, History, Said, Slot
+from sim.search.explore.rounds.history import PROPOSAL, REPORT, VOTE, History, SentMessage, Slot
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import (
     block_name,
@@ -180,7 +180,7 @@ class OngoingAttack:
         self._behaviours = {behaviour.phase: behaviour for behaviour in behaviours}
         self._waiting: dict[str, Slot] = {}
         """For each phase, the newest slot in which a vote is kept for the last moment."""
-        self._kept: Said | None = None
+        self._kept: SentMessage | None = None
         """Its latest proposal, if that is kept until all have given up the view."""
         self._given_up: set[int] = set()
         """The validators that have given up the view of that proposal."""
@@ -208,7 +208,7 @@ class OngoingAttack:
         if self._kept is not None:
             yield from self._afterwards(self._kept)
 
-    def _change(self, said: Said, behaviour: Behaviour) -> Iterator[Step]:
+    def _change(self, said: SentMessage, behaviour: Behaviour) -> Iterator[Step]:
         number = self._history.round
         slot = said.slot
         me = self._me
@@ -259,7 +259,7 @@ class OngoingAttack:
             name = block_name(history, max(blocks, key=blocks.count))
             yield send(history.round, slot, self._me, [target], name)
 
-    def _afterwards(self, proposal: Said) -> Iterator[Step]:
+    def _afterwards(self, proposal: SentMessage) -> Iterator[Step]:
         """Send a proposal with its certificate once nobody can vote for it any more."""
         history = self._history
         slot = proposal.slot

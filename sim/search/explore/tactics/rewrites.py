@@ -12,7 +12,7 @@ from types import NoneType, UnionType
 from typing import Any, get_args, get_origin
 
 from sim.protocol.words import YES, Certificate
-from sim.search.explore.rounds.history import PROPOSAL, REPORT, History, Said, Slot
+from sim.search.explore.rounds.history import PROPOSAL, REPORT, History, SentMessage, Slot
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import (
     block_name,
@@ -55,14 +55,14 @@ class Takeover(Falsehoods):
                 yield drop(said.round, said.slot, [said.by], None)
         yield from super().steps()
 
-    def _agree(self, said: Said) -> Iterator[Step]:
+    def _agree(self, said: SentMessage) -> Iterator[Step]:
         """Vote only for rivals, so that the rest cannot commit the final block too."""
         if not self.history.extends(said.value, self._final):
             yield from super()._agree(said)
         elif said.by in self.powers.liars:
             yield drop(said.round, said.slot, [said.by], None)
 
-    def _lie(self, said: Said) -> Iterator[Step]:
+    def _lie(self, said: SentMessage) -> Iterator[Step]:
         history = self.history
         word = said.message
         rival = block_name(history, self._parent, "new block on")
@@ -84,7 +84,7 @@ class Takeover(Falsehoods):
     def _certificates_of_parent(self) -> list[str]:
         return [certificate_name(e.slot) for e in self.history.certified if e.block == self._parent]
 
-    def _justification(self, said: Said) -> Any:
+    def _justification(self, said: SentMessage) -> Any:
         """Return the contents of a leader's report: true, false, or silent on the final block."""
         word = said.message
         draw = self.rng.random()
@@ -120,7 +120,7 @@ class FalseReports(Falsehoods):
         super().__init__(rng, history, powers)
         self._agrees = True
 
-    def _lie(self, said: Said) -> Iterator[Step]:
+    def _lie(self, said: SentMessage) -> Iterator[Step]:
         word = said.message
         if said.role == REPORT and word.holds is not bytes:
             value = self.false_value(word.holds, word.value, said.slot)

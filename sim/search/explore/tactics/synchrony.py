@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
-from sim.search.explore.rounds.history import PROPOSAL, VOTE, History, Said, Slot
+from sim.search.explore.rounds.history import PROPOSAL, VOTE, History, SentMessage, Slot
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import block_name, delay, drop, replace, send
 from sim.search.explore.tactics.tactics import AdversaryPowers, Tactic
@@ -46,7 +46,7 @@ class Staggering(Tactic):
                 self._muted.append(said.slot.phase)
                 yield drop(number, Slot(said.slot.phase, -1, 0), liars, self.honest)
 
-    def _equivocate(self, said: Said) -> Iterator[Step]:
+    def _equivocate(self, said: SentMessage) -> Iterator[Step]:
         """Send one block to some, its twin to others within two bounds, and the rest nothing."""
         rng = self.rng
         number = self.history.round
@@ -63,7 +63,7 @@ class Staggering(Tactic):
         if order[end:]:
             yield drop(number, slot, [said.by], sorted(order[end:]))
 
-    def _complete(self, vote: Said) -> Iterator[Step]:
+    def _complete(self, vote: SentMessage) -> Iterator[Step]:
         """Add the Byzantine votes to the first honest one for a block."""
         history = self.history
         voters = history.support[vote.slot, vote.value].voters

@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 from sim.protocol.words import Word
-from sim.search.explore.rounds.history import PROPOSAL, REPORT, VOTE, History, Said, Slot
+from sim.search.explore.rounds.history import PROPOSAL, REPORT, VOTE, History, SentMessage, Slot
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import delay, drop, replace
 
@@ -170,7 +170,7 @@ class Deliveries(Tactic):
             if self.chance(self._hides):
                 yield from self._withhold(slot, holders, rest)
 
-    def _of(self, said: Said) -> Iterator[Step]:
+    def _of(self, said: SentMessage) -> Iterator[Step]:
         """Disturb the slot that a message opens."""
         rng = self.rng
         slot = said.slot
@@ -285,7 +285,7 @@ class SlowBlocks(Tactic):
                 yield delay(said.round, Slot(phase, said.slot.view, 0), [by], missed, rounds)
 
 
-def _has_proof(said: Said) -> bool:
+def _has_proof(said: SentMessage) -> bool:
     return isinstance(said.message, Word) and bool(said.message.proof)
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
-from sim.search.explore.rounds.history import VOTE, History, Said
+from sim.search.explore.rounds.history import VOTE, History, SentMessage
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import drop
 from sim.search.explore.tactics.tactics import RETRANSMISSION, AdversaryPowers, Tactic
@@ -48,7 +48,7 @@ class TwoQuorums(Tactic):
             self._votes = self.rng.choice(_ROUNDS_OF_VOTES)
             yield from self._take_turns(active, votes)
 
-    def _take_turns(self, active: list[int], votes: list[Said]) -> Iterator[Step]:
+    def _take_turns(self, active: list[int], votes: list[SentMessage]) -> Iterator[Step]:
         """Show the votes of this round to a few validators only, and then cut those off."""
         collectors = [said.to for said in votes if said.to is not None and said.to in active]
         self._apart = self._few(active, collectors[:1])

@@ -16,7 +16,7 @@ from sim.scenario.model import Scenario
 from sim.search.text import flow
 from sim.search.worst.runs import runs_file
 from sim.search.worst.slowdowns.networks import NO_RULES, LoadedNetwork, Rules
-from sim.search.worst.slowdowns.trial import LOOKS, WaitJob, Waits, measure_waits
+from sim.search.worst.slowdowns.trial import LOOKS, UserWaits, WaitJob, measure_waits
 from sim.settings.fields import to_plain
 
 BATCH = 8
@@ -34,7 +34,7 @@ _EARLY = 6
 """A run that has done no harm lasts at least one in so many parts of its duration."""
 
 
-class WaitRuns(JobJournal[WaitJob, Waits]):
+class WaitRuns(JobJournal[WaitJob, UserWaits]):
     """The runs of the search for rules on a scenario, in a file that all its searches share."""
 
     def __init__(self, work: Work, folder: Path, scenario: Scenario) -> None:
@@ -42,8 +42,8 @@ class WaitRuns(JobJournal[WaitJob, Waits]):
             work,
             runs_file(folder, "rules", scenario),
             measure_waits,
-            Waits,
-            on_error=lambda _, reason: Waits(error=reason),
+            UserWaits,
+            on_error=lambda _, reason: UserWaits(error=reason),
             slots=partial(work.slots, BATCH),
         )
         self.errors: dict[str, str] = {}
@@ -51,7 +51,7 @@ class WaitRuns(JobJournal[WaitJob, Waits]):
         self.cpu_s = 0.0
         """The CPU time of the runs that this search has used."""
 
-    def waits(self, jobs: Sequence[WaitJob]) -> list[Waits]:
+    def waits(self, jobs: Sequence[WaitJob]) -> list[UserWaits]:
         """Return the result of each job. Raises OutOfTime if the deadline passes first."""
         keys = [
             digest_of(
@@ -97,7 +97,7 @@ def piloted(
     return network, max(least_ns, timers * timer_ns)
 
 
-class Bench:
+class SlowdownBench:
     """One network under some seeds. With `is_quick`, a run ends once its mean wait is known."""
 
     def __init__(
@@ -132,14 +132,14 @@ class Bench:
         times = _SEARCH_EVENTS if self._is_quick else _CONFIRM_EVENTS
         return replace(self._job(rules, seed), events=times * self.calm[seed].events)
 
-    def _waits(self, jobs: Sequence[WaitJob]) -> list[Waits]:
+    def _waits(self, jobs: Sequence[WaitJob]) -> list[UserWaits]:
         found = self._runs.waits(jobs)
         for each in found:
             self.sent |= dict.fromkeys(each.sent)
             self.received |= dict.fromkeys(each.received)
         return found
 
-    def under_all(self, rules: Rules | None) -> list[Waits]:
+    def under_all(self, rules: Rules | None) -> list[UserWaits]:
         """Return the runs of some rules, or of a crash for None, under each seed."""
         return self._waits([self._limited(rules, seed) for seed in self.seeds])
 
@@ -148,7 +148,7 @@ class Bench:
         waits_ns = [each.mean_ns for each in self.under_all(rules)]
         return fmean(waits_ns) / max(1, fmean(each.mean_ns for each in self.calm.values()))
 
-    def under_one(self, attacks: Sequence[Rules], seed: int, least: float) -> list[Waits]:
+    def under_one(self, attacks: Sequence[Rules], seed: int, least: float) -> list[UserWaits]:
         """Return a run of each attack under one seed.
 
         A run ends early if the wait has grown by less than the share `least`, although the
@@ -195,12 +195,12 @@ class Bench:
         harm = {seed: run.mean_ns / max(1, self.calm[seed].mean_ns) for seed, run in crashed}
         self.seeds.sort(key=lambda seed: -harm[seed])
 
-    def until_halted(self, rules: Rules, seed: int, gap_ns: int, latest_ns: int) -> Waits:
+    def until_halted(self, rules: Rules, seed: int, gap_ns: int, latest_ns: int) -> UserWaits:
         """Return a run that goes on until a stall of `gap_ns`, which may begin by `latest_ns`."""
         scenario = self.network.under(rules, seed, latest_ns + gap_ns)
         return self._waits([WaitJob(scenario=scenario, gap_ns=gap_ns)])[0]
 
 
-def _service_ns(calm: Waits, look: int, growth: float) -> int:
+def _service_ns(calm: UserWaits, look: int, growth: float) -> int:
     """Return the `service_ns` of a run in which the waits have grown by a share at some look."""
     return calm.service_ns[look] - round(growth * calm.mean_ns * calm.committed[look])

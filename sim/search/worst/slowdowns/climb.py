@@ -19,7 +19,7 @@ from typing import NamedTuple
 from sim.answers.errors import OutOfTime
 from sim.attacks.message_kinds import CARRIED, TRANSACTIONS
 from sim.attacks.rule_settings import LeadingPeers
-from sim.search.worst.slowdowns.bench import BATCH, Bench
+from sim.search.worst.slowdowns.bench import BATCH, SlowdownBench
 from sim.search.worst.slowdowns.moves import Moves, simpler
 from sim.search.worst.slowdowns.networks import Rules
 
@@ -58,7 +58,7 @@ _SEVERAL = Kind("several")
 
 
 @dataclass(frozen=True, slots=True)
-class Scored:
+class ScoredAttack:
     """An attack with its slowdown, which is 0 unless it was new or better when it was tried."""
 
     rules: Rules
@@ -72,13 +72,15 @@ class Scored:
 class Climb:
     """One search on one network. `tried` holds what it has found, should the time run out."""
 
-    def __init__(self, bench: Bench, trials: int, seed: int, status: Callable[[str], None]) -> None:
+    def __init__(
+        self, bench: SlowdownBench, trials: int, seed: int, status: Callable[[str], None]
+    ) -> None:
         self._bench = bench
         self._trials = trials
         self._status = status
         self._random = random.Random(seed)
         self.moves = Moves(bench)
-        self.tried: dict[Rules, Scored] = {}
+        self.tried: dict[Rules, ScoredAttack] = {}
 
     def search(self) -> None:
         """Try attacks until the trials are used up, or no better one is in sight."""
@@ -136,17 +138,19 @@ class Climb:
             self.tried |= {each.rules: replace(each, slowdown=0.0) for each in found}
             self.tried |= {each.rules: each for each in checked}
 
-    def _promising(self, found: list[Scored]) -> list[Scored]:
+    def _promising(self, found: list[ScoredAttack]) -> list[ScoredAttack]:
         """Return the attacks that beat the known ones and each other, under the first seed."""
         records = {each.kind: each.first_slowdown for each in self._ranked()}
-        better: dict[Kind, Scored] = {}
+        better: dict[Kind, ScoredAttack] = {}
         for each in found:
             if each.slowdown >= max(HARMFUL, _CLEARLY * records.get(each.kind, 0.0)):
                 records[each.kind] = each.slowdown
                 better[each.kind] = each
         return [each for each in better.values() if _is_new(each.kind, records)]
 
-    def _scored(self, attacks: list[Rules], seed: int, least: float = VISIBLE) -> list[Scored]:
+    def _scored(
+        self, attacks: list[Rules], seed: int, least: float = VISIBLE
+    ) -> list[ScoredAttack]:
         """Return what some attacks do under one seed."""
         bench = self._bench
         calm = bench.calm[seed]
@@ -156,10 +160,10 @@ class Climb:
             kind = _kind_of(rules, max(run.longest_gap_ns, run.last_gap_ns) < quiet_ns)
             is_stalled = run.last_gap_ns > _STALLED * bench.duration_ns
             slowdown = 0.0 if run.error else run.mean_ns / max(1, calm.mean_ns)
-            found.append(Scored(rules, slowdown, kind, is_stalled))
+            found.append(ScoredAttack(rules, slowdown, kind, is_stalled))
         return found
 
-    def _checked(self, found: list[Scored]) -> list[Scored]:
+    def _checked(self, found: list[ScoredAttack]) -> list[ScoredAttack]:
         """Return the lower result of two seeds that agree, or else the middle one of three.
 
         An attack that owes its harm to a lucky draw of leaders would hide better ones of its kind.
@@ -176,19 +180,19 @@ class Climb:
             for first, runs in zip(found, results, strict=True)
         ]
 
-    def _ranked(self) -> list[Scored]:
+    def _ranked(self) -> list[ScoredAttack]:
         """Return the best harmful attack of each kind, the worst first. Simpler ones win ties."""
         harmful = [each for each in self.tried.values() if each.slowdown >= HARMFUL]
-        best: dict[Kind, Scored] = {}
+        best: dict[Kind, ScoredAttack] = {}
         for each in sorted(harmful, key=lambda each: -each.slowdown * _CLEARLY ** -len(each.rules)):
             best.setdefault(each.kind, each)
         return list(best.values())
 
-    def leaders(self) -> list[Scored]:
+    def leaders(self) -> list[ScoredAttack]:
         """Return the best attack of each kind that is new, with the most different ones first."""
         ranked = self._ranked()
         slowdowns = {each.kind: each.slowdown for each in ranked}
-        families: dict[object, list[Scored]] = {}
+        families: dict[object, list[ScoredAttack]] = {}
         for each in (each for each in ranked if _is_new(each.kind, slowdowns)):
             families.setdefault((*each.kind[:3], each.kind.is_sent), []).append(each)
         return [each for turn in zip_longest(*families.values()) for each in turn if each]
@@ -203,7 +207,7 @@ class Climb:
         return rules
 
 
-def _slowdown(scored: Scored) -> float:
+def _slowdown(scored: ScoredAttack) -> float:
     return scored.slowdown
 
 

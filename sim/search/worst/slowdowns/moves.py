@@ -13,7 +13,7 @@ from typing import Any
 from sim.attacks import message_kinds as kinds
 from sim.attacks.rule_settings import LeadingPeers, MessageRule, PeersByWeight
 from sim.protocol.units import PPM
-from sim.search.worst.slowdowns.bench import Bench
+from sim.search.worst.slowdowns.bench import SlowdownBench
 from sim.search.worst.slowdowns.networks import Rules
 
 MOST_RULES = 4
@@ -36,7 +36,7 @@ _ROLES = ("leader", "next_leader", "follower")
 class Moves:
     """The rules that suit one network, given the kinds of traffic that its runs have shown."""
 
-    def __init__(self, bench: Bench) -> None:
+    def __init__(self, bench: SlowdownBench) -> None:
         self._bench = bench
         network = bench.network
         self._timer_ns = network.timer_ns

@@ -19,7 +19,7 @@ from sim.answers.errors import OutOfTime, Unworkable
 from sim.attacks.message_rules import MessageRules
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
-from sim.search.worst.slowdowns.bench import DEADLINES, Bench, WaitRuns, piloted
+from sim.search.worst.slowdowns.bench import DEADLINES, SlowdownBench, WaitRuns, piloted
 from sim.search.worst.slowdowns.climb import HARMFUL, VISIBLE, Climb
 from sim.search.worst.slowdowns.finding import Slowdown
 from sim.search.worst.slowdowns.moves import Moves
@@ -31,7 +31,7 @@ from sim.search.worst.slowdowns.networks import (
     small_copy,
     with_attackers,
 )
-from sim.search.worst.slowdowns.trial import Waits
+from sim.search.worst.slowdowns.trial import UserWaits
 from sim.search.worst.slowdowns.words import rules_text
 from sim.search.worst.trial import PATIENCE, SERVED_PPM
 from sim.settings.quantities import DURATION
@@ -181,7 +181,7 @@ class RuleSearch:
         runs.deadline_s = time.time() + _CLIMBING * share_s
         copy = small_copy(full)
         small, duration_ns = piloted(copy, runs, first, self._goal)
-        bench = Bench(small, duration_ns, seeds, runs, is_quick=True)
+        bench = SlowdownBench(small, duration_ns, seeds, runs, is_quick=True)
         climb = Climb(bench, trials, self._seed, runs.work.status)
         try:
             climb.search()
@@ -205,7 +205,7 @@ class RuleSearch:
                 continue
             known.append(rules)
             if full is not small:
-                tuning = Bench(full, duration_ns, [first], runs, is_quick=True)
+                tuning = SlowdownBench(full, duration_ns, [first], runs, is_quick=True)
                 rules = _tuned(rules, tuning, climb.moves)
             self._confirm(rules, self.confirming(full, confirming_ns), rules_text(rules))
         return full, confirming_ns
@@ -238,12 +238,12 @@ class RuleSearch:
         told = [*self._told, *cost, *(nothing if self.tried else [])]
         return [("rules", " ".join(told))] if told else []
 
-    def confirming(self, network: LoadedNetwork, duration_ns: int) -> Bench:
+    def confirming(self, network: LoadedNetwork, duration_ns: int) -> SlowdownBench:
         """Return a network under the scenario's own seeds, which the search has not used."""
         seeds = [(network.calm.seed + number) % 2**63 for number in range(self._seeds)]
-        return Bench(network, duration_ns, seeds, self.runs, is_quick=False)
+        return SlowdownBench(network, duration_ns, seeds, self.runs, is_quick=False)
 
-    def _confirm(self, rules: Rules, bench: Bench, words: str) -> bool:
+    def _confirm(self, rules: Rules, bench: SlowdownBench, words: str) -> bool:
         """Return whether an attack does harm under every seed, and if so keep it with its words."""
         if (found := self._measured(rules, bench, words)) is not None:
             self._keep(found, rules)
@@ -256,7 +256,7 @@ class RuleSearch:
             self._successes.append((found, rules))
         self._say(found.sentences())
 
-    def _measured(self, rules: Rules, bench: Bench, words: str) -> Slowdown | None:
+    def _measured(self, rules: Rules, bench: SlowdownBench, words: str) -> Slowdown | None:
         """Return what an attack costs honest users, or None unless it harms under every seed."""
         network = bench.network
         duration_ns = bench.duration_ns
@@ -297,7 +297,7 @@ class RuleSearch:
         )
 
     def _is_reached(
-        self, rules: Rules, bench: Bench, attacked: list[Waits], plain: dict[str, Any]
+        self, rules: Rules, bench: SlowdownBench, attacked: list[UserWaits], plain: dict[str, Any]
     ) -> bool:
         """Return whether an attack reaches the goal. A halt lengthens the scenario `plain`."""
         pairs = list(zip(attacked, bench.calm.values(), strict=True))
@@ -327,11 +327,11 @@ class RuleSearch:
         return True
 
 
-def _mean(runs: Sequence[Waits], name: str) -> int:
+def _mean(runs: Sequence[UserWaits], name: str) -> int:
     return round(fmean(getattr(run, name) for run in runs))
 
 
-def _tuned(rules: Rules, bench: Bench, moves: Moves) -> Rules:
+def _tuned(rules: Rules, bench: SlowdownBench, moves: Moves) -> Rules:
     """Return an attack with the amounts, near its own, that do the most harm at full size."""
     with suppress(OutOfTime):
         for at in range(len(rules)):

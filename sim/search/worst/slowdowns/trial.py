@@ -40,7 +40,7 @@ class WaitJob:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Waits:
+class UserWaits:
     """What the users of honest validators got in one run."""
 
     mean_ns: int = 0
@@ -72,7 +72,7 @@ class Waits:
     error: str = ""
 
 
-class _Run:
+class _WaitRun:
     """A running job, with the measurements that the engine does not keep."""
 
     def __init__(self, job: WaitJob) -> None:
@@ -119,14 +119,14 @@ class _Run:
         has_halted = now_ns - self._commit_ns >= job.gap_ns
         return self.is_late or self._is_harmless or is_enough or has_halted
 
-    def outcome(self) -> Waits:
+    def outcome(self) -> UserWaits:
         replicate = self.probe.world
         broken = [violation.monitor for violation in self.probe.end()]
         attack = next(iter(replicate.resolved.validator_attacks.values()))[0].attack
         assert isinstance(attack, MessageRules)
         blocks = self._proposers.total()
         most = max((count for who, count in self._proposers.items() if who >= 0), default=0)
-        return Waits(
+        return UserWaits(
             mean_ns=0 if self._is_harmless else self._waits.mean_ns(replicate.now_ns) or 0,
             in_time=self._waits.in_time,
             committed=tuple(self._committed_counts),
@@ -146,9 +146,9 @@ class _Run:
         )
 
 
-def measure_waits(job: WaitJob) -> Waits | None:
+def measure_waits(job: WaitJob) -> UserWaits | None:
     """Run a job, and return what honest users got; None if its deadline passed first."""
-    run = _Run(job)
+    run = _WaitRun(job)
     try:
         run.probe.run(run.ends, every_ns=max(1, job.scenario.duration_ns // LOOKS))
         return None if run.is_late else run.outcome()

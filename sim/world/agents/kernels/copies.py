@@ -49,7 +49,7 @@ from sim.world.kernels.shared import (
 
 QUEUES = 3
 UPLINK, DOWNLINK, CPU = range(QUEUES)
-"""The queues of a validator. The first two are also the directions of `state.Use`."""
+"""The queues of a validator. The first two are also the directions of `state.LinkUseArrays`."""
 assert (UPLINK, DOWNLINK) == (state.UP, state.DOWN)
 
 STAGES = 3

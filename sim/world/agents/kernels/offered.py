@@ -38,13 +38,14 @@ ALIAS_MASK = (1 << 31) - 1
 
 KIND, FIRST, THINNED, LEAST_BYTES, SIZES, POPULARITY, WHERE = range(7)
 """The columns of `Drafts.plans`. FIRST is the first sender's rank in registration order. POPULARITY
-is a row of `Crowd.popular`, or -1. From WHERE on follows the `where` argument of `draw_targets`."""
+is a row of `PopulationArrays.popular`, or -1. From WHERE on follows the `where` argument of
+`draw_targets`."""
 ALL_STAY, BY_TIME, BY_REGION = range(3)
 """How arrivals are thinned."""
 
 
 @by_address
-class Crowd(NamedTuple):
+class PopulationArrays(NamedTuple):
     """The population data that all time steps draw from. A permutation is (factor, inverse,
     offset)."""
 

@@ -15,7 +15,7 @@ from sim.protocol.baselines.bullshark import Bullshark
 from sim.protocol.baselines.hotstuff import HotStuff
 from sim.search.explore.scoring import mutants as scoring
 from sim.search.explore.scoring.mutator import Mutator, own_kind
-from sim.search.explore.workers import Covered, FoundViolation
+from sim.search.explore.workers import FoundViolation, WorkerCoverage
 from sim.search.protocols import parts_of
 from sim.settings.user_code.own import OwnKind, load
 
@@ -126,7 +126,7 @@ def test_a_search_that_overruns_its_budget_is_not_taken_for_an_endless_loop(monk
         rules, end_s = load(protocol["kind"]), time.process_time() + 0.35
         while time.process_time() < end_s:
             rules.on_notarized_chain(SimpleNamespace(lock=0, quorum=3), None)
-        return Covered(finding=FoundViolation("standstill", ["a fault"], "timed", 4))
+        return WorkerCoverage(finding=FoundViolation("standstill", ["a fault"], "timed", 4))
 
     monkeypatch.setattr(scoring, "_HANGS_AFTER_S", 0.1)
     monkeypatch.setattr(scoring, "searched_alone", confirm_slowly)
@@ -150,7 +150,7 @@ def test_the_score_leaves_out_what_fails_without_faults_and_is_stored(monkeypatc
         searched.append(text := protocol["kind"].sources[0][1])
         schedule = ["a fault"] if b"def quorum_of" in text else [] if b"(True)" in text else None
         found = None if schedule is None else FoundViolation("conflict", schedule, "timed", 4)
-        return Covered(finding=found)
+        return WorkerCoverage(finding=found)
 
     monkeypatch.setattr(scoring, "searched_alone", search)
     monkeypatch.setattr(scoring.MutantSearch, "holds_for", lambda *_: True)

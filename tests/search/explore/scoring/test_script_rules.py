@@ -4,7 +4,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
-from sim.engine.validators.script import Director, slot_of
+from sim.engine.validators.script import ScriptRunner, slot_of
 from sim.protocol.effects import Broadcast, Send
 from sim.protocol.words import Again, Missing, Word
 from sim.scenario.sections.script import NEVER, Numbers
@@ -23,7 +23,7 @@ def scripted(*rules, **changes):
 @pytest.fixture
 def sent(monkeypatch):
     """The (round, sender, receiver, message) of everything that leaves a validator."""
-    found, apply = [], Director.apply
+    found, apply = [], ScriptRunner.apply
 
     def watched(self, number, core, effects):
         out = apply(self, number, core, effects)
@@ -33,7 +33,7 @@ def sent(monkeypatch):
                 found.extend((number, core.me, to, each.message) for to in targets if to != core.me)
         return out
 
-    monkeypatch.setattr(Director, "apply", watched)
+    monkeypatch.setattr(ScriptRunner, "apply", watched)
     return found
 
 

@@ -15,7 +15,7 @@ _FLOOD = 3
 """A validator floods if it sends more than this many times as many messages as the others do."""
 
 
-class Conduct:
+class ValidatorActivity:
     """The messages and waits of each validator from `from_ns` to `to_ns`.
 
     `rows` holds (node, event, what, value). Without any, the period `is_recorded` is False.

@@ -60,7 +60,7 @@ def made(kind: str, folder: Path) -> Any:
     return fault_injections(world, census)[0].fault
 
 
-def test_the_register_is_whole() -> None:
+def test_every_kind_has_a_test_case() -> None:
     assert set(CASES) == set(SETTINGS)
 
 

@@ -46,7 +46,7 @@ def stated(kind: str, folder: Path) -> Any:
     return next(attack for attack in world.adversaries if attack.kind == kind)
 
 
-def test_the_register_is_whole() -> None:
+def test_every_kind_has_a_test_case() -> None:
     assert set(CASES) == set(ATTACKS)
 
 

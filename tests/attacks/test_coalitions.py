@@ -114,7 +114,7 @@ def test_contradictory_minds_are_refused_with_their_line(
         (owned("double_vote", 1), owned("evidence_suppression", 1, protected={"ids": [1]})),
     ],
 )
-def test_minds_that_agree_are_let_through(
+def test_compatible_attacks_are_accepted_together(
     first: dict[str, Any], second: dict[str, Any], tmp_path: Path
 ) -> None:
     assert refusals(tmp_path, first, second) == []

@@ -87,7 +87,7 @@ def receivers(effects: list[Edited], kind: type[Message]) -> list[int]:
     return sorted(e.to for e in effects if isinstance(e, Send) and isinstance(e.message, kind))
 
 
-def test_silence_keeps_what_nobody_hears() -> None:
+def test_a_silent_validator_keeps_its_timers_and_sends_nothing() -> None:
     said: list[Edited] = [TIMER, Send(1, VoteMessage(VOTE)), Broadcast(Proposal(block())), ASK]
     assert joined(Silent(kind="silent", nodes=MINE)).edit(ME, said, 0) == [TIMER]
 
@@ -153,7 +153,7 @@ def test_a_censor_leaves_out_payload_and_operations_of_its_victims_only() -> Non
         assert strict.edit(ME, [vote], 0) == ([vote] if passes else [])
 
 
-def test_a_lazy_voter_is_late_and_blind() -> None:
+def test_a_lazy_voter_votes_late_and_requests_no_payload() -> None:
     vote = Send(5, VoteMessage(VOTE))
     wanted = RequestPayload((PayloadRef(0, 0, 4, 9),), 7)
     asked = RequestPayload((), 8)

@@ -264,7 +264,7 @@ def test_an_internal_error_is_70(
     assert "internal error" in result.stderr
 
 
-def test_a_full_disk_is_told_in_one_line(
+def test_a_full_disk_is_reported_in_one_line(
     call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*args: object, **kwargs: object) -> None:

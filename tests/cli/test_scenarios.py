@@ -117,7 +117,7 @@ def test_an_installed_package_has_them_inside(
     assert scenarios.find("smoke") == tmp_path / "sim" / "scenarios" / "smoke.yaml"
 
 
-def test_the_wheel_takes_them_there() -> None:
+def test_the_wheel_includes_the_scenarios() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     wheel = project["tool"]["hatch"]["build"]["targets"]["wheel"]
     assert "scenarios" in wheel["only-include"]

@@ -145,7 +145,7 @@ def test_folders_may_have_any_name(call: Callable[..., Result], here: Path) -> N
     assert "small" in call("list", here).stdout
 
 
-def test_names_that_are_no_text_here_are_told_or_taken(here: Path) -> None:
+def test_names_that_are_no_text_here_are_reported_or_taken(here: Path) -> None:
     latin = {"LC_ALL": "C", "PYTHONUTF8": "0"}
     (here / "größe.yaml").write_text(SMALL, encoding="utf-8")
     code, told, complaints = _process("run", "größe.yaml", "-q", **latin)
@@ -189,7 +189,7 @@ def test_scenarios_in_other_scripts_have_folders_of_their_own(
         ("x" * 99, "x" * 60),
     ],
 )
-def test_names_that_were_there_stay(here: Path, stem: str, name: str) -> None:
+def test_valid_scenario_names_are_kept_as_folder_names(here: Path, stem: str, name: str) -> None:
     file = here / f"{stem}.yaml"
     file.write_text(SMALL, encoding="utf-8")
     assert own_name(stem) == name == load_scenario(file).name

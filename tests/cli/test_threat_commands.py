@@ -81,7 +81,7 @@ def test_the_timeline_of_a_folder_runs_it_first(tmp_path: Path) -> None:
     ("arguments", "words"),
     [((), "name either runs, or"), (("--threats", "."), "no scenarios there")],
 )
-def test_what_has_no_timeline_is_told(
+def test_what_has_no_timeline_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: tuple[str, ...], words: str
 ) -> None:
     monkeypatch.chdir(tmp_path)

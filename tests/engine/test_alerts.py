@@ -55,13 +55,13 @@ FIRES = {
 
 
 @pytest.mark.parametrize("name", FIRES)
-def test_a_threat_is_told(name: str) -> None:
+def test_a_threat_fires_its_alerts(name: str) -> None:
     rows = open_run(shared_run(THREATS / f"{name}.yaml").path).table("alerts").collect()
     assert set(FIRES[name]) <= set(rows["rule"]), rows["rule"].unique().to_list()
     assert (rows["fired_ns"] % SECOND == 0).all()
 
 
-def test_gateways_and_regions_that_are_gone_are_told(tmp_path: Path) -> None:
+def test_gateways_and_regions_that_are_gone_are_reported(tmp_path: Path) -> None:
     done = ran(
         tmp_path,
         **{

@@ -49,7 +49,7 @@ def test_a_fresh_process_agrees_under_another_hash_seed(busy: Ran, tmp_path: Pat
     assert digest_elsewhere(path, tmp_path / "out", other) == busy.digest
 
 
-def test_the_busy_world_is_busy(busy: Ran) -> None:
+def test_the_busy_scenario_exercises_its_features(busy: Ran) -> None:
     """Equal digests say little about a run in which nothing happened."""
     assert busy.metric("blocks_committed") >= 20
     assert busy.metric("epochs") >= 3

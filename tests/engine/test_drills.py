@@ -64,7 +64,7 @@ NEVER = {"messages_unaccounted"}
 
 
 @pytest.mark.parametrize("name", DRILLS)
-def test_a_drill_is_told(name: str) -> None:
+def test_a_drill_fires_its_alerts(name: str) -> None:
     outcome = shared_run(THREATS.parent / "drills" / f"{name}.yaml")
     # An invariant breaks where the only copy of a registration is gone.
     expected = "violated" if name == "registry_alone" else "met"
@@ -74,7 +74,7 @@ def test_a_drill_is_told(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ELSEWHERE)
-def test_others_are_told_elsewhere(name: str) -> None:
+def test_other_scenarios_fire_their_alerts(name: str) -> None:
     outcome = shared_run(THREATS.parent / f"{name}.yaml")
     rules = set(open_run(outcome.path).table("alerts").collect()["rule"])
     assert set(ELSEWHERE[name]) <= rules, sorted(rules)

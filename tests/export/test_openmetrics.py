@@ -177,7 +177,7 @@ def test_rules_survive_restarts(
     check_alerts(tmp_path, load_scenario("seven_nodes"), series, firing)
 
 
-def test_compliance_is_told_second_by_second(tmp_path: Path) -> None:
+def test_compliance_is_reported_second_by_second(tmp_path: Path) -> None:
     """An erasure that a region in an outage holds up, a breach told after 4 s, a log that cannot be
     written for a while: each shows while it lasts."""
     pytest.importorskip("cedarpy", reason="extra: compliance")
@@ -218,7 +218,7 @@ def test_compliance_is_told_second_by_second(tmp_path: Path) -> None:
     assert found["personal_reads", "processed"][-1] == reads
 
 
-def test_services_of_the_clouds_are_told_region_by_region(tmp_path: Path) -> None:
+def test_services_of_the_clouds_are_reported_region_by_region(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,
         duration="6 s",

@@ -69,7 +69,7 @@ def made(kind: str, folder: Path) -> list[Injection]:
     return found
 
 
-def test_the_register_is_whole() -> None:
+def test_every_kind_has_a_test_case() -> None:
     assert set(CASES) == set(REGISTER)
 
 

@@ -120,7 +120,7 @@ def test_an_own_protocol_runs_on_two_addresses_once_they_are_no_longer_cut(tmp_p
     assert all(each.commits[0][0] > SECOND for each in reports)
 
 
-def test_an_error_in_an_own_protocol_is_told_with_its_line(tmp_path):
+def test_an_error_in_an_own_protocol_is_reported_with_its_line(tmp_path):
     code = "from sim.protocol.rules import Rules\nclass P(Rules):\n  def upon(self):\n    1 / 0\n"
     code += "    self.commit(None)\n"
     (tmp_path / "p.py").write_text(code)

@@ -185,7 +185,7 @@ def tempt(tree: Tree, rules: SafetyRules, node: int = 0) -> list[Vote | Timeout]
     return signed
 
 
-def test_who_keeps_the_rules_breaks_nothing() -> None:
+def test_a_validator_that_keeps_the_safety_rules_breaks_no_invariant() -> None:
     tree = Tree()
     signed = tempt(tree, SafetyRules(0, 1))
     assert [s.view for s in signed if isinstance(s, Vote)] == [1, 2, 5, 7]

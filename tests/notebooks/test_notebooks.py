@@ -187,7 +187,7 @@ def test_the_first_notebook_shows_its_figures_in_jupyter(monkeypatch: pytest.Mon
 @pytest.mark.slow
 @pytest.mark.filterwarnings("default")
 @pytest.mark.parametrize("path", NOTEBOOKS[1:], ids=_name)
-def test_the_others_show_theirs(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_other_notebooks_show_their_plots(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "image/png" in _through_jupyter(path, monkeypatch)
 
 

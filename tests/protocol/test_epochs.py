@@ -123,7 +123,7 @@ def walk(network: Network, node: int) -> list[Block]:
     return list(tree.path(tree.final.id, 0, 1 << 30))
 
 
-def test_who_left_still_follows() -> None:
+def test_a_validator_that_left_still_follows_the_chain() -> None:
     network = hand_over().run(10_000 * MS)
     assert min(network.heights(range(4))) > max(network.heights()) - 30
 

@@ -232,7 +232,7 @@ def test_a_restarted_validator_does_not_vote_twice_in_a_view() -> None:
     assert [e.reason for e in effects if isinstance(e, NoVote)] == ["voted_or_timed_out"]
 
 
-def test_an_amnesiac_validator_does() -> None:
+def test_a_validator_with_amnesia_votes_twice() -> None:
     core, proposal, _ = vote_once()
     core.handle(Restarted(None), 0)
     effects = core.handle(MessageReceived(0, proposal_twin(proposal)), 0)

@@ -72,7 +72,9 @@ def test_quantities_are_exact(dimension: Dimension, text: str, value: int) -> No
         (DURATION, "", "is not a duration"),
     ],
 )
-def test_what_is_no_quantity_is_told_so(dimension: Dimension, text: object, words: str) -> None:
+def test_an_invalid_quantity_is_refused_with_a_reason(
+    dimension: Dimension, text: object, words: str
+) -> None:
     with pytest.raises(QuantityError) as caught:
         dimension.parse(text)
     assert words in str(caught.value)

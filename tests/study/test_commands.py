@@ -194,7 +194,7 @@ def test_bad_studies_are_refused_before_anything_is_written(
         (["--workers", "1", "--scheduler", "ADDRESS"], "--scheduler and --workers"),
     ],
 )
-def test_bad_options_are_said_so(
+def test_bad_options_are_reported(
     call: Callable[..., Result], tmp_path: Path, options: list[str], said: str
 ) -> None:
     path = study_file(tmp_path, replicates=2)

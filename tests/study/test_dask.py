@@ -104,7 +104,7 @@ def test_the_command_takes_a_scheduler(cluster: Any, tmp_path: Path) -> None:
     assert len(run.replicates()) == 2
 
 
-def test_nobody_at_the_address_is_said_so(tmp_path: Path) -> None:
+def test_an_address_without_a_scheduler_is_reported(tmp_path: Path) -> None:
     with (
         silent_address() as address,
         pytest.raises(ExecutorLost, match=f"no Dask scheduler answers at {re.escape(address)}"),

@@ -256,13 +256,15 @@ def test_the_command_shows_and_compares(stall: tuple[Run, Scene]) -> None:
         ((), "no violation is recorded"),
     ],
 )
-def test_what_cannot_be_replayed_is_told(busy: Ran, options: tuple[str, ...], words: str) -> None:
+def test_what_cannot_be_replayed_is_reported(
+    busy: Ran, options: tuple[str, ...], words: str
+) -> None:
     done = call("replay", busy.run.path, *options)
     assert done.exit_code == 2
     assert words in done.output
 
 
-def test_validators_that_are_not_there_are_told(stall: tuple[Run, Scene]) -> None:
+def test_validators_that_are_not_there_are_reported(stall: tuple[Run, Scene]) -> None:
     run, _ = stall
     for names, words in (("9", "the validators are 0 to 6"), ("a", "numbers and ranges")):
         done = call("replay", run.path, "--from", "1 s", "--to", "1 s", "--validators", names)

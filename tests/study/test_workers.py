@@ -31,7 +31,7 @@ def test_memory_bounds_what_runs_at_once(tmp_path: Path) -> None:
     assert budget.units() == 1
 
 
-def test_small_points_tell_of_large_ones(tmp_path: Path) -> None:
+def test_small_points_predict_the_memory_of_large_ones(tmp_path: Path) -> None:
     agents = {"placement": ["aws:us-gov-west-1"], "workload": {}}
     agents["workload"] = {"messages": {"arrivals": {"kind": "poisson", "rate": "1 /s"}}}
     small = study(tmp_path)

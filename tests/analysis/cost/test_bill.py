@@ -317,7 +317,7 @@ def test_machines_beyond_the_validators_are_explained() -> None:
     assert len(bill_of().fleet_lines) == 2
 
 
-def test_a_scenario_or_a_plan_in_place_of_a_run_is_told_the_way(tmp_path: Path) -> None:
+def test_a_scenario_or_a_plan_in_place_of_a_run_gets_advice(tmp_path: Path) -> None:
     (tmp_path / "ours.yaml").touch()
     (tmp_path / "runs" / "bill" / "latest").mkdir(parents=True)
     for path, advice in ((tmp_path / "ours.yaml", "needs a run"), (tmp_path, "runs/bill/latest")):

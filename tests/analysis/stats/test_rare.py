@@ -73,7 +73,7 @@ def test_the_interval_of_tilting_covers_as_often_as_it_says() -> None:
     assert 0.93 <= covered / 1000 <= 0.97
 
 
-def test_what_is_not_rare_and_what_cannot_be() -> None:
+def test_estimates_of_common_and_of_impossible_shortfalls() -> None:
     often = quorum_shortfall([1] * 10, [0.5] * 10, 3, chance=Chance(1, 0), draws=20_000)
     assert often.tilt == 0
     assert often.interval.covers(binomial_tail(10, 0.5, 3))

@@ -171,7 +171,7 @@ def test_a_halted_chain_meets_no_bound_on_latency(tmp_path: Path) -> None:
     assert lines(done)["transactions"].endswith("waiting in the network")
 
 
-def test_an_overload_of_messages_is_said(tmp_path: Path) -> None:
+def test_an_overload_of_messages_is_reported(tmp_path: Path) -> None:
     slow = agents(messages=STEADY) | {"ingress": {"servers": 1, "service": "300 ms"}}
     done = ran(tmp_path, duration="8 s", agents=slow)
     said = lines(done)

@@ -189,7 +189,7 @@ def test_a_short_loss_ends_what_had_been_ordered(tmp_path: Path) -> None:
     assert "decided" not in when
 
 
-def test_the_way_home_loses_no_commit(tmp_path: Path) -> None:
+def test_failing_back_loses_no_commit(tmp_path: Path) -> None:
     """One after the other, each once it has caught up; the chain goes on all the while."""
     asked = sections(fail_back=fixed("5 s"))
     asked["faults"] = [lost(until="30 s")]

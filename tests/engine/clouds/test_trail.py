@@ -85,7 +85,7 @@ def test_a_lost_region_keeps_what_had_not_left() -> None:
     assert [row["visible_ns"] for row in rows.rows["trail"][1:]] == [10 * SECOND] * 2
 
 
-def test_what_never_leaves_is_said_to() -> None:
+def test_audit_records_that_never_leave_a_region_are_reported() -> None:
     told, rows = trails(3 * SECOND)
     told.note(EAST, SECOND, "audit", "erase", 1)
     told.turn(EAST, 2 * SECOND, lost=True)

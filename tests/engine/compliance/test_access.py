@@ -54,7 +54,7 @@ def act(made: AccessController, name: str, action: str, **how: Any) -> tuple[boo
     return made.acting(name, action, resource, now, attributes=attributes, **how)[:2]
 
 
-def test_only_who_has_the_role_may() -> None:
+def test_an_action_needs_its_role() -> None:
     """AC.L2-3.1.1, AC.L2-3.1.2: authorised users, and what they are authorised to do."""
     made = controller(ada=("operator",), bob=())
     assert act(made, "ada", "restart") == (True, ("operators-run-validators-of-their-region",))
@@ -69,7 +69,7 @@ def test_a_region_bounds_what_an_operator_may_touch() -> None:
     assert act(made, "ada", "restart", attributes={"region": "west"}) == (False, ())
 
 
-def test_two_persons_for_what_hurts() -> None:
+def test_harmful_actions_need_a_second_approver() -> None:
     """AC.L2-3.1.4: separation of duties; an approver who is not there does not count."""
     made = controller(ada=("security_officer",), bob=("operator",))
     denied = (False, ("two-persons",))
@@ -199,7 +199,7 @@ def test_production_needs_clearance() -> None:
     assert act(made, "low", "deploy", approver="bob", **where)[1] == ("clearance-for-production",)
 
 
-def test_no_record_no_act() -> None:
+def test_privileged_actions_are_refused_while_the_log_is_unwritable() -> None:
     """AU.L2-3.3.4: while the log cannot be written, privileged acts are refused."""
     made = controller(ada=("operator",))
     made.audit.broken = "disk fault"

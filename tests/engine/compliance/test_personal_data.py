@@ -175,7 +175,7 @@ def test_a_hold_stops_an_erasure_until_it_is_lifted() -> None:
     assert [r.outcome for r in made.audit.query(action="erase")] == [Outcome.DENIED, Outcome.DONE]
 
 
-def test_who_comes_back_is_somebody_new() -> None:
+def test_data_stored_after_an_erasure_survives_its_confirmation() -> None:
     """A late confirmation of the erasure leaves the new rows alone."""
     made = manager()
     made.store("jane", "billing", SECRET, S)

@@ -101,7 +101,7 @@ def test_what_cannot_be_is_refused_with_its_place(tmp_path: Path, case: str) -> 
     assert ": compliance." in text
 
 
-def test_all_errors_are_told_at_once(tmp_path: Path) -> None:
+def test_all_errors_are_reported_at_once(tmp_path: Path) -> None:
     text = refused(tmp_path, {"services": [SERVICE], "audit": {"rotate_at": "50 %", "keeper": 9}})
     assert len(text.splitlines()) == 3
 

@@ -52,7 +52,7 @@ def test_a_crash_beyond_the_quorum_halts_until_the_restart(tmp_path: Path) -> No
     assert done.commits_between(4 * SECOND, 5 * SECOND) >= 10
 
 
-def test_who_restarts_holds_its_blocks(tmp_path: Path) -> None:
+def test_a_restarted_validator_keeps_its_blocks_unless_it_has_amnesia(tmp_path: Path) -> None:
     """After a plain crash a validator commits each height once, after amnesia all of them again."""
     kept = faulty(tmp_path / "kept", crash([6], "3 s", "4 s"))
     lost = faulty(tmp_path / "lost", crash([6], "3 s", "4 s", "amnesia_crash"))

@@ -51,13 +51,17 @@ def computer(script: Script) -> ImpairedValidator:
     return ImpairedValidator(script, ME, FaultyDisk(7), Signatures(None, 0).needs_signature)
 
 
-def test_a_sound_computer_changes_nothing(computer: ImpairedValidator, script: Script) -> None:
+def test_a_healthy_machine_changes_no_event_or_effect(
+    computer: ImpairedValidator, script: Script
+) -> None:
     script.says = [FIRST, vote(1), SetTimer((1, 1, "view"), 9)]
     assert computer.handle(EVENT, 4) is script.says
     assert script.heard == [(EVENT, 4)]
 
 
-def test_what_cannot_be_written_is_not_said(computer: ImpairedValidator, script: Script) -> None:
+def test_a_vote_that_cannot_be_persisted_is_not_sent(
+    computer: ImpairedValidator, script: Script
+) -> None:
     """Not even again, without a write of its own; once it can be, it is written first."""
     request = Send(1, BlocksRequest(b"wanted", 1, 1))
     computer.disk.fail(1_000_000, on=True)
@@ -138,7 +142,9 @@ def test_without_keys_nothing_of_its_own_leaves(
     assert computer.handle(EVENT, 0) is script.says
 
 
-def test_a_core_lives_by_its_own_clock(computer: ImpairedValidator, script: Script) -> None:
+def test_the_protocol_sees_the_skewed_local_clock(
+    computer: ImpairedValidator, script: Script
+) -> None:
     computer.clock.change(1_000, 500, 1_000_000, on=True)
     script.says = [SetTimer((1, 1, "view"), 400)]
     assert computer.handle(EVENT, 1_100) == [SetTimer((1, 1, "view"), 200)]

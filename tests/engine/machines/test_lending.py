@@ -142,7 +142,9 @@ TROUBLED: dict[str, Any] = {
 }
 
 
-def test_loans_know_nothing_of_slices(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lent_bandwidth_does_not_depend_on_step_sizes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Faults within cells and at their boundaries, with the agent model solved ahead or not."""
     whole = on_disk(tmp_path / "whole", **TROUBLED)
     monkeypatch.setattr(running, "TICK_NS", 37 * MS + 1)

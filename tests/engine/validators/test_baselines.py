@@ -150,7 +150,7 @@ def test_a_scheme_decides_size_and_cost_of_certificates(kind, tmp_path) -> None:
 
 
 @pytest.mark.parametrize("attack", ON_WORDS)
-def test_attacks_act_on_words(attack, tmp_path) -> None:
+def test_attacks_act_on_the_messages_of_baselines(attack, tmp_path) -> None:
     needs = {
         "any_message": {"every": "20 ms"},
         "delay_proposals": {"amount": "100 ms"},

@@ -196,7 +196,7 @@ def observations(made: Replicate, kind: type[Any]) -> list[tuple[int, Any]]:
     "what",
     ["vote", "timeout", "proposal", "operation", "certificate", "misshapen_certificate"],
 )
-def test_nobody_forges(what: str, signatures: str, tmp_path: Path) -> None:
+def test_forged_messages_are_only_rejected(what: str, signatures: str, tmp_path: Path) -> None:
     """What the victim never said has no effect anywhere but a rejection."""
     forge = Forge(what)
     made = attacked(tmp_path, forge, signatures)

@@ -34,7 +34,7 @@ def searched(kind: str, seed: int, liars: int, count: int) -> Cluster:
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("kind", NAMES)
-def test_f_liars_of_n_break_neither_safety_nor_life(kind: str, seed: int) -> None:
+def test_f_byzantine_validators_break_neither_safety_nor_liveness(kind: str, seed: int) -> None:
     count, liars = ((4, 1), (7, 2))[seed % 2]
     cluster = searched(kind, seed, liars, count)
     assert cluster.conflicts(cluster.honest) == []

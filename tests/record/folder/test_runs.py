@@ -189,7 +189,7 @@ def test_open_run_says_what_is_wrong(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("state", ["complete", "paused", "interrupted", "failed"])
-def test_each_ending_is_told(tmp_path: Path, state: str) -> None:
+def test_each_ending_is_reported(tmp_path: Path, state: str) -> None:
     writer = start(tmp_path)
     writer.finish(state, error="at sea" if state == "failed" else None)
     run = open_run(writer.path)
@@ -243,7 +243,7 @@ def test_a_killed_run_is_seen_to_have_died(tmp_path: Path) -> None:
     assert run.table("views").collect()["time_ns"].to_list() == list(range(100))
 
 
-def test_a_full_disk_is_told_by_the_manifest(tmp_path: Path) -> None:
+def test_a_full_disk_is_reported_by_the_manifest(tmp_path: Path) -> None:
     # The largest file this process may write stands for a full disk: a real error from the system.
     earlier = start(tmp_path)
     record(earlier)
@@ -307,7 +307,7 @@ def test_a_run_that_cannot_start_leaves_nothing(
     assert list((tmp_path / "seven_nodes").iterdir()) == []
 
 
-def test_an_error_in_the_run_is_the_one_that_is_told(
+def test_an_error_in_the_run_is_the_one_that_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     writer = start(tmp_path)

@@ -88,7 +88,7 @@ def test_rows_at_once_are_the_same_rows(tmp_path: Path) -> None:
     assert single.close() == many.close()
 
 
-def test_codes_become_words(tmp_path: Path) -> None:
+def test_codes_are_stored_as_strings(tmp_path: Path) -> None:
     recorder = Recorder(tmp_path / "r", vocabularies=VOCABULARIES)
     columns = {name: np.array([value, value]) for name, value in counted(1, 2, 3).items()}
     recorder.append("latency", columns)

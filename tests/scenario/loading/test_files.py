@@ -111,7 +111,7 @@ def test_each_line_with_a_stray_byte_is_named(saved: Callable[[bytes], Path], mi
         (b"", "1:1: the file is empty"),
     ],
 )
-def test_what_is_no_text_is_told_so(
+def test_a_file_that_is_not_text_is_refused(
     saved: Callable[[bytes], Path], content: bytes, message: str
 ) -> None:
     (error,) = _errors(saved(content))
@@ -144,7 +144,7 @@ def test_folders_devices_and_pipes(tmp_path: Path, minimal: str) -> None:
     writer.join(10)
 
 
-def test_a_parent_that_is_no_text_is_told_so(tmp_path: Path, minimal: str) -> None:
+def test_a_parent_that_is_not_text_is_refused(tmp_path: Path, minimal: str) -> None:
     child, parent = tmp_path / "child.yaml", tmp_path / "parent.yaml"
     child.write_text("schema: creto-sim/1\ntitle: a\nquestion: b?\nextends: parent.yaml\n")
     parent.write_text(minimal, encoding="utf-16")

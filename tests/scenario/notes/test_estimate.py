@@ -97,7 +97,7 @@ def test_memory_of_runs_with_agents_that_were_measured(name, settings, mib) -> N
     assert found.memory_bytes / 2**20 == pytest.approx(mib, rel=0.15)
 
 
-def test_what_is_large_or_long_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_is_large_or_long_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sim.scenario.notes.estimate.machine_memory_bytes", lambda: 4 << 30)
     for setting, words in (
         ("validators.count=5000", r"\d+ [hd] of CPU and \d+ GiB \(this machine has only 4 GiB\)"),

@@ -441,7 +441,7 @@ def test_a_search_is_read_back_from_its_tables(found: Capacity) -> None:
         open_capacity(found.path / "trials")
 
 
-def test_datasets_tell_the_search(found: Capacity) -> None:
+def test_the_stored_tables_describe_the_search(found: Capacity) -> None:
     trials = pl.read_parquet(found.path / "trials.parquet")
     assert trials.height == len(found.trials)
     missed = trials.filter(pl.col("verdict") == "missed")

@@ -193,7 +193,7 @@ def test_monitors_find_what_ends_in_no_conflict(plant, monitor, monkeypatch, tmp
     assert sim.run(tmp_path / "story.yaml", tmp_path).verdict.outcome == "met"
 
 
-def test_monitors_see_the_schedule_that_is_told():
+def test_monitors_see_the_schedule_that_is_reported():
     small, commits = SmallNetwork({"kind": "creto"}, 4, 3, monitors=True), []
     schedule = (Step(2, "down", (1,)),)
     for plain in (small.scenario(schedule), small.monitored(schedule)):

@@ -21,7 +21,7 @@ def test_there_is_a_corpus() -> None:
 
 
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)
-def test_what_once_failed_holds(
+def test_a_scenario_that_once_failed_now_passes(
     path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """These failures were found under the leaders of a ledger without a seed, and need them."""
@@ -42,7 +42,7 @@ def test_two_roots_are_noticed_although_they_draw_different_leaders(tmp_path: Pa
 
 
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)
-def test_it_says_what_it_once_broke(path: Path) -> None:
+def test_a_regression_scenario_describes_its_failure(path: Path) -> None:
     lines = path.read_text(encoding="utf-8").splitlines()
     comments = [line for line in lines if line.startswith("#")]
     assert len(comments) >= 2, "where it comes from, and what was wrong"

@@ -50,7 +50,7 @@ def test_a_slow_primary_is_found_and_repeats_under_other_seeds(slow_primary: sim
     assert calm.verdict.outcome == "missed"
 
 
-def test_the_answer_is_told_stored_and_drawn(slow_primary: sim.Worst) -> None:
+def test_the_answer_is_printed_stored_and_drawn(slow_primary: sim.Worst) -> None:
     lines = dict(slow_primary.card().lines)
     assert "the primary, and makes it send `proposal` messages" in lines["how"]
     assert "the search tried 20 attacks" in lines["rules"]
@@ -185,7 +185,7 @@ def test_the_small_copy_keeps_the_weight_of_the_attackers() -> None:
         )
 
 
-def test_rules_are_told_in_plain_words() -> None:
+def test_rules_are_described_in_plain_words() -> None:
     third = PeersByWeight(weight_ppm=300_000, distinct=True)
     late = MessageRule(action="delay", message="batch", amount_ns=10**9, target=third)
     deaf = MessageRule(action="drop", message="vote", source=third, phase="stall")

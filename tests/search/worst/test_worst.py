@@ -113,7 +113,7 @@ def test_a_run_ends_at_its_goal_and_gives_a_scenario_that_proves_it(
             assert shows(goal, {**attacked.plain, **found.proof})
 
 
-def test_an_attack_is_told_in_plain_sentences() -> None:
+def test_an_attack_is_described_in_plain_sentences() -> None:
     space = space_for(full_network(sim.load_scenario(TINY)), "censor", "partition", "seats")
     plan = {**ALONE, "main": "silent", "main/silent": 0, "second/turn": "from level 2"}
     plan |= {"second/by": "a quarter", "second": "withhold", "second/withhold": 6}

@@ -106,7 +106,7 @@ def test_a_run_keeps_its_files_and_reports_a_changed_one(tmp_path):
     assert (replayed.exit_code, "confirm" in replayed.output) == (0, True)
 
 
-def test_looking_runs_no_code():
+def test_inspecting_a_run_executes_no_user_code():
     run = sim.run(load()).path
     for file in (CODE, run / "own/mine.py"):
         file.write_text("open('ran', 'w').close()")

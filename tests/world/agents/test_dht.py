@@ -76,7 +76,7 @@ def test_an_agent_of_the_own_region_is_found_without_leaving_it(nodes: int) -> N
     assert sums["messages"] > 0
 
 
-def test_one_ring_for_all_crosses_for_most() -> None:
+def test_most_lookups_in_a_flat_dht_cross_regions() -> None:
     source = model(locality_ppm=1_000_000, kind=KADEMLIA, proximity=0)
     source.advance(3 * SECOND)
     sums = lookups(source)

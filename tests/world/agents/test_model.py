@@ -229,7 +229,7 @@ def test_unregistered_agents_are_refused_until_their_registration_is_in_force() 
     assert source.counters().dropped_by_reason[kinds.NOT_REGISTERED - 1] == before
 
 
-def test_tables_know_nothing_of_slices_or_drains() -> None:
+def test_tables_do_not_depend_on_step_sizes_or_drains() -> None:
     digests = set()
     for step, drains in ((100 * MS, False), (33 * MS, True), (7 * MS + 3, True)):
         source = model(seed=9)

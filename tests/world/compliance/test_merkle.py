@@ -134,7 +134,7 @@ def test_consistency_proofs_are_the_standard_ones(count: int, data: st.DataObjec
 
 
 @given(st.integers(2, 60), st.data())
-def test_a_rewritten_past_has_no_proof(count: int, data: st.DataObject) -> None:
+def test_a_changed_leaf_has_no_consistency_proof(count: int, data: st.DataObject) -> None:
     """No subset of either tree's hashes makes a changed leaf consistent with the old root."""
     leaves = [bytes([i]) for i in range(count)]
     old = data.draw(st.integers(1, count - 1))

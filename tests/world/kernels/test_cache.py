@@ -78,7 +78,7 @@ def test_a_damaged_file_is_compiled_again(root: Path) -> None:
         assert len(file.read_bytes()) == len(whole)
 
 
-def test_a_folder_that_takes_no_files_is_said_once(root: Path) -> None:
+def test_a_folder_that_takes_no_files_is_reported_once(root: Path) -> None:
     root.write_text("a file where the folder should be", encoding="utf-8")
     told, complaint = use("4", "0.5")
     assert told == "[8, 1.0] 2"
@@ -102,7 +102,7 @@ def test_nothing_is_kept_where_no_folder_is_known(
     assert len(caplog.messages) == 1
 
 
-def test_no_home_is_no_error(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_home_directory_is_no_error(monkeypatch: pytest.MonkeyPatch) -> None:
     def no_home() -> Path:
         raise RuntimeError("Could not determine home directory.")
 

@@ -65,7 +65,7 @@ def test_both_ways_change_the_same_arrays() -> None:
     assert machine.rows["seen"].tolist() == plain.rows["seen"].tolist() == [64, 63, 62, 0]
 
 
-def test_hashes_wrap_without_a_word() -> None:
+def test_interpreted_hashes_overflow_without_a_warning() -> None:
     with interpreted():
         assert int(mix64(np.uint64(2**63), 1, 2)) == int(mix64.py_func(np.uint64(2**63), 1, 2))
 

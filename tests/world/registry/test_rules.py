@@ -84,7 +84,7 @@ def test_any_two_quorums_share_a_replica(replicas: int, size: int) -> None:
     assert all(a & b for a in quorums for b in quorums)
 
 
-def test_no_quorum_of_nothing() -> None:
+def test_a_quorum_of_zero_replicas_is_refused() -> None:
     with pytest.raises(ValueError, match="one or more"):
         quorum_size(0)
 

@@ -65,7 +65,7 @@ def test_an_agents_life() -> None:
     assert one.counts["lease_ended"] == 2
 
 
-def test_stale_answers_are_told_until_the_copy_is_there() -> None:
+def test_answers_are_stale_until_the_copy_arrives() -> None:
     """The next replica lags by the way there and a second; its answer decides, and is counted."""
     one = registry(replication_lag_ns=SECOND_NS)
     first = one.register(7, home=0, region=0, capability=0, now_ns=0)

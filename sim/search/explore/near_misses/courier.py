@@ -12,6 +12,45 @@ from sim.search.explore.near_misses.mail import HELD, HeldMail, Parcel
 from sim.search.explore.near_misses.signed import SignedSoFar, Statement
 from sim.search.explore.near_misses.signer import Forged
 
+# These numbers are heuristics: they decide which schedules are tried, and not how one is judged.
+# Where a tuple lists probabilities or shares, one is drawn, so a repeated value is more likely.
+
+_DISTURBED_PROPOSALS = (0.2, 0.6, 1)
+"""The probability that a proposal misses some validators, while no block is hidden."""
+_DISTURBED_OTHERS = (0, 0, 0.3, 0.6, 0.9)
+"""The same for any other statement. It is drawn for each phase, and 0 leaves a phase alone."""
+_DISTURBED_WHILE_HIDING = (0, 0, 0.15, 0.4)
+"""The same for every phase while a block is hidden, for statements that are not held as secret."""
+
+_FEW_MISS_PROPOSAL = 0.7
+"""The probability that a disturbed proposal misses only as many validators as a quorum can spare.
+A block that a bare quorum backs is the easiest to overturn."""
+_FEW_MISS_OTHER = 0.25
+"""The same for any other statement. Otherwise it misses any number of validators."""
+_LAGGARDS_MISS = 0.6
+"""The probability that those few are the same validators each time, and not newly drawn ones."""
+_HELD_TO_DELAYED = 3
+"""The odds that a missed statement is held until its release, rather than briefly delayed."""
+_BRIEF_DELAY_STEPS = (2, 6)
+"""The shortest and the longest brief delay."""
+
+_NOISE = (0, 0, 0.1, 0.3)
+"""The probability that a single message is briefly delayed, whatever happens to its statement."""
+_NOISE_FACTOR_WHILE_HIDING = 0.5
+"""The factor on that probability while a block is hidden."""
+
+_SECRECY = (0.85, 1, 1)
+"""The probability that a new statement about the hidden block is held. Below 1, some leak out."""
+_LEAST_SECRECY_OF_EARLIER = 0.9
+"""The least such probability for a statement that was made before its block was hidden."""
+
+_RELEASED_PUBLIC = (0.3, 0.5, 1)
+"""The share of the held messages about other blocks that one release lets through."""
+_RELEASED_SECRET = (0, 0, 0.5)
+"""The same for messages about the hidden block. A share of 0 releases a single message."""
+_REPORTS_FIRST = 0.7
+"""The probability that such a release chooses among the newest reports, if there are any."""
+
 
 class Courier:
     """The adversary's hold on the network. `receivers` are the validators that run the protocol.
@@ -40,9 +79,9 @@ class Courier:
         rng = self._rng
         self._disturbs: dict[Phase, float] = {}
         self._laggards = self._few()
-        self._disturbs_rivals = rng.choice((0, 0, 0.15, 0.4))
-        self._noise = rng.choice((0, 0, 0.1, 0.3))
-        self._secrecy = rng.choice((0.85, 1, 1))
+        self._disturbs_rivals = rng.choice(_DISTURBED_WHILE_HIDING)
+        self._noise = rng.choice(_NOISE)
+        self._secrecy = rng.choice(_SECRECY)
 
     def _few(self) -> list[int]:
         """Draw as many honest validators as a quorum can do without, and at least one."""
@@ -56,7 +95,8 @@ class Courier:
         """Hold back the messages about a block that have not arrived, and those to come."""
         self.hidden = block
         secrets = [each for each in self._fates if self.is_secret(each)]
-        kept = [each for each in secrets if self._rng.random() < max(0.9, self._secrecy)]
+        secrecy = max(_LEAST_SECRECY_OF_EARLIER, self._secrecy)
+        kept = [each for each in secrets if self._rng.random() < secrecy]
         for statement in kept:
             self._fates[statement] = dict.fromkeys(self._receivers, HELD)
         self.mail.set_due(HELD, lambda parcel: parcel.statement in kept)
@@ -71,12 +111,13 @@ class Courier:
         """Let some held messages arrive, and return whether there were any."""
         held = self.mail.waiting
         if public := [each for each in held if not self.is_secret(each.statement)]:
-            self.mail.release_some(self._rng, public, self._rng.choice((0.3, 0.5, 1)))
+            self.mail.release_some(self._rng, public, self._rng.choice(_RELEASED_PUBLIC))
         elif held and secrets_too:
             # A report can end a view, whereas a vote only helps the hidden block.
             reports = [each for each in held if each.word.value != each.statement.subject]
-            newest = reports[-(len(self._receivers) ** 2) :] if self._rng.random() < 0.7 else []
-            self.mail.release_some(self._rng, newest or held, self._rng.choice((0, 0, 0.5)))
+            all_to_all = len(self._receivers) ** 2
+            newest = reports[-all_to_all:] if self._rng.random() < _REPORTS_FIRST else []
+            self.mail.release_some(self._rng, newest or held, self._rng.choice(_RELEASED_SECRET))
         return bool(public or (held and secrets_too))
 
     def carry(self, word: Word, statement: Statement, to: int) -> None:
@@ -101,10 +142,13 @@ class Courier:
         if statement not in self._fates:
             self._fates[statement] = self._fate(statement)
         due = self._fates[statement][to]
-        noise = self._noise if self.hidden is None else self._noise / 2
+        noise = self._noise if self.hidden is None else self._noise * _NOISE_FACTOR_WHILE_HIDING
         if noise and self._rng.random() < noise:
-            return max(due, self.step + self._rng.randint(2, 6))
+            return max(due, self._after_brief_delay())
         return due
+
+    def _after_brief_delay(self) -> int:
+        return self.step + self._rng.randint(*_BRIEF_DELAY_STEPS)
 
     def _due_on_side(self, statement: Statement, to: int) -> int:
         side = self.sides.get(to)
@@ -117,15 +161,14 @@ class Courier:
             return dict.fromkeys(receivers, HELD)
         is_proposal = issubclass(statement.phase, BlockWord)
         if statement.phase not in self._disturbs:
-            rates = (0.2, 0.6, 1) if is_proposal else (0, 0, 0.3, 0.6, 0.9)
+            rates = _DISTURBED_PROPOSALS if is_proposal else _DISTURBED_OTHERS
             self._disturbs[statement.phase] = rng.choice(rates)
         rate = self._disturbs[statement.phase] if self.hidden is None else self._disturbs_rivals
         if rng.random() >= rate:
             return dict.fromkeys(receivers, 0)
-        # A block that a bare quorum backs is the easiest to overturn.
-        if rng.random() < (0.7 if is_proposal else 0.25):
-            missed = self._laggards if rng.random() < 0.6 else self._few()
+        if rng.random() < (_FEW_MISS_PROPOSAL if is_proposal else _FEW_MISS_OTHER):
+            missed = self._laggards if rng.random() < _LAGGARDS_MISS else self._few()
         else:
             missed = rng.sample(receivers, rng.randint(1, len(receivers)))
-        late = rng.choice((HELD, HELD, HELD, self.step + rng.randint(2, 6)))
+        late = rng.choice([HELD] * _HELD_TO_DELAYED + [self._after_brief_delay()])
         return {me: late if me in missed else 0 for me in receivers}

@@ -32,6 +32,10 @@ SUITES_ACROSS_PACKAGES = {
     "traces",
 }
 
+SHARED_CLASS_NAMES = {
+    "Scenario": "the public class wraps the scenario's settings, and releases offered its name",
+}
+
 FOLDER_MODULES = 24
 FUNCTION_LINES = 70
 LINE_COLUMNS = 100
@@ -171,6 +175,19 @@ def test_no_folder_holds_too_many_modules() -> None:
     modules = Counter(path.parent for path in SOURCES if path.name != "__init__.py")
     full = [folder for folder, count in modules.items() if count > FOLDER_MODULES]
     assert not [_name(folder) for folder in full if folder not in exempt]
+
+
+def test_no_two_classes_share_a_name() -> None:
+    """The baselines are exempt: each names its messages as its paper does, such as `Vote`."""
+    baselines = ROOT / "sim" / "protocol" / "baselines"
+    names = Counter(
+        node.name
+        for path in SOURCES
+        if path.parent != baselines
+        for node in ast.iter_child_nodes(_nodes(path)[0])
+        if isinstance(node, ast.ClassDef)
+    )
+    assert {name for name, count in names.items() if count > 1} == set(SHARED_CLASS_NAMES)
 
 
 def test_the_folders_of_tests_mirror_the_packages() -> None:

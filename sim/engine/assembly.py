@@ -414,6 +414,13 @@ def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
     return RealSigner(suite, identities, scenario.seed)
 
 
+def build_agent_faults(
+    resolved: ResolvedScenario, agent_model: AgentModel | None, links: LinkRules
+) -> AgentModelFaults | None:
+    """Return what applies faults to the agent model, or None for a scenario without agents."""
+    return None if agent_model is None else AgentModelFaults(agent_model, links, resolved.regions)
+
+
 def build_injector(
     resolved: ResolvedScenario,
     rows: RowStream,

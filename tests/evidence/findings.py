@@ -2,16 +2,16 @@
 
 Each scenario in `scenarios/findings/` extends an unmodified design, and expects that its goal is
 reached, or that its attack fails. A cell holds the attack with the least stake among those that we
-know, and among equals the one with the fewest identities. The attacks come from `sim.worst` and
-from the bisections of `sim.price_attacks`. One run under the design's own seed confirms each. The
-stake is therefore an upper bound, and one that depends on the draw of leaders is rough.
+know, and among equals the one with the fewest identities. The attacks come from `sim.worst`, from
+the bisections of `sim.price_attacks`, and from the classes beside the scenarios. One run confirms
+each. The stake is therefore an upper bound, and one that depends on the draw of leaders is rough.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypeAlias
 
 import polars as pl
 
@@ -42,44 +42,47 @@ _METRICS = (
 
 @dataclass(frozen=True, slots=True)
 class FindingsCell:
-    """A scenario of `scenarios/findings/`. If it misses the goal, it is the most that was tried."""
+    """A scenario of `scenarios/findings/` whose attack reaches a goal."""
 
     scenario: str
-    reaches_goal: bool = True
+    has_chosen_seed: bool = False
+    """Whether a seed other than the design's shortens the attackers' wait for an opportunity."""
+    resumes: bool = False
+    """Whether the chain resumes although the attack goes on. The cell then gives the pause."""
 
 
-CHEAPER = {
-    "silence_documented": "**3.56 %**, 62 identities",
-    "twins_repaired": "**30 %**, 3 identities, if downtime is punished",
-    "pauses_repaired": "**20 %**, 50 identities",
-    "no_proposals_repaired": "**5 %**, 1 identity",
-    "denial_repaired": "**20 %**, 2 identities",
-    "framing_repaired": "**25 %**, 2 identities",
-}
-"""The cells for which a custom attack is cheaper than the shipped scenario, with its price."""
+Row: TypeAlias = tuple[FindingsCell | None, ...]
+"""One cell for each design, or None where no attack was tried."""
 
 
-def _cells(*names: str) -> tuple[FindingsCell, ...]:
+def _cells(*names: str) -> Row:
     return tuple(FindingsCell(name) for name in names)
 
 
-THEIR_FLAWS = {
+THEIR_FLAWS: dict[str, Row] = {
     "Halt the chain by not voting": _cells(
-        "silence_documented", "silence_coded", "silence_repaired"
+        "mute_then_silent_documented", "silence_coded", "silence_repaired"
     ),
     "Fork it, given a partition": _cells("twins_documented", "twins_coded", "twins_repaired"),
 }
-"""The goals that are reached through CretoAI's rules, each with one cell for each design."""
-OUR_FLAWS = {
+"""The goals that are reached through CretoAI's rules."""
+OUR_FLAWS: dict[str, Row] = {
     "Halt it by other means": (
         *_cells("halting_flood_documented", "halting_flood_coded"),
-        FindingsCell("pauses_repaired", reaches_goal=False),
+        FindingsCell("moved_weights_repaired", has_chosen_seed=True, resumes=True),
     ),
-    "Halve the block rate": _cells("flood_documented", "flood_coded", "no_proposals_repaired"),
-    "Deny half of the transactions": _cells("flood_documented", "flood_coded", "denial_repaired"),
+    "Halve the block rate": _cells("flood_documented", "flood_coded", "mute_leader_repaired"),
+    "Deny half of the transactions": _cells(
+        "flood_documented", "flood_coded", "mute_denial_repaired"
+    ),
     "Get an honest validator slashed": (
         *_cells("framing_documented", "framing_coded"),
-        FindingsCell("framing_repaired", reaches_goal=False),
+        FindingsCell("captured_framing_repaired", has_chosen_seed=True),
+    ),
+    "Fork it by getting others jailed": (
+        None,
+        None,
+        FindingsCell("captured_fork_repaired", has_chosen_seed=True),
     ),
 }
 """The goals that are reached through the protocol that we assumed."""
@@ -91,7 +94,7 @@ _LEAST_SHOWN_GBITS = 0.1
 
 
 def scenario_names() -> list[str]:
-    """Return the scenarios of the cells, and those that the page's sentences quote."""
+    """Return the scenarios of the cells, their controls, and the other attacks that we ran."""
     return [file.stem for file in files_of(shipped() / "findings")]
 
 
@@ -146,7 +149,7 @@ def _fingerprint() -> str:
     return fingerprints.of_parts(settings, [*map(fingerprints.of_design, DESIGNS.values())])
 
 
-MEASUREMENTS = (Measurement("findings", _rows, _fingerprint, "about 6 CPU-minutes"),)
+MEASUREMENTS = (Measurement("findings", _rows, _fingerprint, "about 18 CPU-minutes"),)
 
 
 def stake_text(share: float) -> str:
@@ -154,21 +157,23 @@ def stake_text(share: float) -> str:
 
 
 def _cell_text(cell: FindingsCell, run: Mapping[str, Any]) -> str:
-    if not cell.reaches_goal:
-        return f"Not reached with {stake_text(run['stake'])}"
     stake = stake_text(run["stake"]) if run["stake"] else "No stake"
     gbits = run["bits_per_s"] / 1e9
     traffic = f"{gbits:.1f}" if gbits >= _LEAST_SHOWN_GBITS else f"under {_LEAST_SHOWN_GBITS}"
-    return f"**{stake}**, {run['identities']} identities, {traffic} Gbit/s"
+    identities = "1 identity" if run["identities"] == 1 else f"{run['identities']} identities"
+    needed = f"**{stake}**, {identities}, {traffic} Gbit/s"
+    if cell.resumes:
+        return f"{needed}; resumes after {run['longest_commit_gap_ns'] / SECOND_NS:.0f} s"
+    return needed
 
 
 def goals_table(runs: pl.DataFrame, *, names_scenarios: bool) -> str:
     """Return the table of goals by designs in Markdown."""
     by_scenario = {row["scenario"]: row for row in runs.to_dicts()}
 
-    def text(cell: FindingsCell) -> str:
-        if cell.scenario in CHEAPER:
-            return f"{CHEAPER[cell.scenario]} (a custom attack)"
+    def text(cell: FindingsCell | None) -> str:
+        if cell is None:
+            return "Not tried"
         needed = _cell_text(cell, by_scenario[cell.scenario])
         return f"{needed} (`{cell.scenario}`)" if names_scenarios else needed
 

@@ -13,6 +13,8 @@ from tests.evidence.catalogue import MEASUREMENTS
 from tests.evidence.measurement import ORIGIN
 
 FINDINGS = MEASUREMENTS["findings"]
+FEWER_AGENTS = {"mute_denial_repaired": 20_000}
+"""The cells of which the page says that they have fewer agents than their design."""
 
 
 def stored(name: str) -> dict[str, Any]:
@@ -27,19 +29,24 @@ def test_every_scenario_was_met() -> None:
 def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
     for row in (findings.THEIR_FLAWS | findings.OUR_FLAWS).values():
         for cell, name in zip(row, findings.DESIGNS.values(), strict=True):
+            if cell is None:
+                continue
             design = sim.load_scenario(name)
             attacked = sim.load_scenario(f"findings/{cell.scenario}")
             for section in ("network", "consensus", "weights", "quorum", "signatures"):
                 assert getattr(attacked, section) == getattr(design, section), cell
             assert attacked.set({"ledger.min_signed": None}).ledger == design.ledger, cell
+            if cell.scenario in FEWER_AGENTS:
+                design = design.set({"agents.count": FEWER_AGENTS[cell.scenario]})
             assert attacked.agents in (None, design.agents), cell
-            assert attacked.seed == design.seed, cell
+            assert (attacked.seed != design.seed) == cell.has_chosen_seed, cell
 
 
 def test_the_block_rate_is_halved_against_a_calm_run() -> None:
     for attacked, calm in (
         ("flood_documented", "calm_documented"),
         ("no_proposals_repaired", "calm_validators_repaired"),
+        ("mute_leader_repaired", "calm_long_repaired"),
     ):
         assert stored(attacked)["seconds"] == stored(calm)["seconds"]
         assert 2 * stored(attacked)["blocks_committed"] <= stored(calm)["blocks_committed"]

@@ -136,7 +136,7 @@ def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigur
 def _agent_model_figures(
     model: AgentModelSpeed, reference: AgentModelSpeed
 ) -> Iterator[BenchFigure]:
-    name = f"agent plane, {model.agents:,} agents"
+    name = f"agent model, {model.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", model.messages_per_cpu_s, "messages/CPU-s")
     # Copying batches among the gateways costs about the same for any population. Spread over more
     # messages, it would flatter a larger one.

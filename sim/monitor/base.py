@@ -59,13 +59,13 @@ class Violation:
     window_from_ns: int
     window_to_ns: int
     count: int = 1
-    has_ended: bool = False
-    """Whether the latest violation has ended, as a pause of the chain does with the next commit."""
+    worst: Violation | None = None
+    """The worst of all its violations, if the monitor can rank them. It is not stored."""
 
     def row(self) -> dict[str, Any]:
         """Return the row for the table `violations`."""
         row = asdict(self) | {"proof": json.dumps(self.proof, sort_keys=True)}
-        del row["has_ended"]  # The verdict stores this, as "missed".
+        del row["worst"]
         return row
 
     def __str__(self) -> str:
@@ -222,7 +222,7 @@ class Monitor:
         self._context = context or MonitorContext(honest=0, validators=0)
         self._first: Violation | None = None
         self._count = 0
-        self._has_ended = False
+        self._worst: Violation | None = None
         self._since_ns = 0
         """Time at which the invariant last held, for monitors that check periodically."""
         self._shown: dict[Any, Any] = {}
@@ -262,7 +262,8 @@ class Monitor:
         """The first violation with the total count, or None while the invariant holds."""
         if self._first is None:
             return None
-        return replace(self._first, count=self._count, has_ended=self._has_ended)
+        worst = None if self._worst is None else replace(self._worst, count=self._count)
+        return replace(self._first, count=self._count, worst=worst)
 
     def _fire(self, node: int, now_ns: int, since_ns: int, **proof: Any) -> None:
         """Report a violation. Bytes in its proof are converted to hex digits."""

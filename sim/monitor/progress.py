@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from sim.monitor.base import NOBODY, Monitor, MonitorContext
+from sim.monitor.base import NOBODY, Monitor, MonitorContext, Violation
 from sim.protocol.effects import Committed
 
 
@@ -17,7 +17,7 @@ class Liveness(Monitor):
     The clock starts at `start_ns`, and restarts whenever an honest validator is the first to commit
     a new height. Time during a fault counts, and the end of a fault does not restart the clock.
     Otherwise recurring faults would hide a chain that never commits. If a fault ended during the
-    wait, the proof says when.
+    wait, the proof says when. The worst violation is the longest wait.
     """
 
     name = "liveness"
@@ -52,17 +52,14 @@ class Liveness(Monitor):
 
     def _judge(self, node: int, now_ns: int) -> None:
         waited_ns = now_ns - self._since_ns
-        if waited_ns > self._bound_ns:
-            self._has_ended = node != NOBODY
-            self._fire(
-                node,
-                now_ns,
-                self._since_ns,
-                height=self._height,
-                waited_ns=waited_ns,
-                bound_ns=self._bound_ns,
-                **({"healed_ns": self._healed_ns} if self._healed_ns > self._since_ns else {}),
-            )
+        if waited_ns <= self._bound_ns:
+            return
+        proof = {"height": self._height, "waited_ns": waited_ns, "bound_ns": self._bound_ns}
+        if self._healed_ns > self._since_ns:
+            proof["healed_ns"] = self._healed_ns
+        self._fire(node, now_ns, self._since_ns, **proof)
+        if self._worst is None or waited_ns > self._worst.proof["waited_ns"]:
+            self._worst = Violation(self.name, now_ns, node, proof, self._since_ns, now_ns)
 
 
 class NoLostMessage(Monitor):

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from sim.monitor.base import Violation
+from sim.monitor.base import NOBODY, Violation
 from sim.monitor.binomial import upper_bound_ppm
 from sim.monitor.progress import Liveness as LivenessMonitor
 from sim.scenario.sections.checks import (
@@ -341,13 +341,23 @@ def _liveness(
         if each.monitor == LivenessMonitor.name and ours and each.window_from_ns >= after_ns:
             if halt:
                 return VerdictLine(words, "violated", f"{halt}; {each}")
-            # A pause that ended is a missed bound. Only a chain that stays stopped is not live.
-            return VerdictLine(words, "missed" if each.has_ended else "violated", str(each))
+            longest = each.worst or each
+            if halt:
+                return VerdictLine(words, "violated", f"{halt}; {longest}")
+            stays_stopped = complete and _has_not_resumed(longest, within_ns)
+            return VerdictLine(words, "violated" if stays_stopped else "missed", str(longest))
     if halt:
         return VerdictLine(words, "violated", halt)
     if complete:
         return VerdictLine(words, "met", "no gap was longer")
     return VerdictLine(words, "inconclusive", "no gap was longer so far")
+
+
+def _has_not_resumed(pause: Violation, within_ns: int) -> bool:
+    """Return whether a pause lasted until the run ended, although no fault had just ended."""
+    healed_ns = pause.proof.get("healed_ns")
+    may_still_resume = healed_ns is not None and pause.time_ns - healed_ns <= within_ns
+    return pause.node == NOBODY and not may_still_resume
 
 
 def _level(check: Level, levels: Sequence[int], complete: bool) -> VerdictLine:

@@ -89,7 +89,7 @@ def test_the_safety_line_does_not_deny_other_violations(
         (Safety(safety="violated"), ["agreement", "no_lost_message"], "violated", "violated"),
         (Safety(safety="violated"), ["agreement", "accountability"], "violated", "violated"),
         (LIVE, [], "met", "inconclusive"),
-        (LIVE, ["liveness"], "violated", "violated"),
+        (LIVE, ["liveness"], "missed", "missed"),
         (LIVE, ["supply_conservation"], "violated", "violated"),
     ],
 )

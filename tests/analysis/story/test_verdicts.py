@@ -12,6 +12,7 @@ import pytest
 from sim import load_scenario, open_run, run
 from sim.analysis.formatting import metric_label
 from sim.engine.judging.untested import foreseen
+from sim.engine.probe import Probe
 from sim.experiments.recovery import recoveries, rpo_ns
 from sim.export.report.page import render
 from sim.export.report.study import study_section
@@ -136,8 +137,11 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
         ([crash([0, 1], "6 s", None)], [live("3 s")], ["violated"]),
         # A pause that ends is no worse while its fault lasts than after it.
         ([crash([0], "1 s", None)], [live("400 ms")], ["missed"]),
-        # A pause that has ended does not hide a later one that has not.
-        ([crash([0, 1], "1 s", "3 s"), crash([0, 1], "5 s", None)], [live("2 s")], ["violated"]),
+        # A pause that has ended does not hide a longer one that has not.
+        ([crash([0, 1], "1 s", "3 s"), crash([0, 1], "4 s", "1 h")], [live("1 s")], ["violated"]),
+        # The chain has recovered from a longer pause, or has had no time to recover.
+        ([crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")], [live("1 s")], ["missed"]),
+        ([crash([0, 1], "1 s", "7950 ms")], [live("3 s")], ["missed"]),
         ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
         ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
         ([crash([0, 1], "7900 ms", "7999 ms")], [live("3 s")], ["not tested"]),
@@ -147,6 +151,18 @@ def test_a_bound_holds_through_heals_and_needs_time(
     faults: list[Any], bounds: list[Any], found: list[str], tmp_path: Path
 ) -> None:
     assert outcomes(ran(tmp_path, duration="8 s", faults=faults, expect=bounds)) == found
+
+
+def test_the_verdict_quotes_the_longest_pause(tmp_path: Path) -> None:
+    faults = [crash([0, 1], "1 s", "2500 ms"), crash([0, 1], "4 s", "7 s")]
+    done = ran(tmp_path, duration="9 s", faults=faults, expect=[live("1 s")])
+    assert "(2 times): bound 1 s, healed 7 s" in done.evidence
+    assert [row["time_ns"] < 4 * SECOND for row in done.rows("violations")] == [True]
+
+
+def test_a_run_that_is_stopped_in_a_pause_has_only_missed_its_bound(tmp_path: Path) -> None:
+    asked = scenario(tmp_path, faults=[crash([0, 1], "1 s", "4 s")], expect=[live("1 s")])
+    assert Probe(asked).run(to_ns=3 * SECOND).verdict.outcome == "missed"
 
 
 def test_the_wait_for_the_first_commit_counts(tmp_path: Path) -> None:

@@ -153,7 +153,7 @@ MEASUREMENTS = (Measurement("findings", _rows, _fingerprint, "about 18 CPU-minut
 
 
 def stake_text(share: float) -> str:
-    return f"{100 * round(share, 4):.{1 if share >= 0.01 else 2}f} %"
+    return f"{100 * round(share, 4):.{1 if share >= 0.1 else 2}f} %"
 
 
 def _cell_text(cell: FindingsCell, run: Mapping[str, Any]) -> str:

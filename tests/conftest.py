@@ -17,6 +17,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 os.environ.setdefault("CRETO_SIM_COMPILED", "0")
+# Idle threads of NumPy's linear algebra spin for a tenth of a second in every new process.
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 pytest_plugins = [
     "tests.shared_runs",
     "tests.support.scenario_texts",
@@ -41,11 +43,16 @@ def _first_example(nothing: None) -> None:
     """Run one example: Hypothesis makes its random source then, and warns if that comes later."""
 
 
+_OBJECTS_PER_COLLECTION = 50_000
+"""With Python's 700, a test that builds many objects spends most of its time collecting."""
+
+
 def pytest_collection_finish() -> None:
     """Set modules and tests aside, as a study's worker does: each run would search them again."""
     _first_example()
     gc.collect()
     gc.freeze()
+    gc.set_threshold(_OBJECTS_PER_COLLECTION)
 
 
 # -- several processes ---------------------------------------------------------------------------

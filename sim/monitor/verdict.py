@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from sim.monitor.base import NOBODY, Violation
+from sim.monitor.base import Violation
 from sim.monitor.binomial import upper_bound_ppm
 from sim.monitor.progress import Liveness as LivenessMonitor
 from sim.scenario.sections.checks import (
@@ -181,7 +181,7 @@ def judge(
                 lines.append(_safety(check, violations, complete))
             case LivenessCheck():
                 expected.add(LivenessMonitor.name)
-                lines.append(_liveness(check, violations, complete, _halt(metrics)))
+                lines.append(_liveness(check, violations, metrics, complete, coverage))
             case Level():
                 lines.append(_level(check, levels, complete))
             case CountCheck() | DurationCheck() | SizeCheck() | ShareCheck():
@@ -260,16 +260,17 @@ def _why_untested(
     if not isinstance(check, LivenessCheck):
         return "the run was shortened" if coverage.shortened and outcome != "met" else ""
     signing, quorum = (metrics.get(f"{name}_weight_ppm") or 0 for name in ("signing", "quorum"))
-    stopped = metrics.get("stalled_since_ns") is not None or signing < quorum
     waits = {
         "the last fault ended": coverage.open_heal_ns,
-        "the last fault began": coverage.struck_ns if stopped else None,
+        "the last fault began": coverage.struck_ns if signing < quorum else None,
         "the bound began to apply": check.liveness.after_ns or 0,
     }
     for what, since_ns in waits.items():
         if since_ns is not None and coverage.end_ns - since_ns < check.liveness.commit_within_ns:
             left = DURATION.approximate(max(0, coverage.end_ns - since_ns), 3)
             return f"only {left} were left after {what}"
+    if _stalled_ns(check, metrics, coverage.end_ns) is not None:
+        return "the run ended in a stall that may yet exceed the bound"
     return ""
 
 
@@ -329,8 +330,14 @@ def _halt(metrics: Mapping[str, int | None]) -> str:
 
 
 def _liveness(
-    check: LivenessCheck, violations: Sequence[Violation], complete: bool, halt: str
+    check: LivenessCheck,
+    violations: Sequence[Violation],
+    metrics: Mapping[str, int | None],
+    complete: bool,
+    coverage: Coverage | None,
 ) -> VerdictLine:
+    """A pause that is too long misses the bound. Only a chain that stays stopped violates it."""
+    halt = _halt(metrics)
     within_ns = check.liveness.commit_within_ns
     after_ns = check.liveness.after_ns or 0
     words = f"a commit within {DURATION.format(within_ns)}"
@@ -344,8 +351,12 @@ def _liveness(
             longest = each.worst or each
             if halt:
                 return VerdictLine(words, "violated", f"{halt}; {longest}")
-            stays_stopped = complete and _has_not_resumed(longest, within_ns)
-            return VerdictLine(words, "violated" if stays_stopped else "missed", str(longest))
+            stalled_ns = _stalled_ns(check, metrics, coverage.end_ns) if coverage else None
+            if complete and (stalled_ns or 0) > within_ns:
+                since = DURATION.approximate(metrics["stalled_since_ns"] or 0, 3)
+                stall = f"the chain stalled at {since} and did not resume"
+                return VerdictLine(words, "violated", f"{stall}; {longest}")
+            return VerdictLine(words, "missed", str(longest))
     if halt:
         return VerdictLine(words, "violated", halt)
     if complete:
@@ -353,11 +364,12 @@ def _liveness(
     return VerdictLine(words, "inconclusive", "no gap was longer so far")
 
 
-def _has_not_resumed(pause: Violation, within_ns: int) -> bool:
-    """Return whether a pause lasted until the run ended, although no fault had just ended."""
-    healed_ns = pause.proof.get("healed_ns")
-    may_still_resume = healed_ns is not None and pause.time_ns - healed_ns <= within_ns
-    return pause.node == NOBODY and not may_still_resume
+def _stalled_ns(check: LivenessCheck, metrics: Mapping[str, int | None], end_ns: int) -> int | None:
+    """Return how much of a final stall counts towards a bound, or None if there is no stall."""
+    since_ns = metrics.get("stalled_since_ns")
+    if since_ns is None:
+        return None
+    return max(0, end_ns - max(since_ns, check.liveness.after_ns or 0))
 
 
 def _level(check: Level, levels: Sequence[int], complete: bool) -> VerdictLine:

@@ -79,7 +79,7 @@ OUR_FLAWS: dict[str, Row] = {
         *_cells("framing_documented", "framing_coded"),
         FindingsCell("captured_framing_repaired", has_chosen_seed=True),
     ),
-    "Fork it by getting others jailed": (
+    "Fork it after getting others jailed, given a partition": (
         None,
         None,
         FindingsCell("captured_fork_repaired", has_chosen_seed=True),

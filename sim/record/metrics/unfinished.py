@@ -62,8 +62,9 @@ def longest_wait_ns(
 def stalled_since_ns(tables: Tables) -> int | None:
     """Return the last commit of a chain whose commits have stopped; None if they go on.
 
-    A chain has stalled if its wait at the end of the run exceeds both the 99th percentile and ten
-    times the median of its gaps between commits. One that never committed has stalled since 0.
+    A chain has stalled if its wait at the end of the run exceeds ten times the median of its gaps
+    between commits. It must also exceed the 99th percentile of the gaps under the present faults,
+    since those may cause pauses again and again. One that never committed has stalled since 0.
     """
     end_ns = ended_ns(tables)
     times = commits_ns(tables)
@@ -71,11 +72,20 @@ def stalled_since_ns(tables: Tables) -> int | None:
         return None
     if not times:
         return 0
-    gaps = sorted(b - a for a, b in pairwise([0, *times]))
-    usual_ns = gaps[len(gaps) // 2]
-    long_ns = gaps[len(gaps) * 99 // 100]
+    gaps = list(pairwise([0, *times]))
+    usual_ns = sorted(b - a for a, b in gaps)[len(gaps) // 2]
+    onset_ns = _last_onset_ns(tables)
+    present = sorted(b - a for a, b in gaps if b > onset_ns)
+    long_ns = present[len(present) * 99 // 100] if present else 0
     open_ns = end_ns - times[-1]
     return times[-1] if open_ns > max(_USUAL_GAPS * usual_ns, long_ns) else None
+
+
+def _last_onset_ns(tables: Tables) -> int:
+    """Return the latest time at which a fault or an attack began for the first time, or 0."""
+    beginnings = tables("faults").filter(event="begin")
+    onsets = beginnings.group_by("source", "index").agg(pl.col("time_ns").min())
+    return few(onsets.select(pl.col("time_ns").max())).item() or 0
 
 
 def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:

@@ -137,11 +137,11 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
         ([crash([0, 1], "6 s", None)], [live("3 s")], ["violated"]),
         # A pause that ends is no worse while its fault lasts than after it.
         ([crash([0], "1 s", None)], [live("400 ms")], ["missed"]),
-        # A pause that has ended does not hide a longer one that has not.
+        # A pause that has ended does not hide a final stall, whichever is longer.
         ([crash([0, 1], "1 s", "3 s"), crash([0, 1], "4 s", "1 h")], [live("1 s")], ["violated"]),
-        # The chain has recovered from a longer pause, or has had no time to recover.
-        ([crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")], [live("1 s")], ["missed"]),
-        ([crash([0, 1], "1 s", "7950 ms")], [live("3 s")], ["missed"]),
+        ([crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")], [live("1 s")], ["violated"]),
+        ([crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")], [live("5 s")], ["not tested"]),
+        ([crash([0, 1], "1 s", "1 h")], [live("3 s", after="5 s")], ["not tested"]),
         ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
         ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
         ([crash([0, 1], "7900 ms", "7999 ms")], [live("3 s")], ["not tested"]),

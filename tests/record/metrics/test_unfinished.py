@@ -121,6 +121,18 @@ def test_a_chain_has_stalled_only_where_nothing_comes_any_more() -> None:
     assert stalled_since_ns(chain(slow[-1] + 9 * S, *slow)) == slow[-1]
 
 
+@pytest.mark.parametrize(("second_fault", "expected"), [(1, 8 * S), (0, None)])
+def test_only_a_pause_under_the_same_faults_explains_a_final_wait(second_fault, expected) -> None:
+    commits_ns = [k * S // 10 for k in (*range(1, 11), *range(50, 81))]
+    blocks = [{"status": "committed", "committed_ns": time_ns} for time_ns in commits_ns]
+    faults = [
+        {"source": "fault", "index": index, "event": "begin", "time_ns": time_ns}
+        for index, time_ns in ((0, S), (second_fault, 8 * S))
+    ]
+    tables = tables_of(ending=[{"time_ns": 10 * S}], blocks=blocks, faults=faults)
+    assert stalled_since_ns(tables) == expected
+
+
 def test_orphans_take_until_the_block_in_their_place() -> None:
     def block(height: int, status: str, proposed_ns: int, had_ns: int) -> dict[str, Any]:
         times = {"proposed_ns": proposed_ns, "quorum_committed_ns": had_ns}

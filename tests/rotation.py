@@ -23,8 +23,9 @@ SHARE_S = 400
 """No further test is drawn once the drawn ones take this many seconds together."""
 ASSUMED_S = 200
 """The seconds of a test that has not been measured. Nine of ten measured tests take less."""
-MARGIN = 1.5
-"""A test starts only if it would end by the limit at this multiple of its time."""
+MARGIN = 2.5
+"""A test starts only if it would end by the limit at this multiple of its time. Some machines take
+twice as long as the one that measured it."""
 NEVER_DRAWN = (
     "tests/test_scenarios.py::test_the_main_job_is_met[million_agents_under_fire]",
     "tests/export/deploy/test_cluster.py::",

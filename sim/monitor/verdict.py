@@ -81,7 +81,7 @@ class Coverage:
     open_heal_ns: int | None = None
     """Time at which the last fault ended, if no commit followed."""
     struck_ns: int | None = None
-    """Time at which the last fault or attack started."""
+    """Time at which the last fault, attack or rule of the network started."""
     after_fork: str = ""
     """The invariant that a fork did not put to the test, and why. It changes no outcome."""
 
@@ -260,17 +260,18 @@ def _why_untested(
     if not isinstance(check, LivenessCheck):
         return "the run was shortened" if coverage.shortened and outcome != "met" else ""
     signing, quorum = (metrics.get(f"{name}_weight_ppm") or 0 for name in ("signing", "quorum"))
+    stopped = metrics.get("stalled_since_ns") is not None or signing < quorum
     waits = {
         "the last fault ended": coverage.open_heal_ns,
-        "the last fault began": coverage.struck_ns if signing < quorum else None,
+        "the last fault began": coverage.struck_ns if stopped else None,
         "the bound began to apply": check.liveness.after_ns or 0,
     }
+    # A chain that has stopped breaks the bound only once more than the bound has passed.
+    needed_ns = check.liveness.commit_within_ns + (1 if stopped else 0)
     for what, since_ns in waits.items():
-        if since_ns is not None and coverage.end_ns - since_ns < check.liveness.commit_within_ns:
+        if since_ns is not None and coverage.end_ns - since_ns < needed_ns:
             left = DURATION.approximate(max(0, coverage.end_ns - since_ns), 3)
             return f"only {left} were left after {what}"
-    if _stalled_ns(check, metrics, coverage.end_ns) is not None:
-        return "the run ended in a stall that may yet exceed the bound"
     return ""
 
 
@@ -351,8 +352,7 @@ def _liveness(
             longest = each.worst or each
             if halt:
                 return VerdictLine(words, "violated", f"{halt}; {longest}")
-            stalled_ns = _stalled_ns(check, metrics, coverage.end_ns) if coverage else None
-            if complete and (stalled_ns or 0) > within_ns:
+            if complete and coverage and _stalled_ns(check, metrics, coverage.end_ns) > within_ns:
                 since = DURATION.approximate(metrics["stalled_since_ns"] or 0, 3)
                 stall = f"the chain stalled at {since} and did not resume"
                 return VerdictLine(words, "violated", f"{stall}; {longest}")
@@ -364,11 +364,11 @@ def _liveness(
     return VerdictLine(words, "inconclusive", "no gap was longer so far")
 
 
-def _stalled_ns(check: LivenessCheck, metrics: Mapping[str, int | None], end_ns: int) -> int | None:
-    """Return how much of a final stall counts towards a bound, or None if there is no stall."""
+def _stalled_ns(check: LivenessCheck, metrics: Mapping[str, int | None], end_ns: int) -> int:
+    """Return how much of a final stall counts towards a bound, or 0 if there is no stall."""
     since_ns = metrics.get("stalled_since_ns")
     if since_ns is None:
-        return None
+        return 0
     return max(0, end_ns - max(since_ns, check.liveness.after_ns or 0))
 
 

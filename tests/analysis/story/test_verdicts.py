@@ -153,6 +153,12 @@ def test_a_bound_holds_through_heals_and_needs_time(
     assert outcomes(ran(tmp_path, duration="8 s", faults=faults, expect=bounds)) == found
 
 
+def test_a_late_rule_of_the_network_leaves_a_bound_untested(tmp_path: Path) -> None:
+    cut = {"kind": "drop", "from": {"ids": [0, 1]}, "start": "6 s", "end": "1 h"}
+    done = ran(tmp_path, duration="8 s", network={"rules": [cut]}, expect=[live("3 s")])
+    assert outcomes(done) == ["not tested"]
+
+
 def test_the_verdict_quotes_the_longest_pause(tmp_path: Path) -> None:
     faults = [crash([0, 1], "1 s", "2500 ms"), crash([0, 1], "4 s", "7 s")]
     done = ran(tmp_path, duration="9 s", faults=faults, expect=[live("1 s")])

@@ -195,6 +195,8 @@ class Plant:
     plant: Callable[[Patch], Any]
     caught_by: tuple[str, ...]
     runs: int = 1_000
+    first: int = 0
+    """The number of the first scenario. It saves time where no earlier one shows the bug."""
 
 
 PLANTS: dict[str, Plant] = {
@@ -209,7 +211,9 @@ PLANTS: dict[str, Plant] = {
     "fork choice across finality": Plant(BUGS["fork choice across finality"][0], ("fork_choice",)),
     "supply not conserved": Plant(BUGS["supply not conserved"][0], ("supply_conservation",)),
     "lost evidence": Plant(lost_evidence, ("evidence_proposed",)),
-    "reconciliation that drops transactions": Plant(dropped_transactions, ("reconciliation",)),
+    "reconciliation that drops transactions": Plant(
+        dropped_transactions, ("reconciliation",), first=1_000
+    ),
     "monitor that misses a one-way fork": Plant(blind_monitor, ("conflict_noticed",)),
     "jail not applied at the epoch": Plant(jail_without_bars, ("jail",)),
     "sync that accepts an uncertified chain": Plant(

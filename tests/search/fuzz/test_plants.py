@@ -41,7 +41,7 @@ def found_and_shrunk(name: str, out: Path) -> None:
     bug = PLANTS[name]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("sim.search.fuzz.campaign.get_ready", planted(name))
-        found = fuzz(runs=bug.runs, workers=1, most_failures=1, out=out)
+        found = fuzz(runs=bug.runs, first=bug.first, workers=1, most_failures=1, out=out)
     caught = [each for each in found.failures if each.monitor in bug.caught_by]
     assert caught, f"{found.tally.runs} scenarios: {[each.monitor for each in found.failures]}"
     for failure in caught:

@@ -2,8 +2,9 @@
 
 A verdict has one line per expectation, and the worst line determines its outcome and exit code:
 
-- violated: an invariant was violated that the scenario does not expect to be.
-- missed: no invariant was violated, but a metric or a pause is outside its expected bounds.
+- violated: an invariant was violated that the scenario does not expect to be. For liveness, that
+  is a halt, or a stall at the end of the run that is longer than the bound.
+- missed: a metric is outside its expected bounds, or a pause that ended was too long.
 - inconclusive: the run ended early, or there was nothing to measure.
 - not tested: the run finished, but the situation that the expectation is about never arose.
 - met: everything else. For several replicates, the verdict gives a confidence bound, not a proof.
@@ -347,14 +348,11 @@ def _liveness(
     for each in violations:
         ours = each.proof.get("bound_ns", within_ns) == within_ns
         if each.monitor == LivenessMonitor.name and ours and each.window_from_ns >= after_ns:
-            if halt:
-                return VerdictLine(words, "violated", f"{halt}; {each}")
             longest = each.worst or each
             if halt:
                 return VerdictLine(words, "violated", f"{halt}; {longest}")
             if complete and coverage and _stalled_ns(check, metrics, coverage.end_ns) > within_ns:
-                since = DURATION.approximate(metrics["stalled_since_ns"] or 0, 3)
-                stall = f"the chain stalled at {since} and did not resume"
+                stall = _stall_words(metrics["stalled_since_ns"] or 0)
                 return VerdictLine(words, "violated", f"{stall}; {longest}")
             return VerdictLine(words, "missed", str(longest))
     if halt:
@@ -362,6 +360,12 @@ def _liveness(
     if complete:
         return VerdictLine(words, "met", "no gap was longer")
     return VerdictLine(words, "inconclusive", "no gap was longer so far")
+
+
+def _stall_words(since_ns: int) -> str:
+    if not since_ns:
+        return "the chain never committed a block"
+    return f"the chain stalled at {DURATION.approximate(since_ns, 3)} and did not resume"
 
 
 def _stalled_ns(check: LivenessCheck, metrics: Mapping[str, int | None], end_ns: int) -> int:

@@ -74,18 +74,26 @@ def stalled_since_ns(tables: Tables) -> int | None:
         return 0
     gaps = list(pairwise([0, *times]))
     usual_ns = sorted(b - a for a, b in gaps)[len(gaps) // 2]
-    onset_ns = _last_onset_ns(tables)
+    onset_ns = last_onset_ns(tables) or 0
     present = sorted(b - a for a, b in gaps if b > onset_ns)
     long_ns = present[len(present) * 99 // 100] if present else 0
     open_ns = end_ns - times[-1]
     return times[-1] if open_ns > max(_USUAL_GAPS * usual_ns, long_ns) else None
 
 
-def _last_onset_ns(tables: Tables) -> int:
-    """Return the latest time at which a fault or an attack began for the first time, or 0."""
+def last_onset_ns(tables: Tables, *, with_recurrences: bool = False) -> int | None:
+    """Return the latest time at which a fault or an attack began, or None if none did.
+
+    A recurring fault counts from its first occurrence, unless `with_recurrences` is set. An attack
+    that a trigger switches on and off always counts from each attacker's first action.
+    """
+    time_ns = pl.col("time_ns")
+    fault_ns = time_ns if with_recurrences else time_ns.min().over("source", "index")
+    attack_ns = time_ns.min().over("source", "index", "node")
+    began_ns = pl.when(source="fault").then(fault_ns).otherwise(attack_ns)
     beginnings = tables("faults").filter(event="begin")
-    onsets = beginnings.group_by("source", "index").agg(pl.col("time_ns").min())
-    return few(onsets.select(pl.col("time_ns").max())).item() or 0
+    latest_ns: int | None = few(beginnings.select(began_ns.max())).item()
+    return latest_ns
 
 
 def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:

@@ -21,7 +21,10 @@ from sim.world.network.tables import uniform_tables
 @pytest.mark.parametrize("kind", [SimPyLoop, CompiledLoop])
 @pytest.mark.parametrize("step_ns", [1, 700, 100_000])
 def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns, kind):
-    loop, chance, planned, ran = kind(), random.Random(step_ns), [], []
+    loop = kind()
+    chance = random.Random(step_ns)
+    planned = []
+    ran = []
 
     def plan():
         event = loop.now + step_ns * chance.randint(1, 3000), chance.randint(0, 2), len(planned)

@@ -34,9 +34,13 @@ def network(kind, views=3, **settings):
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
-    small, rng, compared = network(kind), Rng(Chance(1, 0).stream(kind)), 0
+    small = network(kind)
+    rng = Rng(Chance(1, 0).stream(kind))
+    compared = 0
     for _ in range(25):
-        schedule, played, ran = random_schedule(rng, small, 4), {}, Commits()
+        schedule = random_schedule(rng, small, 4)
+        played = {}
+        ran = Commits()
         last = small.heal_of(schedule) - 1
 
         def see(number, node, sent, played=played, last=last):
@@ -84,7 +88,10 @@ def test_no_single_fault_breaks_a_shipped_protocol(kind):
 @pytest.mark.parametrize("kind", KINDS[1:])
 def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedules):
     """After each round a validator is replaced by the first of any schedule that had its key."""
-    small, rng, first, taken = network(kind), Rng(Chance(1, 0).stream(kind)), {}, []
+    small = network(kind)
+    rng = Rng(Chance(1, 0).stream(kind))
+    first = {}
+    taken = []
     snapshots = SymmetricSnapshots(small.nodes()[0])
 
     def execution(schedule, *, exchange):

@@ -18,15 +18,15 @@ from sim.search.explore.near_misses.signer import Forged
 _DISTURBED_PROPOSALS = (0.2, 0.6, 1)
 """The probability that a proposal misses some validators, while no block is hidden."""
 _DISTURBED_OTHERS = (0, 0, 0.3, 0.6, 0.9)
-"""The same for any other statement. It is drawn for each phase, and 0 leaves a phase alone."""
+"""The probability that another statement misses some validators. It is drawn for each phase."""
 _DISTURBED_WHILE_HIDING = (0, 0, 0.15, 0.4)
-"""The same for every phase while a block is hidden, for statements that are not held as secret."""
+"""The probability that a public statement misses some validators while a block is hidden."""
 
 _FEW_MISS_PROPOSAL = 0.7
 """The probability that a disturbed proposal misses only as many validators as a quorum can spare.
 A block that a bare quorum backs is the easiest to overturn."""
 _FEW_MISS_OTHER = 0.25
-"""The same for any other statement. Otherwise it misses any number of validators."""
+"""The probability that another disturbed statement misses only so few, and not any number."""
 _LAGGARDS_MISS = 0.6
 """The probability that those few are the same validators each time, and not newly drawn ones."""
 _HELD_TO_DELAYED = 3
@@ -47,7 +47,9 @@ _LEAST_SECRECY_OF_EARLIER = 0.9
 _RELEASED_PUBLIC = (0.3, 0.5, 1)
 """The share of the held messages about other blocks that one release lets through."""
 _RELEASED_SECRET = (0, 0, 0.5)
-"""The same for messages about the hidden block. A share of 0 releases a single message."""
+"""The share of the held messages about the hidden block that one release lets through.
+
+A share of 0 releases a single message."""
 _REPORTS_FIRST = 0.7
 """The probability that such a release chooses among the newest reports, if there are any."""
 

@@ -71,8 +71,9 @@ class Network:
     def _committed(self, block: Block, now_ns: int) -> None:
         before = self._transactions
         self._transactions = self.transactions_committed
+        height = self._replicate.chain_rows.height_of(block)
         for store in self._stores:
-            store.put(Commit(now_ns, block.height, block.proposer, self._transactions - before))
+            store.put(Commit(now_ns, height, block.proposer, self._transactions - before))
 
 
 Process: TypeAlias = Callable[[simpy.Environment, Network], Generator[simpy.Event, Any, Any]]

@@ -85,6 +85,8 @@ class Coverage:
     """Time at which the last fault, attack or rule of the network started."""
     after_fork: str = ""
     """The invariant that a fork did not put to the test, and why. It changes no outcome."""
+    is_overdue: bool = False
+    """Whether the chain had waited unusually long for a commit when the run ended."""
 
 
 class Explanation(NamedTuple):
@@ -261,7 +263,7 @@ def _why_untested(
     if not isinstance(check, LivenessCheck):
         return "the run was shortened" if coverage.shortened and outcome != "met" else ""
     signing, quorum = (metrics.get(f"{name}_weight_ppm") or 0 for name in ("signing", "quorum"))
-    stopped = metrics.get("stalled_since_ns") is not None or signing < quorum
+    stopped = coverage.is_overdue or signing < quorum
     waits = {
         "the last fault ended": coverage.open_heal_ns,
         "the last fault began": coverage.struck_ns if stopped else None,
@@ -352,7 +354,10 @@ def _liveness(
             if halt:
                 return VerdictLine(words, "violated", f"{halt}; {longest}")
             if complete and coverage and _stalled_ns(check, metrics, coverage.end_ns) > within_ns:
-                stall = _stall_words(metrics["stalled_since_ns"] or 0)
+                since_ns = metrics["stalled_since_ns"] or 0
+                stall = _stall_words(since_ns)
+                if longest.window_to_ns <= since_ns:
+                    return VerdictLine(words, "violated", f"{stall}; earlier, {longest}")
                 return VerdictLine(words, "violated", f"{stall}; {longest}")
             return VerdictLine(words, "missed", str(longest))
     if halt:

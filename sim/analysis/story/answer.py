@@ -18,6 +18,7 @@ from sim.analysis.utilisation import NEVER_IDLE_PPM
 from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import Run, RunError, StoredResult
 from sim.scenario.demand import closed_loop_kinds
+from sim.scenario.sections.checks import LivenessCheck
 
 _FAR_BELOW_PPM = 100_000
 """A group of requests is named if its share served in time is this far below that of all."""
@@ -45,7 +46,7 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     """Return the answer of a run or a study, from the replicate that is shown."""
     run = lines.run
     found = dict(lines.troubles)
-    worst = next(iter(lines.diagnosis.incidents), None)
+    worst = _worst_incident(lines)
     happened = _happened(lines)
     # Where causes or suspects are named, other faults and attacks would only look guilty.
     if worst is None and not any(each.causes for each in lines.diagnosis.shortfalls):
@@ -79,12 +80,23 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     return [f"{text[0].upper()}{text[1:]}.".replace("`", "") for text in sentences if text]
 
 
+def _worst_incident(lines: Headlines) -> Incident | None:
+    """Return the worst incident. A pause that ended before any bound applied comes last."""
+    checks = [check for check in lines.scenario.expect if isinstance(check, LivenessCheck)]
+    bound_from_ns = min((check.liveness.after_ns or 0 for check in checks), default=0)
+
+    def is_excused(incident: Incident) -> bool:
+        return incident.kind == "pause" and incident.to_ns <= bound_from_ns
+
+    return min(lines.diagnosis.incidents, key=is_excused, default=None)
+
+
 def _happened(lines: Headlines) -> str:
     """Return the worst thing that happened, how honest users fared, and what was committed."""
     result = lines.result
     found = dict(lines.troubles)
     users = _users(lines)
-    worst = next(iter(lines.diagnosis.incidents), None)
+    worst = _worst_incident(lines)
     if worst is not None and worst.kind != "pause":
         what = worst.summary.partition(": ")[0]
         if lines.diagnosis.limits.is_too_good:

@@ -39,6 +39,8 @@ def link_rules(
     firewalls = firewall_rules(scenario.clouds, census.regions)
     rules = [replace(rule, cause="firewall") for rule in firewalls]
     for rule in scenario.network.rules:
+        if not rule.probability_ppb:
+            continue
         ends_of = _link_ends(rule, census)
         made = rule.link_rule(rule.kind, ends_of, rule.start_ns, rule.end_ns)
         rules.append(replace(made, shields=True))

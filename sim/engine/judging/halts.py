@@ -26,7 +26,16 @@ from sim.protocol.validator import Validator
 from sim.record.metrics.summary import ChainState
 from sim.scenario.sections.protocols import is_foreign
 from sim.settings.user_code.own import is_own
-from sim.world.network.links import CORRUPT, DROP, FOREVER_NS, PPB, LinkRule, LinkRules, stopped
+from sim.world.network.links import (
+    CORRUPT,
+    DELAY,
+    DROP,
+    FOREVER_NS,
+    PPB,
+    LinkRule,
+    LinkRules,
+    stopped,
+)
 
 _BLOCKS_IN_FLIGHT = 3
 """Votes that were sent before a quorum was lost can still commit at most this many blocks."""
@@ -277,17 +286,26 @@ def _quorum(replicate: Replicate, epoch: EpochParameters) -> int:
     return min([epoch.quorum, *filter(None, used)])
 
 
+def _ruled_delay_ns(replicate: Replicate, sent_ns: int) -> int:
+    """Return the most that link rules add to the delay of a message that was sent by some time."""
+    delaying = (rule for rule in replicate.transport.links.rules if rule.verdict == DELAY)
+    delays_ns = ((rule, rule.delay_ns + rule.jitter_ns) for rule in delaying)
+    return sum(ns for rule, ns in delays_ns if rule.start_ns <= sent_ns < rule.end_ns + ns)
+
+
 def _is_final(replicate: Replicate, epoch: EpochParameters, losses: _Losses) -> bool:
     """Return whether a lack of quorum is final, or messages in flight could still end it.
 
     They could close the epoch, and so change weights and level, or move the chain past a trigger.
-    They count as arrived one `timer_base` after the last loss and the last commit.
+    They count as arrived one `timer_base` after the last loss and the last commit, or later if
+    link rules delay them.
     """
     chain = replicate.chain_rows
     consensus = replicate.scenario.consensus
-    is_quiet = (
-        replicate.now_ns - max(losses.last_ns, chain.last_commit_ns) >= consensus.timer_base_ns
-    )
+    quiet_ns = replicate.now_ns - max(losses.last_ns, chain.last_commit_ns)
+    if quiet_ns < _BLOCKS_IN_FLIGHT * _ruled_delay_ns(replicate, losses.last_ns):
+        return False
+    is_quiet = quiet_ns >= consensus.timer_base_ns
     if is_foreign(replicate.scenario.protocol):
         # A protocol that went on committing after the loss needs less weight than it declares.
         return is_quiet and chain.last_commit_ns < losses.last_ns + consensus.timer_base_ns

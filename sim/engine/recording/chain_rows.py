@@ -189,6 +189,10 @@ class ChainRows:
         """Count the commits of `node` again, since the adversary has released it."""
         self._honest |= 1 << node
 
+    def height_of(self, block: Block) -> int:
+        """Return the height that the tables give a block whose commit is being reported."""
+        return self._blocks[block.id].height
+
     def proposed(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal as it leaves its proposer."""
         if block.id not in self._blocks:

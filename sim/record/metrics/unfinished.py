@@ -22,6 +22,8 @@ DOWN_KINDS = ("crash", "amnesia_crash", "zone_outage", "region_outage", "provide
 """The kinds of faults that take a validator down."""
 _USUAL_GAPS = 10
 """A chain has stalled when it waits for this many usual gaps between commits."""
+_OVERDUE_GAPS = 3
+"""A commit is overdue after this many usual gaps. Distant leaders alone can cause two."""
 
 
 def commits_ns(tables: Tables) -> list[int]:
@@ -59,7 +61,7 @@ def longest_wait_ns(
     return measure
 
 
-def stalled_since_ns(tables: Tables) -> int | None:
+def stalled_since_ns(tables: Tables, usual_gaps: int = _USUAL_GAPS) -> int | None:
     """Return the last commit of a chain whose commits have stopped; None if they go on.
 
     A chain has stalled if its wait at the end of the run exceeds ten times the median of its gaps
@@ -78,7 +80,12 @@ def stalled_since_ns(tables: Tables) -> int | None:
     present = sorted(b - a for a, b in gaps if b > onset_ns)
     long_ns = present[len(present) * 99 // 100] if present else 0
     open_ns = end_ns - times[-1]
-    return times[-1] if open_ns > max(_USUAL_GAPS * usual_ns, long_ns) else None
+    return times[-1] if open_ns > max(usual_gaps * usual_ns, long_ns) else None
+
+
+def is_overdue(tables: Tables) -> bool:
+    """Return whether the wait at the end of the run is long enough to be the start of a stall."""
+    return stalled_since_ns(tables, _OVERDUE_GAPS) is not None
 
 
 def last_onset_ns(tables: Tables, *, with_recurrences: bool = False) -> int | None:

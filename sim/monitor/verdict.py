@@ -265,7 +265,7 @@ def _why_untested(
     signing, quorum = (metrics.get(f"{name}_weight_ppm") or 0 for name in ("signing", "quorum"))
     stopped = coverage.is_overdue or signing < quorum
     waits = {
-        "the last fault ended": coverage.open_heal_ns,
+        "the last fault ended": coverage.open_heal_ns if stopped else None,
         "the last fault began": coverage.struck_ns if stopped else None,
         "the bound began to apply": check.liveness.after_ns or 0,
     }
@@ -330,7 +330,7 @@ def _halt(metrics: Mapping[str, int | None]) -> str:
     since_ns = metrics.get("halted_since_ns")
     if since_ns is None:
         return ""
-    return f"the chain halted at {DURATION.approximate(since_ns, 3)} and cannot commit again"
+    return f"the chain halted at {DURATION.approximate(since_ns, 3)} and has no quorum left"
 
 
 def _liveness(

@@ -125,8 +125,8 @@ class Halt:
     """A chain that never commits again after `from_ns`. It recurs if it stops by `busy_ns`.
 
     No run can prove that a user's attack halts a chain. A silence up to `horizon_ns` therefore
-    counts too, which may be after the end of the original run. `lacks_quorum` says that no quorum
-    could sign after that end. A later certificate then shows that a silence is only bad luck.
+    counts too, which may be after the end of the original run. `lacks_quorum` says that the
+    original run proved its halt. A repetition must then prove one too, since a silence may end.
     """
 
     from_ns: int
@@ -153,10 +153,12 @@ class Halt:
     def shown_by(self, seen: Observed) -> bool | None:
         if seen.commits_ns[-1] > self.busy_ns:
             return False
+        if seen.has_halted:
+            return True
         certified_ns = seen.certificates_ns[-1] if seen.certificates_ns else 0
         if self.lacks_quorum and certified_ns > self.to_ns + self.timer_ns:
             return False
-        return True if seen.has_halted or seen.now_ns >= self.horizon_ns else None
+        return not self.lacks_quorum if seen.now_ns >= self.horizon_ns else None
 
     def with_other_luck(self) -> Halt:
         return replace(self, busy_ns=max(self.busy_ns, (self.from_ns + self.to_ns) // 2))

@@ -234,7 +234,11 @@ class Diagnosis:
         from sim.analysis.diagnosis.stalls import StallEvidence
 
         evidence = StallEvidence(
-            self.course, from_ns, to_ns, lambda start, end: self.limits.full_between(start, end)
+            self.course,
+            from_ns,
+            to_ns,
+            lambda start, end: self.limits.full_between(start, end),
+            is_halt=kind == "halt",
         )
         found = self._answered(self._question(kind, from_ns, to_ns, evidence))
         part = evidence.situation(found.causes)

@@ -99,7 +99,12 @@ class _RepetitionWatch:
         return self._effect.shown_by(seen) is not None
 
     def _is_check_due(self, halt: Halt) -> bool:
-        """Return whether to look for a halt: after two timers, and when the wait has doubled."""
+        """Return whether to look for a halt: after two timers, and when the wait has doubled.
+
+        It is also sought where the original run ended, and where the repetition ends.
+        """
+        if any(self._checked_ns < ns <= self.seen.now_ns for ns in (halt.to_ns, halt.horizon_ns)):
+            return True
         last_ns = self.seen.commits_ns[-1]
         wait_ns = self.seen.now_ns - last_ns
         return wait_ns >= 2 * max(halt.timer_ns, self._checked_ns - last_ns)

@@ -58,7 +58,10 @@ class StallEvidence:
         from_ns: int,
         to_ns: int,
         full_between: Callable[[int, int], list[ClassLoad]],
+        *,
+        is_halt: bool = False,
     ) -> None:
+        self._is_halt = is_halt
         self._course = course
         self._recorded = course.recorded
         self._from_ns = from_ns
@@ -87,8 +90,15 @@ class StallEvidence:
         return found
 
     def situation(self, causes: Sequence[Cause] = ()) -> Situation:
-        """Return the longest part of the stall in which most of some causes were in force."""
-        return max(self._parts.values(), key=lambda part: sum(map(part.is_in_force, causes)))
+        """Return the longest part of the stall in which most of some causes were in force.
+
+        For a halt, a part without a quorum comes first, since failed leaders are no halt.
+        """
+
+        def rank(part: Situation) -> tuple[int, bool]:
+            return sum(map(part.is_in_force, causes)), self._is_halt and part.lacks_quorum
+
+        return max(self._parts.values(), key=rank)
 
     @cached_property
     def _full(self) -> list[ClassLoad]:

@@ -61,31 +61,42 @@ def longest_wait_ns(
     return measure
 
 
-def stalled_since_ns(tables: Tables, usual_gaps: int = _USUAL_GAPS) -> int | None:
-    """Return the last commit of a chain whose commits have stopped; None if they go on.
+def stalled_since_ns(tables: Tables) -> int | None:
+    """Return the time of the last commit if the chain has stalled, or None if it has not.
 
     A chain has stalled if its wait at the end of the run exceeds ten times the median of its gaps
     between commits. It must also exceed the 99th percentile of the gaps under the present faults,
     since those may cause pauses again and again. One that never committed has stalled since 0.
     """
+    return _waiting_since_ns(tables, _USUAL_GAPS, last_onset_ns(tables) or 0)
+
+
+def is_overdue(tables: Tables, struck_ns: int) -> bool:
+    """Return whether the wait at the end may be the start of a stall by a fault at `struck_ns`."""
+    return _waiting_since_ns(tables, _OVERDUE_GAPS, struck_ns) is not None
+
+
+def _waiting_since_ns(tables: Tables, usual_gaps: int, onset_ns: int) -> int | None:
+    """Return the time of the last commit, if the wait since then is unusually long.
+
+    That is longer than `usual_gaps` median gaps, and than 99 % of the gaps after `onset_ns`.
+    """
     end_ns = ended_ns(tables)
-    times = commits_ns(tables)
     if end_ns is None:
         return None
-    if not times:
+    gaps = _gaps(tables)
+    if not gaps:
         return 0
-    gaps = list(pairwise([0, *times]))
     usual_ns = sorted(b - a for a, b in gaps)[len(gaps) // 2]
-    onset_ns = last_onset_ns(tables) or 0
     present = sorted(b - a for a, b in gaps if b > onset_ns)
     long_ns = present[len(present) * 99 // 100] if present else 0
-    open_ns = end_ns - times[-1]
-    return times[-1] if open_ns > max(usual_gaps * usual_ns, long_ns) else None
+    last_ns = gaps[-1][1]
+    return last_ns if end_ns - last_ns > max(usual_gaps * usual_ns, long_ns) else None
 
 
-def is_overdue(tables: Tables) -> bool:
-    """Return whether the wait at the end of the run is long enough to be the start of a stall."""
-    return stalled_since_ns(tables, _OVERDUE_GAPS) is not None
+def _gaps(tables: Tables) -> list[tuple[int, int]]:
+    """Return the start and end of each gap before a commit. A DAG commits many blocks at once."""
+    return list(pairwise([0, *dict.fromkeys(commits_ns(tables))]))
 
 
 def last_onset_ns(tables: Tables, *, with_recurrences: bool = False) -> int | None:
@@ -110,7 +121,7 @@ def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:
     before it stops.
     """
     end_ns = ended_ns(tables) or 0
-    gaps = sorted(b - a for a, b in pairwise([0, *commits_ns(tables)]))
+    gaps = sorted(b - a for a, b in _gaps(tables))
     long_ns = _USUAL_GAPS * gaps[len(gaps) // 2]
     open_ns = end_ns - since_ns
     waits = [open_ns, *(gap for gap in reversed(gaps) if gap > long_ns)]

@@ -231,7 +231,7 @@ def test_a_halted_chain_meets_no_liveness_expectation(tmp_path: Path) -> None:
     expect = [LIVE, gap | {"at_most": "2 s"}, gap | {"at_least": "4 s"}]
     done = ran(tmp_path, faults=[crash([2, 3], "4500 ms", None)], expect=expect)
     assert [line.outcome for line in done.judgement.lines] == ["violated", "missed", "met"]
-    assert "cannot commit again" in done.evidence
+    assert "has no quorum left" in done.evidence
 
 
 def test_a_shortened_run_knows_the_restart_that_it_does_not_reach(tmp_path: Path) -> None:

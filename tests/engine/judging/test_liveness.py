@@ -26,7 +26,7 @@ def run_with(changes):
     "changes",
     [
         {"faults": [{"kind": "crash", "nodes": EVERYONE, "at": "2.3 s", "until": "9 s"}]},
-        {"network.rules": [{"kind": "drop", "from": EVERYONE, "start": "2.7 s", "end": "2.99 s"}]},
+        {"network.rules": [{"kind": "drop", "from": EVERYONE, "start": "2.5 s", "end": "2.99 s"}]},
     ],
     ids=["everybody is down", "a rule has just ended"],
 )
@@ -74,3 +74,36 @@ def test_a_process_sees_the_heights_that_the_tables_give_the_blocks_of_a_dag():
     sim.run(scenario, processes=[watch], progress=False)
     assert len(heights) > 4
     assert sorted(heights) == list(range(1, len(heights) + 1))
+
+
+def test_a_run_that_ends_within_a_recurring_partition_leaves_the_bound_untested():
+    flap = {"kind": "partition", "groups": [HALF], "at": "1 s", "flap": "1 s", "until": "9 s"}
+    assert run_with({"duration": "3.9 s", "faults": [flap]}).verdict == "not tested"
+
+
+def test_a_harmless_fault_that_ends_with_the_run_leaves_the_bound_met():
+    times = {"at": "1 s", "until": "2.999 s"}
+    harmless = {"kind": "link_duplication", "from": HALF, "probability": "10 %", **times}
+    assert run_with({"faults": [harmless]}).verdict == "met"
+
+
+def test_the_blocks_that_a_dag_commits_at_once_do_not_shorten_its_usual_gap():
+    changes = {"protocol.kind": "tusk", "validators.count": 7, "duration": "1.5 s"}
+    scenario = sim.load_scenario(NETWORK).set(changes)
+    assert Probe(scenario).run().metrics["stalled_since_ns"] is None
+
+
+@pytest.mark.parametrize("protocol", ["pbft", "hotstuff"])
+def test_a_partition_that_heals_is_not_the_whole_cause_of_a_halt(protocol):
+    faults = [
+        {"kind": "partition", "groups": [HALF], "at": "1 s", "until": "4.8 s"},
+        {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "4.5 s"},
+    ]
+    run = run_with({"protocol.kind": protocol, "duration": "5 s", "faults": faults})
+    assert "faults.1" in [cause.key for cause in run.diagnosis().stop.causes]
+
+
+def test_a_halt_is_explained_by_all_who_fell_silent_and_not_by_the_first():
+    silent = {"kind": "silent", "nodes": {"ids": [0, 1, 2]}, "when": {"heights": {"from": 30}}}
+    run = run_with({"validators.count": 7, "duration": "5 s", "adversaries": [silent]})
+    assert "3 validators" in run.diagnosis().stop.reason

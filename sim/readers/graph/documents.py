@@ -22,6 +22,7 @@ from sim.text import TextError, TextProblem
 HAS_NODES = re.compile(r"""(?m)(?:^[ \t]*|[{,] *)["']?nodes["']? *:""")
 _WRAPPERS = ("data", "attributes", "metadata")
 """The keys under which Cytoscape, Graphology and the JSON Graph Format keep attributes."""
+_GRAPH_TYPES = ("directed", "undirected", "mixed")
 
 
 def parse_document(text: str) -> GraphRecords:
@@ -88,10 +89,13 @@ def _record(value: Any, what: str) -> Record:
 
 
 def _node_link(root: dict[str, Any]) -> GraphRecords:
-    """Read lists of nodes and of edges, as NetworkX, D3 and Cytoscape write them."""
+    """Read lists of nodes and of edges, as NetworkX, D3, Cytoscape and Gephi write them."""
     graph = GraphRecords(own=_own_attributes(root))
     if root.get("directed") is not None:
         graph.is_directed = _text(root["directed"]).lower() in ("true", "1")
+    elif isinstance(options := root.get("options"), dict) and options.get("type") in _GRAPH_TYPES:
+        # In a mixed graph of Gephi, the edges that lead both ways are marked `undirected`.
+        graph.is_directed = options["type"] != "undirected"
     nodes = root["nodes"]
     edges = root.get("links") or root.get("edges") or []
     if isinstance(nodes, dict):

@@ -5,19 +5,35 @@ from __future__ import annotations
 import html
 import re
 from collections.abc import Iterator
+from html.entities import html5
 
-from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, PlacedText, Record, placed
+from sim.readers.graph.records import (
+    DRAWN_LABEL,
+    GraphRecords,
+    PlacedText,
+    Record,
+    follow_arrows,
+    placed,
+)
 from sim.readers.table.grid import refuse
 from sim.text import TextError, TextProblem
 
 GML_START = re.compile(r'(?m)^[ \t]*(?:\w+ +(?:"[^"\n]*"|[0-9.]+) +){0,3}graph\s*\[')
-_TOKEN = re.compile(r'"[^"\n]*"?|#.*|[\[\]\n]|[^\s\[\]"]+')
+_TOKEN = re.compile(r'"[^"]*"?|#.*|[\[\]\n]|[^\s\[\]"]+')
+_KEY = re.compile(r"[^\W\d].*")
+"""Gephi keeps signs in a key, as in `latency(ms)`."""
+_ENTITY = re.compile(r"&(#[0-9]{1,7};|#[xX][0-9a-fA-F]{1,6};|\w{1,32};)")
+_BARE_ID = re.compile(r'(?m)^( *(?:id|source|target) )([^"\n]*)$')
 _DIRECT_PATHS = re.compile(r"(?im)^[^#\n]{0,200}\buse_shortest_path\W? *: *(?:false|no|off)\b")
 
 
 def parse_gml(text: str, start: int) -> GraphRecords:
     """Return the graph whose list opens before `start`. Raises TextError."""
+    if re.match(r'\s*Creator "Gephi"', text[start:]):
+        # Gephi writes an id without quotes, even if it has blanks.
+        text = text[:start] + _BARE_ID.sub(r'\1"\2"', text[start:])
     graph = GraphRecords()
+    drawn: list[tuple[Record, Record]] = []
     opened: list[tuple[str, Record]] = [("graph", {})]
     key: PlacedText | None = None
     for word in _words(text, start):
@@ -26,13 +42,16 @@ def parse_gml(text: str, start: int) -> GraphRecords:
                 refuse(f"`{key}` has no value", *key.place)
             name, closed = opened.pop()
             if not opened:
+                _follow_drawing(drawn, text[:start])
                 return _completed(graph, closed, text)
             if name == "LabelGraphics" and "text" in closed and "label" not in opened[-1][1]:
                 opened[-1][1].setdefault(DRAWN_LABEL, closed["text"])
+            elif name == "graphics" and [each for each, _ in opened] == ["graph", "edge"]:
+                drawn.append((opened[1][1], closed))
             elif name == "units" and len(opened) == 1:
                 opened[0][1].update({f"{of} unit": unit for of, unit in closed.items()})
         elif key is None:
-            if not word.isidentifier():
+            if not _KEY.fullmatch(word):
                 refuse(f"expected a key, not `{word:.40}`", *word.place)
             key = word
         else:
@@ -50,14 +69,24 @@ def _words(text: str, start: int) -> Iterator[PlacedText]:
     line_start = text.rfind("\n", 0, start)
     for found in _TOKEN.finditer(text, start):
         word = found[0]
-        if word == "\n":
-            line += 1
-            line_start = found.start()
-        elif word[0] != "#":
+        if word[0] not in "#\n":
             place = line, found.start() - line_start
-            if word.count('"') == 1:
+            # If a text runs into a word on a later line, its end is the start of the next text.
+            runs_on = "\n" in word and text[found.end() : found.end() + 1].strip() not in "]"
+            if word.count('"') == 1 or runs_on:
                 refuse("this quote is not closed", *place)
             yield placed(word, place)
+        if "\n" in word:
+            line += word.count("\n")
+            line_start = found.start() + word.rindex("\n")
+
+
+def _follow_drawing(drawn: list[tuple[Record, Record]], head: str) -> None:
+    """Give edges the directions of their `graphics`, if yEd has drawn them."""
+    has_arrows = any("sourceArrow" in drawing or "targetArrow" in drawing for _, drawing in drawn)
+    if has_arrows or '"yFiles"' in head:
+        for edge, drawing in drawn:
+            follow_arrows(edge, drawing.get("sourceArrow"), drawing.get("targetArrow"))
 
 
 def _new_record(graph: GraphRecords, key: PlacedText) -> Record:
@@ -74,11 +103,16 @@ def _new_record(graph: GraphRecords, key: PlacedText) -> Record:
 
 def _put(record: Record, key: str, word: PlacedText) -> None:
     """Set an attribute. A key that is repeated makes a list."""
-    value = html.unescape(word.strip('"'))
+    value = _ENTITY.sub(_character, word.strip('"'))
     earlier = record.get(key)
     if earlier and earlier != value:
         value = f"{earlier:.200}, {value}"
     record[str(key)] = placed(value, word.place)
+
+
+def _character(entity: re.Match[str]) -> str:
+    """Return what an entity stands for. Unlike HTML, GML has none without a semicolon."""
+    return html.unescape(entity[0]) if entity[1][0] == "#" else html5.get(entity[1], entity[0])
 
 
 def _completed(graph: GraphRecords, own: Record, text: str) -> GraphRecords:

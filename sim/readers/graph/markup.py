@@ -8,7 +8,7 @@ from typing import NamedTuple
 from xml.parsers import expat
 
 from sim.readers.graph.periods import TIME_KEYS, ElementHistory, Period, periods_of, settle_time
-from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, Record, placed
+from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, Record, follow_arrows, placed
 from sim.readers.table.grid import refuse
 
 _STRUCTURE = ("id", "source", "target")
@@ -113,7 +113,7 @@ class _GraphMl(_MarkupReader):
         elif tag == "Label" and "Text" in given:
             owner.setdefault(DRAWN_LABEL, placed(given["Text"], place))
         elif tag == "Arrows" and kind == "edge":
-            _follow_arrows(owner, given)
+            follow_arrows(owner, given.get("source"), given.get("target"))
 
     def end(self, element: _Element, value: str) -> None:
         if element.tag in ("node", "edge"):
@@ -188,16 +188,6 @@ class _GraphMl(_MarkupReader):
             linked = sum(len(pair) == 2 for pair in pairs)
             count = len(graph.nodes)
             graph.has_direct_paths |= count > 2 and 2 * linked == count * (count - 1)
-
-
-def _follow_arrows(edge: Record, arrows: dict[str, str]) -> None:
-    """Give an edge the direction that yEd draws. yEd calls every graph directed."""
-    at_source = arrows.get("source", "none") != "none"
-    at_target = arrows.get("target", "none") != "none"
-    if at_source == at_target:
-        edge.setdefault("directed", "false")
-    elif at_source:
-        edge.update(source=edge.get("target", ""), target=edge["source"])
 
 
 def _declared_name(given: dict[str, str]) -> str:

@@ -73,6 +73,16 @@ class GraphRecords:
             self.remarks.append(f"groups of nodes are not nodes ({len(boxes):,} left out)")
 
 
+def follow_arrows(edge: Record, at_source: str | None, at_target: str | None) -> None:
+    """Give an edge the direction of the arrowheads that yEd draws. It calls any graph directed."""
+    points_back = at_source not in (None, "none")
+    points_ahead = at_target not in (None, "none")
+    if points_back == points_ahead:
+        edge.setdefault("directed", "false")
+    elif points_back:
+        edge.update(source=edge.get("target", ""), target=edge["source"])
+
+
 def without_numpy(text: str) -> str:
     """Return the number in a text such as `np.float64(12.5)`, and any other text as it is."""
     found = _NUMPY.fullmatch(text) if text.endswith(")") else None

@@ -15,6 +15,7 @@ from functools import lru_cache
 from math import prod
 from typing import TypeAlias
 
+from sim.readers.table.glued_words import separated
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SIZE, Dimension
 
 Term: TypeAlias = tuple[str, Fraction]
@@ -63,8 +64,6 @@ _REWRITTEN = (
     (r"(?i)\b(?:[trqco]pm|reqpm)\b", "per min"),
     (r"(?i)\b(ops?|req|c|reads|writes)/m\b", r"\1/min"),
     (rf"\b([kKMm])((?i:{COUNTED})|c(?=/))\b", r"\1 \2"),
-    (r"(?i)\b(latency|delay|rtt|ping)([mun]s)\b", r"\1 \2"),
-    (r"(?i)\b(bandwidth|bw|capacity)([kmgt]?(?:bps|bits?))\b", r"\1 \2"),
     (r"\b((?i:bandwidth|bw|capacity|up|down)) bps\b", r"\1 bit/s"),
     (r"\b((?i:bandwidth|bw|capacity|up|down)) Bps\b", r"\1 byte/s"),
     (r"(?i)\b([kmgt])[ie]bi(bit|byte)", r"\1i\2"),
@@ -225,6 +224,7 @@ def title_notation(title: str, meanings: Meanings = ()) -> Notation:
 
 def _tokens(text: str, meanings: Meanings) -> Iterator[tuple[str, bool]]:
     """Yield each word, number and sign, and whether the user's `meanings` put it there."""
+    text = separated(text)
     for pattern, replacement in _REWRITTEN:
         text = re.sub(pattern, replacement, text)
     known = _CENTS | {word.lower(): meant for word, meant in meanings if word[2:]} | dict(meanings)

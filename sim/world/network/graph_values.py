@@ -14,6 +14,7 @@ from sim.readers.graph.files import GraphTables
 from sim.readers.graph.records import DRAWN_LABEL
 from sim.readers.table import numbers
 from sim.readers.table.files import CellTable, Roles, choose, folded
+from sim.readers.table.glued_words import separated
 from sim.readers.table.headers import spellings_of
 from sim.readers.table.rows import flow_text
 from sim.readers.table.units import notation, size_of, title_notation
@@ -137,7 +138,7 @@ class GraphValues:
         return _merged(edges, "delay", found)
 
     def _is_round_trip(self, edges: CellTable, column: str) -> bool:
-        said = measures_in(re.sub(r"(?i)(?<![a-z])ping|rtt(?=[mun]s\b)", "rtt", column))
+        said = measures_in(re.sub(r"(?i)(?<![a-z])ping", "rtt", separated(column)))
         measures = self._source.measures or said
         captions = (edges.title, *(f"{name} {it}" for name, it in self._own.items()))
         if measures is None and "round_trip" in map(measures_in, captions):

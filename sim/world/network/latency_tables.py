@@ -15,6 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.readers.table.files import CellTable, TableFile, choose, folded, read_table, remembered
+from sim.readers.table.glued_words import separated
 from sim.readers.table.rows import flow_text, is_summary
 from sim.readers.table.settings import STATISTIC_COLUMNS, check_one_setting, statistic_in
 from sim.readers.table.units import BRACKETS, BYTE_RATES, header_unit, notation
@@ -370,7 +371,7 @@ def _check_usual(table: CellTable, text: str, remedy: str) -> None:
 
 def measures_in(text: str) -> Measures | None:
     """Return what a text calls the delays, or None if it has neither name or both."""
-    text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", text).lower()
+    text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separated(text)).lower()
     text = re.sub(r"half[ _-](?:rtt|round.?trip)|rtt(?: ?\(\w+\))? ?/ ?2\b", "one way", text)
     said = [measures for measures, pattern in _SAYS.items() if re.search(pattern, text)]
     return said[0] if len(said) == 1 else None

@@ -242,7 +242,8 @@ def _subject(folder: Path) -> str:
 
 _DATA: dict[str, Any] = {"metavar": "FILE", "exists": True, "dir_okay": False}
 ValidatorFile = Annotated[
-    Path | None, typer.Option(help="A table of validators, or a CometBFT genesis file.", **_DATA)
+    Path | None,
+    typer.Option(help="A table of validators, or a chain's own export.", **_DATA),
 ]
 LatencyFile = Annotated[
     Path | None, typer.Option(help="A matrix or a list of latencies between places.", **_DATA)

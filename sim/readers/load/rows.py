@@ -12,6 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.readers.table.files import CellTable, choose, folded, some
+from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import TOTAL_WORDS, flow_text, is_summary
 from sim.readers.table.times import DatedFile
 from sim.readers.table.units import compound_ns, notation
@@ -173,8 +174,8 @@ def _check_one_stage(table: CellTable) -> None:
 def load_values(table: CellTable, source: LoadFile) -> tuple[NDArray[np.float64], str | None]:
     """Return the values, with rates in nanohertz, and their `unit`."""
     stated = (source.columns or {}).get("value", "")
-    if " + " in stated and set(stated.split(" + ")) <= set(table.headers) - {stated}:
-        parts = [_column_values(table, source, each) for each in stated.split(" + ")]
+    if PLUS in stated and set(stated.split(PLUS)) <= set(table.headers) - {stated}:
+        parts = [_column_values(table, source, each) for each in stated.split(PLUS)]
         if source.unit == "counter" or len({unit for _, unit in parts}) > 1:
             table.fail("only columns of rates, or of counts, can be added up")
         values = np.array([each for each, _ in parts])

@@ -15,10 +15,12 @@ from sim.readers.table.headers import (
     Roles,
     clean,
     column_names,
+    folded,
     header_row,
     name_counter,
     title_of,
 )
+from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import is_summary, page_sign
 from sim.readers.table.source import TableFile
 
@@ -47,7 +49,9 @@ class InputTable:
         import polars as pl
 
         self.source = source
-        self._has_lines = grid.has_lines
+        self.has_lines = grid.has_lines
+        self.format = grid.format
+        """The key of the known format that the file has, if any."""
         self._separator = grid.separator
         self._locate = grid.locate
         self._errors = ErrorList(source, has_lines=grid.has_lines or grid.locate is not None)
@@ -132,6 +136,21 @@ class InputTable:
         """Return the cells of a column without surrounding blanks, or None where they are empty."""
         return [cell or None for cell in self._series(column).to_list()]
 
+    def missing(self, column: str) -> list[bool]:
+        """Return whether each cell of a column has no value, which includes `n/a` and the like."""
+        return [cell is None or cell.lower() in numbers.NO_VALUE for cell in self.texts(column)]
+
+    def header(self, name: str) -> str | None:
+        """Return the header that has the letters and digits of a name, or None."""
+        alike = (each for each in self.headers if folded(each) == folded(name))
+        return name if name in self._at else next(alike, None)
+
+    @property
+    def joined_lists(self) -> list[str]:
+        """The flags that mark the rows of the lists which `sheet` joins."""
+        paths = (self.source.sheet or "").split(PLUS)[1:]
+        return [*paths, *(path.rpartition(".")[2] for path in paths)]
+
     def words(self, column: str) -> int:
         """Return how many cells of a column hold something other than a number."""
         cells = self._series(column).to_list()
@@ -144,7 +163,7 @@ class InputTable:
 
     def line(self, row: int) -> str:
         """Return how a message refers to a row, such as `line 7`."""
-        return f"{'line' if self._has_lines else 'row'} {self._lines[row]}"
+        return f"{'line' if self.has_lines else 'row'} {self._lines[row]}"
 
     def rank(self, row: int) -> int:
         """Return the rank of a row from 1, counting also the rows that were left out."""

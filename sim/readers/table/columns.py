@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import NoReturn
+from copy import copy
+from typing import NoReturn, Self
 
 from sim.readers.table.cells import InputTable
-from sim.readers.table.errors import some
+from sim.readers.table.errors import ErrorList, some
 from sim.readers.table.formats import Grid
+from sim.readers.table.glued_words import separated
 from sim.readers.table.headers import (
     Roles,
     choose,
@@ -55,21 +57,27 @@ class ColumnTable(InputTable):
             return stated[role]
         if stated.get(role, "").lower() == "none":
             return None
-        free = [each for each in self.headers if role in stated or each not in stated.values()]
-        for name in map(folded, [stated[role]] if role in stated else self._roles[role]):
-            for spellings in (slice(1), slice(1, None)):
-                found = [each for each in free if name in spellings_of(each)[spellings]]
-                # Of `RTT (ms)` and `RTT (p95, ms)`, the first is the plain round trip.
-                found = [each for each in found if not self.heading(each).statistic] or found
-                if len(found) > 1:
-                    either = " or ".join(f"`{each}`" for each in found)
-                    self.fail(f"{either} could be the {role}; {choose(role, found[0])}")
-                if found:
-                    return self.take(role, found[0])
+        found = self.fitting(role)
+        if len(found) > 1:
+            either = " or ".join(f"`{each}`" for each in found)
+            self.fail(f"{either} could be the {role}; {choose(role, found[0])}")
+        if found:
+            return self.take(role, found[0])
         if role in stated:
             near = hint(stated[role], self.headers, self._listed())
             self.fail(f"there is no column `{stated[role]}`, which `columns` names; {near}")
         return None
+
+    def fitting(self, role: str) -> list[str]:
+        """Return the columns that have the best of a role's names, or the one in `columns`."""
+        stated = self.source.columns or {}
+        free = [each for each in self.headers if role in stated or each not in stated.values()]
+        for name in map(folded, [stated[role]] if role in stated else self._roles[role]):
+            for spellings in (slice(1), slice(1, None)):
+                if found := [each for each in free if name in spellings_of(each)[spellings]]:
+                    # Of `RTT (ms)` and `RTT (p95, ms)`, the first is the plain round trip.
+                    return [each for each in found if not self.heading(each).statistic] or found
+        return []
 
     def find_all(self, role: str) -> list[str]:
         """Return the column that `columns` gives a role, or else all that have one of its names.
@@ -98,17 +106,26 @@ class ColumnTable(InputTable):
         self._taken[role] = column
         return column
 
+    def suspects(self, role: str, pattern: str) -> list[str]:
+        """Return the unused columns of numbers whose headers suggest a role that has no column."""
+        if role in self._taken or role in (self.source.columns or {}):
+            return []
+        named = (each for each in self.others() if re.search(pattern, separated(each), re.I))
+        return [each for each in named if self.words(each) < sum(map(bool, self.texts(each)))]
+
     def suspect(self, role: str, pattern: str) -> None:
         """Note an error if a role has no column, but the header of unused numbers suggests it."""
-        if role in self._taken or role in (self.source.columns or {}):
-            return
-        for each in self.others():
-            if re.search(pattern, each, re.I) and self.words(each) < sum(
-                map(bool, self.texts(each))
-            ):
-                advice = f"{choose(role, each)}, or add `columns: {{{role}: none}}`"
-                self.complain_of_file(f"`{each}` may be the {role}; {advice}")
-                break
+        for each in self.suspects(role, pattern)[:1]:
+            advice = f"{choose(role, each)}, or add `columns: {{{role}: none}}`"
+            self.complain_of_file(f"`{each}` may be the {role}; {advice}")
+
+    def trial_copy(self) -> Self:
+        """Return a copy in which a column can be read without effect on errors or the account."""
+        trial = copy(self)
+        trial._errors = ErrorList(self.source, has_lines=self.has_lines)
+        trial._taken = {}
+        trial._read = {}
+        return trial
 
     def check(self) -> None:
         """Raise TableErrors if any error was noted, or a used column has a value that is open."""

@@ -27,6 +27,7 @@ from sim.readers.table.headers import (
     folded,
     name_counter,
 )
+from sim.readers.table.json import Recogniser
 from sim.readers.table.source import TableFile
 from sim.settings.errors import Finding, Path
 from sim.settings.input_files import as_input
@@ -53,12 +54,18 @@ _REMEMBERED = 8
 
 
 def read_table(
-    source: TableFile, roles: Roles, *, within: Sequence[str] = (), with_totals: bool = False
+    source: TableFile,
+    roles: Roles,
+    *,
+    within: Sequence[str] = (),
+    recognise: Recogniser | None = None,
+    with_totals: bool = False,
 ) -> CellTable:
     """Return the table in a file. Raises TableErrors.
 
-    `within` lists the keys under which a JSON object may hold the table, at any depth. Rows that
-    begin with a word such as `Total` or `Average` are left out, unless the caller asks for them.
+    `within` lists the keys under which a JSON object may hold the table, at any depth, unless
+    `recognise` knows its format. Rows that begin with a word such as `Total` or `Average` are left
+    out, unless the caller asks for them.
     """
     path = as_input(source.file)
     unknown = [role for role in source.columns or () if role not in (*roles, "unit")]
@@ -72,6 +79,7 @@ def read_table(
         PurePath(path.removesuffix(".gz")).stem,
         sheet=source.sheet,
         within=within,
+        recognise=recognise,
         encoding=source.encoding and CODE_PAGES[source.encoding],
     )
     try:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from itertools import islice
 
 from sim.readers.table.grid import Grid, Row, check_size, refuse
-from sim.readers.table.json import json_grid
+from sim.readers.table.json import Recogniser, json_grid
 from sim.settings.input_files import MAX_BYTES, printable_columns
 from sim.text import TextError, decoded
 
@@ -52,12 +52,14 @@ def grid_of(
     known: Callable[[Row], int],
     sheet: str | None = None,
     within: Sequence[str] = (),
+    recognise: Recogniser | None = None,
     encoding: str | None = None,
 ) -> Grid:
     """Return the rows of a file whose name without extensions is `stem`. Raises TextError.
 
     `known` counts the cells of a row that are names of expected columns. `sheet` names a sheet of a
     workbook or a key of a JSON object, and `within` lists the keys to try otherwise.
+    `recognise` finds the rows of the formats of JSON that the caller knows.
     """
     if content.startswith(b"\x1f\x8b"):
         content = _unpacked(content)
@@ -70,7 +72,7 @@ def grid_of(
             refuse(f"{kind}, which is not read; give the table as CSV, JSON, Parquet or xlsx")
     text = None if content.startswith(b"PAR1") else text_of(content, encoding)
     if text is not None and re.match(r'\s*(?://.*\s*)*(?:\{|\[\s*[\[\]{"0-9])', text):
-        return json_grid(text, sheet, within)
+        return json_grid(text, sheet, within, recognise)
     if sheet is not None:
         refuse("this file has no sheets; remove `sheet`")
     if text is None:

@@ -39,6 +39,8 @@ class Grid:
     widest: int = 0
     around: dict[str, str] = field(default_factory=dict)
     """The single values of a JSON file outside its lists, under keys such as `result.total`."""
+    format: str = ""
+    """The key of the known format that a JSON file has, if the reader recognised one."""
     remarks: list[str] = field(default_factory=list)
     """What a person should know about the way in which the file was read."""
     title: str | None = None

@@ -10,6 +10,7 @@ from typing import TypeAlias
 
 from sim.readers.table import numbers
 from sim.readers.table.formats import FIRST_ROWS, Row
+from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import flow_text
 from sim.readers.table.source import TableFile
 from sim.readers.table.units import (
@@ -46,9 +47,9 @@ def spellings_of(header: str) -> tuple[str, ...]:
 
 def name_counter(source: TableFile, roles: Roles) -> Callable[[Row], int]:
     """Return a function that counts the different names of expected columns in a row."""
-    names = {
-        folded(name) for each in (*roles.values(), (source.columns or {}).values()) for name in each
-    }
+    stated = (source.columns or {}).values()
+    parts = [part for each in stated for part in each.split(PLUS)]
+    names = {folded(name) for each in (*roles.values(), stated, parts) for name in each}
     return lambda row: len(
         {
             c

@@ -1,33 +1,50 @@
-"""Finds the table in a JSON file, and in the answers of Prometheus, CloudWatch and Cosmos nodes."""
+"""Finds the table in a JSON file, and in the answers of Prometheus and CloudWatch."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice, pairwise
-from typing import Any
+from typing import Any, NamedTuple, TypeAlias
 
 import numpy as np
 
 from sim.readers.table.grid import MAX_ROWS, Grid, Row, check_size, refuse
+from sim.readers.table.json_lists import Objects, selected, under
 from sim.settings.input_files import NAMING_KEYS
+from sim.settings.quantities import plural
 
 _NOT_STRUCTURE = bytes(set(range(256)) - set(b'"[]{},'))
 _TOO_DEEP = "JSON that is nested too deeply to be a table"
 
 
-def json_grid(text: str, sheet: str | None, within: Sequence[str]) -> Grid:
+class Recognised(NamedTuple):
+    """The key of a known format, and the rows of a file that has it."""
+
+    format: str
+    rows: Objects
+
+
+Recogniser: TypeAlias = Callable[[Any], Recognised | None]
+
+
+def json_grid(
+    text: str, sheet: str | None, within: Sequence[str], recognise: Recogniser | None = None
+) -> Grid:
     """Return the table in JSON, or in JSON Lines. Numbers keep their digits."""
     value = json_value(text)
     try:
-        found = next(filter(None, (_under(value, k) for k in ([sheet] if sheet else within))), None)
-        if sheet and not found:
-            refuse(f"`sheet` names the key `{sheet}`, which has no list or object here")
-        if not found and "validators" in within:
-            found = _first_validators(value)
-        grid = Grid.counted(_json_rows(found or value))
-        grid.around = dict(_around(value)) if isinstance(value, dict) else {}
+        chosen = selected(value, sheet) if sheet else value
+        if known := recognise and recognise(chosen):
+            grid = Grid.counted(_json_rows(known.rows))
+            grid.format = known.format
+        else:
+            usual = (under(value, key) for key in (() if sheet else within))
+            grid = Grid.counted(_json_rows(next(filter(None, usual), chosen)))
+        # Of several pages, the last shows whether more follow.
+        outer = value[-1] if sheet and isinstance(value, list) else value
+        grid.around = dict(_around(outer)) if isinstance(outer, dict) else {}
         return grid
     except RecursionError:
         refuse(_TOO_DEEP)
@@ -74,25 +91,12 @@ def _check_structure(text: str) -> None:
         check_size(rows=MAX_ROWS + 1)
 
 
-def _first_validators(genesis: Any) -> list[dict[str, Any]]:
-    """Return the validators of a new Cosmos SDK chain, which transactions in its genesis create."""
-    transactions = _under(genesis, "gen_txs") or _under(genesis, "gentxs") or ()
-    messages = (_under(each, "messages") or _under(each, "msg") or () for each in transactions)
-    created = (_flat(each) for listed in messages for each in listed if isinstance(each, dict))
-    keys = {"name": "description.moniker", "stake": "value.amount", "address": "validator_address"}
-    return [
-        {name: each.get(key) or each.get(f"value.{key}") for name, key in keys.items()}
-        for each in created
-        if each.get("@type", each.get("type", "")).endswith("MsgCreateValidator")
-    ]
-
-
 def _around(record: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
     for key, item in record.items():
         if isinstance(item, dict):
             yield from _around(item, f"{prefix}{key}.")
         elif not isinstance(item, list):
-            yield prefix + key, _json_cell(item)
+            yield prefix + key, json_cell(item)
 
 
 def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -104,63 +108,48 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return found
 
 
-def _under(value: Any, key: str) -> Any:
-    """Return the outermost list or object under `key` that is not empty, or None."""
-    level = [value]
-    while level := [each for each in level if isinstance(each, dict)]:
-        for each in level:
-            if isinstance(each.get(key), list | dict) and each[key]:
-                return each[key]
-        level = [inner for each in level for inner in each.values()]
-    return None
-
-
 def _json_rows(value: Any) -> Iterable[Row]:
     """Return the header and the rows of the table that a JSON value holds."""
     if isinstance(value, list):
         if all(isinstance(item, list) for item in value):
-            return ([_json_cell(cell) for cell in item] for item in value)
+            return ([json_cell(cell) for cell in item] for item in value)
         if not all(isinstance(item, dict) for item in value):
             refuse("expected a list of objects, or a list of lists that begins with the header")
         if all("Timestamps" in item and "Values" in item for item in value):
             return _records(_data_points(value))
         is_series = all(isinstance(item.get("metric"), dict) and "values" in item for item in value)
-        return _records(_samples(value) if is_series else map(_flat, value))
+        return _records(_samples(value) if is_series else map(flat_cells, value))
     inner = {key: item for key, item in value.items() if isinstance(item, list | dict) and item}
     for key in ("data", "result", "MetricDataResults", "Datapoints"):
         if key in inner:
             return _json_rows(inner[key])
-    if inner.keys() == {"current", "delinquent"}:
-        # Solana lists its validators in two parts, and the stake of both counts for the quorum.
-        parts = ((each, key == "delinquent") for key in inner for each in inner[key])
-        return _json_rows(
-            [{**it, "delinquent": flag} for it, flag in parts if isinstance(it, dict)]
-        )
     if not inner:
-        return [("name", "value"), *((key, _json_cell(item)) for key, item in value.items())]
+        return [("name", "value"), *((key, json_cell(item)) for key, item in value.items())]
     if all(isinstance(item, dict) for item in value.values()):
         ends = [(a, b, item) for a, row in value.items() for b, item in row.items()]
         if all(isinstance(item, dict) for _, _, item in ends):
-            return _records({"from": a, "to": b, **_flat(item)} for a, b, item in ends)
-        return _records({"": key, **_flat(item)} for key, item in value.items())
+            return _records({"from": a, "to": b, **flat_cells(item)} for a, b, item in ends)
+        return _records({"": key, **flat_cells(item)} for key, item in value.items())
     lists = [item for item in value.values() if isinstance(item, list) and item]
     if len(lists) == len(value) and not any(isinstance(item[0], list | dict) for item in lists):
         if len({len(item) for item in lists}) > 1:
             refuse("the lists of this object differ in length, so they are not columns")
-        return [list(value), *([_json_cell(c) for c in row] for row in zip(*lists, strict=True))]
+        return [list(value), *([json_cell(c) for c in row] for row in zip(*lists, strict=True))]
     if len(inner) > 1:
-        refuse(f"several keys may hold the table ({', '.join(inner)}); choose one with `sheet`")
+        sizes = ", ".join(f"`{key}` ({plural(len(inner[key]), 'item')})" for key in inner)
+        advice = "choose one with `sheet`, or join lists with `sheet: KEY + KEY`"
+        refuse(f"several keys may hold the table: {sizes}; {advice}")
     return _json_rows(*inner.values())
 
 
 def _samples(series: list[dict[str, Any]]) -> Iterable[dict[str, str]]:
     """Yield a record for each sample of the result of a Prometheus range query."""
     for number, each in enumerate(series, 1):
-        labels = {**_flat(each["metric"]), "series": f"series {number}"}
+        labels = {**flat_cells(each["metric"]), "series": f"series {number}"}
         for sample in each["values"] if isinstance(each["values"], list) else [None]:
             if not isinstance(sample, list) or len(sample) != 2:
                 refuse("expected `values` of the form [[time, value], ...]")
-            yield {**labels, "time": _json_cell(sample[0]), "value": _json_cell(sample[1])}
+            yield {**labels, "time": json_cell(sample[0]), "value": json_cell(sample[1])}
 
 
 def _data_points(results: list[dict[str, Any]]) -> Iterable[dict[str, str]]:
@@ -170,9 +159,9 @@ def _data_points(results: list[dict[str, Any]]) -> Iterable[dict[str, str]]:
         values = each["Values"]
         if not (isinstance(times, list) and isinstance(values, list) and len(times) == len(values)):
             refuse("expected `Timestamps` and `Values` to be lists of the same length")
-        labels = {key: _json_cell(each.get(key)) for key in ("Id", "Label", "StatusCode")}
+        labels = {key: json_cell(each.get(key)) for key in ("Id", "Label", "StatusCode")}
         for time, value in zip(times, values, strict=True):
-            yield {**labels, "time": _json_cell(time), "value": _json_cell(value)}
+            yield {**labels, "time": json_cell(time), "value": json_cell(value)}
 
 
 def _records(records: Iterable[dict[str, str]]) -> Iterable[Row]:
@@ -183,7 +172,7 @@ def _records(records: Iterable[dict[str, str]]) -> Iterable[Row]:
     yield from ([record.get(key, "") for key in header] for record in listed)
 
 
-def _flat(record: dict[str, Any], prefix: str = "") -> dict[str, str]:
+def flat_cells(record: dict[str, Any], prefix: str = "") -> dict[str, str]:
     """Return the cells of an object. Those of a nested object are called `outer.inner`.
 
     A list of objects gives such a cell for each of their keys, and one that lists their names.
@@ -191,22 +180,23 @@ def _flat(record: dict[str, Any], prefix: str = "") -> dict[str, str]:
     cells = {}
     for key, item in record.items():
         if isinstance(item, dict):
-            cells.update(_flat(item, f"{prefix}{key}."))
+            cells.update(flat_cells(item, f"{prefix}{key}."))
         elif isinstance(item, list) and item and all(isinstance(each, dict) for each in item):
             inner: dict[str, list[str]] = {}
-            for name, cell in (pair for each in item for pair in _flat(each).items()):
+            for name, cell in (pair for each in item for pair in flat_cells(each).items()):
                 inner.setdefault(name, []).append(cell)
             names = next((inner[name] for name in NAMING_KEYS if name in inner), item)
-            cells[prefix + key] = _json_cell(names)
+            cells[prefix + key] = json_cell(names)
             cells |= {f"{prefix}{key}.{name}": ", ".join(each) for name, each in inner.items()}
         else:
-            cells[prefix + key] = _json_cell(item)
+            cells[prefix + key] = json_cell(item)
     return cells
 
 
-def _json_cell(value: Any) -> str:
+def json_cell(value: Any) -> str:
+    """Return a value as the text of a cell."""
     if isinstance(value, list):
-        return ", ".join(map(_json_cell, value))
+        return ", ".join(map(json_cell, value))
     if value is None:
         return ""
     text = value if isinstance(value, str) else json.dumps(value)

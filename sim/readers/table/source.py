@@ -32,8 +32,8 @@ class TableFile:
     partial: Annotated[bool, Flag()] | None = None
     """Whether to accept a file that shows that it is only part of a longer list. Default: no."""
     sheet: Annotated[str, Text(200)] | None = None
-    """The sheet of a workbook, or the key of a JSON object, that holds the table. Default: the only
-    one with data."""
+    """The sheet of a workbook, or the key of a JSON object, that holds the table. `a.b` is the key
+    `b` inside `a`, and `a + b` joins two lists. Default: the only one with data."""
     decimal: Literal["point", "comma"] | None = None
     """The decimal mark, for a file whose numbers all look like `1,234`. Default: the mark that the
     numbers show."""

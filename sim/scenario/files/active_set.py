@@ -9,10 +9,17 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
+from typing import TypeAlias
 
 from sim.readers.table.files import CellTable, folded, some
 from sim.readers.table.rows import flow_text
 from sim.readers.table.units import BRACKETS
+from sim.readers.validators.exports import ChainExport
+from sim.scenario.files.stake_amounts import rows_text
+from sim.settings.quantities import plural
+
+Stakes: TypeAlias = Sequence[Decimal] | None
+"""The stake of each row, or None if the file has no stakes."""
 
 _YES = ("true", "yes", "y", "t", "1", "x", "✓")
 _NO = ("false", "no", "n", "f", "0", "✗")
@@ -21,6 +28,12 @@ _IN = "active|bonded|elected|activeset|validating|enabled"
 _ABSENT = "offline|down|delinquent"
 """A validator that does not answer still has its seat, and its stake counts for the quorum."""
 _STATUS = "(?:validator|bond|bonding|staking)?(?:status|state)"
+_FLAG = re.compile(f"(?:is)?(?:{_OUT}|(?:in)?(?:{_IN}))")
+_MAY_BE_STATUS = (
+    r"(?:validat\w+|bond\w*|stak\w+|consensus|node)?(?:status|state)(?:code|id)?"
+    r"|(?:is|in)(?:validator|valset|validatorset|committee|consensus|producer)"
+)
+_MOST_CHOICES = 12
 _STATUS_OUT = re.compile(
     rf".*(?:{_OUT}).*|not(?:{_IN})|(?:pending|withdraw|candidate|waiting|standby).*"
     r"|bondstatusunspecified"
@@ -35,63 +48,138 @@ _SNAPSHOT = (
 )
 
 
-def inactive_rows(table: CellTable, free: Sequence[str]) -> set[int]:
-    """Return the rows that a flag or a status in one of the columns `free` puts outside the set."""
-    found = set[int]()
-    others = list(filter(None, [table.find("name")]))
-    status = table.find("status")
-    is_stated = "status" in (table.source.columns or ())
-    for column in (each for each in free if each not in table.filtered):
-        name = folded(column.rpartition(".")[2])
-        cells = table.texts(column)
-        kinds = Counter(filter(None, cells))
-        is_flag = all(cell.lower() in _YES + _NO for cell in kinds)
-        flag = re.fullmatch(f"(?:is)?(?:({_OUT})|(?:in)?(?:{_IN}))", name)
-        if flag and (is_flag or (table.has_only_words(column) and len(kinds) <= 3)):
-            out = {cell for cell in kinds if cell.lower() in (_YES if flag[1] else _NO)}
-            if kinds and (not is_flag or (not flag[1] and not out and None in cells)):
-                usual = flow_text(kinds.most_common(1)[0][0])
-                usual = f"not {usual}" if flag[1] and len(kinds) == 1 else usual
-                table.complain_of_file(
-                    f"it is not clear which rows `{column}` marks as active; choose them, as in "
-                    f"`where: {{{flow_text(column)}: {usual}}}`"
-                )
-        elif column == status or (not is_stated and re.fullmatch(_STATUS, name)):
-            out = {cell for cell in kinds if _STATUS_OUT.fullmatch(folded(cell))}
-            active = [
-                cell for cell in kinds if cell not in out and _STATUS_IN.fullmatch(folded(cell))
-            ]
-            is_status = out or active or name != "state"
-            if is_status and len(kinds) > max(1, len(out) + len(active)):
-                usual = ", ".join(map(flow_text, active or [kinds.most_common(1)[0][0]]))
-                table.complain_of_file(
-                    f"it is not clear which of {', '.join(list(kinds)[:8])} in `{column}` are "
-                    f"active; list those, as in `where: {{{flow_text(column)}: [{usual}]}}`"
-                )
-        else:
-            others.append(column)
-            continue
-        table.check_known(column)
-        found.update(row for row, cell in enumerate(cells) if cell in out)
-    for column in (each for each in others if not is_stated and each not in table.filtered):
-        _check_unmarked(table, column, found)
+def unvoting_rows(table: CellTable, export: ChainExport) -> list[int]:
+    """Return the rows that do not vote by the rules of a chain's own export."""
+    found = []
+    for name, value in export.voting.items():
+        column = table.header(name)
+        if column and column not in table.filtered:
+            found += [row for row, cell in enumerate(table.texts(column)) if cell != value]
     return found
 
 
-def _check_unmarked(table: CellTable, column: str, inactive: set[int]) -> None:
-    """Note an error if an active row has a cell such as `jailed` or `Alder (jailed)`."""
-    cells = (cell for row, cell in enumerate(table.texts(column)) if cell and row not in inactive)
-    # A name that is only such a word is a heading, which `check_no_heading` deals with.
-    is_name = column == table.find("name")
-    parts = {cell: BRACKETS.findall(cell) for cell in cells}
-    if not is_name:
-        parts = {cell: [*bracketed, cell] for cell, bracketed in parts.items()}
-    if marks := [c for c in parts if any(re.fullmatch(_MARKED, folded(it)) for it in parts[c])]:
-        values = ", ".join(flow_text(f"not {cell}") for cell in marks)
-        table.complain_of_file(
-            f"`{column}` marks rows as `{marks[0]}`; leave them out with `where: "
-            f"{{{flow_text(column)}: [{values}]}}`, or keep them with `columns: {{status: none}}`"
-        )
+def later_rows(table: CellTable, export: ChainExport) -> list[int]:
+    """Return the rows of an export that belong to periods which have not begun."""
+    column = table.header(export.earliest) if export.earliest else None
+    if column is None or column in table.filtered:
+        return []
+    periods = [cell or "" for cell in table.texts(column)]
+    present = min(periods, key=lambda cell: (len(cell), cell))
+    table.remarks.append(f"`{column}` is {present}, unless `where` chooses another")
+    return [row for row, period in enumerate(periods) if period != present]
+
+
+def inactive_rows(table: CellTable, free: Sequence[str], stakes: Stakes) -> set[int]:
+    """Return the rows that a flag or a status in one of the columns `free` puts outside the set."""
+    found = set[int]()
+    for column in (each for each in free if each not in table.filtered):
+        if _is_flag(table, column):
+            out, is_clear = _flagged_out(table, column)
+        elif _is_status(table, column):
+            out, is_clear = _statuses_out(table, column)
+        else:
+            continue
+        if not is_clear:
+            table.complain_of_file(_unclear(table, column, stakes))
+        table.check_known(column)
+        found.update(row for row, cell in enumerate(table.texts(column)) if cell in out)
+    return found
+
+
+def _name_of(column: str) -> str:
+    return folded(column.rpartition(".")[2])
+
+
+def _values_of(table: CellTable, column: str) -> list[str]:
+    return list(dict.fromkeys(filter(None, table.texts(column))))
+
+
+def _is_flag(table: CellTable, column: str) -> bool:
+    """Return whether a column such as `jailed` or `active` answers yes or no."""
+    if not _FLAG.fullmatch(_name_of(column)):
+        return False
+    values = _values_of(table, column)
+    is_known = all(cell.lower() in _YES + _NO for cell in values)
+    return is_known or (table.has_only_words(column) and len(values) <= 3)
+
+
+def _flagged_out(table: CellTable, column: str) -> tuple[list[str], bool]:
+    """Return the values of a flag that mean inactive, and whether all values are understood."""
+    values = _values_of(table, column)
+    marks_out = re.fullmatch(f"(?:is)?(?:{_OUT})", _name_of(column))
+    out = [cell for cell in values if cell.lower() in (_YES if marks_out else _NO)]
+    is_known = all(cell.lower() in _YES + _NO for cell in values)
+    # Under `active`, an empty cell beside ticks may mean no, or that nobody has looked.
+    has_open_cells = values and not marks_out and not out and None in table.texts(column)
+    return out, is_known and not has_open_cells
+
+
+def _is_status(table: CellTable, column: str) -> bool:
+    if "status" in (table.source.columns or ()):
+        return column == table.find("status")
+    return re.fullmatch(_STATUS, _name_of(column)) is not None
+
+
+def _statuses_out(table: CellTable, column: str) -> tuple[list[str], bool]:
+    """Return the statuses that mean inactive, and whether the meaning of the others is clear."""
+    values = _values_of(table, column)
+    out = [cell for cell in values if _STATUS_OUT.fullmatch(folded(cell))]
+    known = [cell for cell in values if cell in out or _STATUS_IN.fullmatch(folded(cell))]
+    # A `state` may also be Texas.
+    is_place = _name_of(column) == "state" and not known
+    return out, is_place or len(values) <= max(1, len(known))
+
+
+def _unclear(table: CellTable, column: str, stakes: Stakes) -> str:
+    """Return the values of a column with their rows and stakes, and how to choose among them."""
+    rows: dict[str | None, list[int]] = {}
+    for row, cell in enumerate(table.texts(column)):
+        rows.setdefault(cell, []).append(row)
+    choices = []
+    for cell, of in list(rows.items())[:_MOST_CHOICES]:
+        size = rows_text([stakes[row] for row in of]) if stakes else plural(len(of), "row")
+        choices.append(f"`{cell:.60}` ({size})" if cell else f"empty ({size})")
+    choices += ["..."] * (len(rows) > _MOST_CHOICES)
+    exclusion = ", or exclude one with `not VALUE`" if None in rows else ""
+    return (
+        f"it is not clear which values of `{column}` mean active: {', '.join(choices)}; list "
+        f"those with `where: {{{flow_text(column)}: [VALUE, ...]}}`{exclusion}"
+    )
+
+
+def status_doubts(table: CellTable, free: Sequence[str], stakes: Stakes) -> Iterator[str]:
+    """Yield a warning for each column that may be a status in codes, although no rule knows it."""
+    if "status" in (table.source.columns or ()):
+        return
+    for column in (each for each in free if each not in table.filtered):
+        if not re.fullmatch(_MAY_BE_STATUS, _name_of(column)):
+            continue
+        values = _values_of(table, column)
+        are_codes = all(cell.isdecimal() or cell.lower() in _YES + _NO for cell in values)
+        has_inactive = any(_STATUS_OUT.fullmatch(folded(cell)) for cell in values)
+        if (are_codes or has_inactive) and 1 < len(values) <= _MOST_CHOICES:
+            yield f"all rows are kept, but {_unclear(table, column, stakes)}"
+
+
+def check_unmarked(table: CellTable, free: Sequence[str]) -> None:
+    """Note an error if a row has a cell such as `jailed` or `Alder (jailed)` outside a status."""
+    if "status" in (table.source.columns or ()):
+        return
+    name = table.find("name")
+    others = [each for each in free if not (_is_flag(table, each) or _is_status(table, each))]
+    for column in (each for each in (name, *others) if each and each not in table.filtered):
+        parts = {cell: BRACKETS.findall(cell) for cell in _values_of(table, column)}
+        # A name that is only such a word is a heading, which `check_no_heading` deals with.
+        if column != name:
+            parts = {cell: [*bracketed, cell] for cell, bracketed in parts.items()}
+        marks = [c for c in parts if any(re.fullmatch(_MARKED, folded(it)) for it in parts[c])]
+        if marks:
+            values = ", ".join(flow_text(f"not {cell}") for cell in marks)
+            table.complain_of_file(
+                f"`{column}` marks rows as `{marks[0]}`; leave them out with `where: "
+                f"{{{flow_text(column)}: [{values}]}}`, or keep them with "
+                "`columns: {status: none}`"
+            )
 
 
 def commented_rows(table: CellTable, amounts: Sequence[Decimal]) -> list[int]:

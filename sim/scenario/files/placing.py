@@ -103,7 +103,7 @@ def _stake_findings(roster: Roster, stated: Collection[str]) -> Iterator[Finding
     if roster.stake_column is not None and "stake" in stated:
         column = roster.stake_column
         yield (*_SECTION, Key("stake")), f"the column `{column}` of `file` gives the stakes"
-    elif roster.stake_column is None and "stake" not in stated:
+    elif roster.stake_column is None and "stake" not in stated and not roster.has_equal_votes:
         yield (
             (*_SECTION, "file"),
             "no column looks like the stake; name it with `columns: {stake: HEADER}`, or add "

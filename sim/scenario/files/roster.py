@@ -41,6 +41,10 @@ class Roster:
     """The lines that are left out because their stake is empty."""
     account: tuple[str, ...] = field(compare=False)
     """What was read and left out, in sentences."""
+    doubts: tuple[str, ...] = field(default=(), compare=False)
+    """Warnings that the file could also be read in another way."""
+    has_equal_votes: bool = False
+    """Whether the file is from a chain in which each validator has one vote."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

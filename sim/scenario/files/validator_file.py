@@ -1,4 +1,4 @@
-"""Reads a file of validators: a table with one row for each, or a CometBFT genesis file.
+"""Reads a file of validators: a table with one row for each, or the export of a chain.
 
 The result keeps what the file says. `placing.py` turns its places into regions of the scenario.
 """
@@ -7,21 +7,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from decimal import Context, Decimal
+from decimal import Decimal
 
-from sim.readers.table.files import CellTable, TableFile, choose, folded, read_table, remembered
+from sim.readers.table.files import CellTable, TableFile, folded, read_table, remembered
+from sim.readers.table.json_lists import PLUS
 from sim.readers.table.numbers import NO_VALUE
 from sim.readers.table.rows import flow_text
-from sim.readers.table.totals import total_rows
-from sim.scenario.files.active_set import (
-    check_listed_once,
-    check_no_heading,
-    commented_rows,
-    inactive_rows,
-    penalty_remarks,
-    unseated_rows,
-)
+from sim.readers.validators.exports import ChainExport, chain_exports, recognise
+from sim.scenario.files.active_set import penalty_remarks
+from sim.scenario.files.active_stakes import active_stakes
 from sim.scenario.files.roster import Roster, RosterEntry
+from sim.scenario.files.stake_amounts import EXACT
+from sim.scenario.files.stake_columns import stake_columns
 from sim.settings.quantities import BANDWIDTH
 from sim.settings.selection import MAX_VALIDATORS
 from sim.settings.spellings import YES
@@ -53,13 +50,8 @@ MAX_TOTAL_STAKE = 10**18
 """The most stake units of all validators together, so that their sum fits the 64-bit tables."""
 _MOST_DECIMALS = 9
 """Digits beyond this are the noise of floating point, as in 106.67999999999999."""
-_EXACT = Context(prec=100)
 _DEGREES = r"([-+]?[0-9]+(?:[.,][0-9]+)?)°?"
 _PAIR = re.compile(rf"\(? ?{_DEGREES}(?: ?[,;/] ?| ){_DEGREES} ?\)?")
-_BILLIONS = (("B", "billion"),)
-_FRACTIONS = {"u": "1e-6", **dict.fromkeys(("n", "lamports", "gwei", "mist"), "1e-9")}
-"""The parts of a coin, by their name or their prefix."""
-_IDENTITY = re.compile(r".*(?:address|pubkey|publickey|account)|id|identity|index")
 _MAX_CORES = 2_048
 _SLOWEST = BANDWIDTH.parse("1 Mbit/s")
 _FASTEST = BANDWIDTH.parse("1 Tbit/s")
@@ -68,11 +60,13 @@ _FASTEST = BANDWIDTH.parse("1 Tbit/s")
 @remembered
 def read_roster(source: TableFile) -> Roster:
     """Return the active validators of a file that have stake. Raises TableErrors."""
-    table = read_table(source, ROLES, within=("validators",), with_totals=True)
-    found = {role: table.find(role) for role in ROLES if role not in ("vcpus", "status")}
+    table = read_table(source, ROLES, within=("validators",), recognise=recognise, with_totals=True)
+    export = chain_exports().get(table.format)
+    parts = stake_columns(table, export)
+    found = {role: table.find(role) for role in ROLES if role not in ("stake", "vcpus", "status")}
     free = table.others()
-    amounts, unknown = _active_stakes(table, found["stake"], found["name"], free)
-    stakes, exponent = whole_units(amounts)
+    active = active_stakes(table, export, parts, found["name"])
+    stakes, exponent = whole_units(active.amounts)
     if len(table) > MAX_VALIDATORS:
         table.fail(f"{len(table):,} validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
     nothing = [None] * len(table)
@@ -83,7 +77,6 @@ def read_roster(source: TableFile) -> Roster:
     points = _points(table, found["latitude"], found["longitude"], found["coordinates"])
     bandwidth = nothing if found["bandwidth"] is None else _bandwidths(table, found["bandwidth"])
     cores = _cores(table)
-    table.suspect("stake", "stake|amount|balance|delegat|bond|power|share|weight|token")
     table.suspect("bandwidth", "bandwidth|uplink|[kmgt](?:bps|bit)")
     columns = {role: column for role in _ALSO_LABELS if (column := found[role]) is not None}
     for header in free:
@@ -94,7 +87,7 @@ def read_roster(source: TableFile) -> Roster:
         RosterEntry(
             row=table.rank(row),
             line=table.line(row),
-            stake=stakes[row] if found["stake"] else None,
+            stake=stakes[row] if parts else None,
             region=region[row],
             city=city[row],
             point=points[row],
@@ -107,85 +100,26 @@ def read_roster(source: TableFile) -> Roster:
     return Roster(
         entries=tuple(entries),
         labels={label: tuple(cell or "" for cell in cells) for label, cells in texts.items()},
-        stake_column=found["stake"],
+        stake_column=PLUS.join(parts) or None,
         stake_exponent=exponent,
-        unknown_stake=unknown,
-        account=table.account(*_delinquent(table, free), *penalty_remarks(table, free)),
+        unknown_stake=active.unknown,
+        account=(
+            *_format_notes(table, export, parts),
+            *table.account(*_delinquent(table, free), *penalty_remarks(table, free)),
+        ),
+        doubts=active.doubts,
+        has_equal_votes=export is not None and not export.weight,
     )
 
 
-def _active_stakes(
-    table: CellTable, column: str | None, name: str | None, free: Sequence[str]
-) -> tuple[list[Decimal], tuple[str, ...]]:
-    """Leave out all rows but active validators. Return their stakes, and the lines without any."""
-    amounts, unit = _amounts(table, column) if column else ([Decimal(1)] * len(table), "")
-    is_empty = _empty(table, column) if column else []
-    unknown = tuple(table.line(row) for row, empty in enumerate(is_empty) if empty)
-    by_line = {table.line(row): amount for row, amount in enumerate(amounts)}
-
-    def left() -> list[Decimal]:
-        return [by_line[table.line(row)] for row in range(len(table))]
-
-    if column is None:
-        table.leave_out_summaries()
-    else:
-        table.leave_out(total_rows(table, column, amounts, name), "of totals")
-    table.leave_out(commented_rows(table, left()), "commented out")
-    whole = sum(left())
-    count = len(table)
-    table.leave_out(inactive_rows(table, free), "outside the active set")
-    if column and len(table) < count:
-        table.leave_out(total_rows(table, column, left(), name), "of totals")
-    check_no_heading(table, left())
-    if not any(left()):
-        table.fail(f"0 validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
-    table.leave_out((row for row, stake in enumerate(left()) if not stake), "without stake")
-    names = [name, *(each for each in free if _IDENTITY.fullmatch(folded(each)))] if name else []
-    check_listed_once(table, names, free)
-    table.leave_out(unseated_rows(table, left()), "beyond `max_validators`")
-    if unit == "%" and whole < 95 and not (table.source.partial or table.source.where):
-        table.complain_of_file(
-            f"the shares add up to {_text(whole)} %, so rows are missing; add them, "
-            "or add `partial: true`"
-        )
-    if column:
-        low, high, total = (_text(figure(left())) for figure in (min, max, sum))
-        table.describe(column, f"{unit and f'in {unit}: '}{low} to {high}, {total} in total")
-    return left(), unknown
-
-
-def _amounts(table: CellTable, column: str) -> tuple[list[Decimal], str]:
-    """Return the stakes, with 0 for an empty or bad cell, and their common denomination."""
-    amounts = [Decimal(0)] * len(table)
-    units = dict[str, int]()
-    header = table.heading(column, _BILLIONS)
-    if {"cumulative", "cum", "cumul"} & set(header.nouns):
-        table.fail(f"`{column}` adds up the stakes of several rows; {choose('stake')}")
-    cells = table.written(column, lambda said: said.nouns or said.multiple != 1, _BILLIONS)
-    for row, cell in enumerate(cells):
-        if not cell or not cell[0]:
-            continue
-        amount, said = cell
-        # A word after `per` in the header, as in `stake per node`, changes no stake.
-        is_divided = any(term not in header.per or term[1] != 1 for term in said.per)
-        if said.unclear or is_divided or any(kind != "share" for kind, _ in said.of):
-            remedy = "m: million" if said.unclear == "m" else "stake: tokens"
-            advice = f"write it in full, or say what it means, as in `units: {{{remedy}}}`"
-            table.complain(row, column, f"the unit of this stake is not clear; {advice}")
-        elif amount < 0:
-            table.complain(row, column, f"a stake cannot be negative, but this one is {amount}")
-        else:
-            amounts[row] = amount * Decimal(f"{100.0 * said.of[0][1]:g}") if said.of else amount
-            units.setdefault("%" if said.of else " ".join(said.nouns) or said.currency, row)
-    if len(units) > 1 and any(each in header.nouns for each in units):
-        units.pop("", None)
-    if len(units) > 1:
-        usual, other = sorted(units, key=lambda each: (not each, len(each)))[:2]
-        factor = _FRACTIONS.get(other.removesuffix(usual), "FACTOR")
-        remedy = f"{flow_text(other)}: {factor} {usual}" if other else f"stake: {flow_text(usual)}"
-        problem = f"this stake is in {other or 'no unit'} and others are in {usual}"
-        table.complain(units[other], column, f"{problem}; add `units: {{{remedy}}}` or the like")
-    return amounts, next(iter(units), "")
+def _format_notes(
+    table: CellTable, export: ChainExport | None, parts: Sequence[str]
+) -> Iterator[str]:
+    """Name the format that was recognised."""
+    if export is not None:
+        votes = "" if export.weight or parts else "each validator has one vote"
+        said = filter(None, (export.name, votes, export.remark))
+        yield f"{table.source.short_name} is recognised as {'; '.join(said)}"
 
 
 def _delinquent(table: CellTable, free: Sequence[str]) -> Iterator[str]:
@@ -199,12 +133,6 @@ def _delinquent(table: CellTable, free: Sequence[str]) -> Iterator[str]:
             )
 
 
-def _text(amount: Decimal | int) -> str:
-    return (
-        f"{Decimal(f'{amount:.0f}' if amount >= 10**9 else f'{amount:.10g}').normalize(_EXACT):,f}"
-    )
-
-
 def whole_units(amounts: Sequence[Decimal]) -> tuple[list[int], int]:
     """Scale amounts by a power of ten to whole numbers, and return them with that exponent.
 
@@ -216,7 +144,7 @@ def whole_units(amounts: Sequence[Decimal]) -> tuple[list[int], int]:
     exponent = _MOST_DECIMALS + max(0, -largest.adjusted() - 1) if largest else 0
     while total.scaleb(exponent) > MAX_TOTAL_STAKE:
         exponent -= 1
-    units = [max(round(each.scaleb(exponent, _EXACT)), int(each > 0)) for each in amounts]
+    units = [max(round(each.scaleb(exponent, EXACT)), int(each > 0)) for each in amounts]
     while exponent > 0 and not any(each % 10 for each in units):
         units = [each // 10 for each in units]
         exponent = exponent - 1
@@ -237,7 +165,7 @@ def _points(
     else:
         return [None] * len(table)
     points: list[tuple[int, int] | None] = [None] * len(table)
-    empty = [_empty(table, column) for column in columns]
+    empty = [table.missing(column) for column in columns]
     for row, (north, east) in enumerate(pairs):
         if not north and not east:
             continue
@@ -252,11 +180,6 @@ def _points(
         else:
             points[row] = round(north * 10**6), round(east * 10**6)
     return points
-
-
-def _empty(table: CellTable, column: str) -> list[bool]:
-    """Return whether each cell of a column has no value, which includes `n/a` and the like."""
-    return [cell is None or cell.lower() in NO_VALUE for cell in table.texts(column)]
 
 
 def _pair(

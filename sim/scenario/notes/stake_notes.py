@@ -108,6 +108,7 @@ def _assumed_places(
 
 
 def _doubtful_rows(roster: Roster) -> Iterator[str]:
+    yield from (f"validators.file: {doubt}" for doubt in roster.doubts)
     if roster.unknown_stake:
         yield f"validators.file: an empty stake counts as 0 in {some(roster.unknown_stake)}"
     names = Counter(filter(None, roster.labels.get("name", ())))

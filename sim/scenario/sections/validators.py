@@ -186,7 +186,7 @@ class Validators(TableFile):
     """
 
     file: Annotated[str, Text(300, what="the path of a table")] | None = None  # type: ignore[assignment]
-    """Path of a table with one row for each validator, or of a CometBFT genesis file, in place of
+    """Path of a table with one row for each validator, or of a chain's own export, in place of
     `count`, `placement` and `stake`. The roles of its columns are `stake`, `name`, `region`,
     `city`, `latitude`, `longitude`, `coordinates`, `bandwidth`, `cores` and `machine`. Every other
     column is a label, by which faults and attacks can select. Default: none."""

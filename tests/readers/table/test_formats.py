@@ -25,6 +25,7 @@ from sim.plots.figure import NotebookFigure
 from sim.readers.table import formats as table_formats
 from sim.readers.table import grid as table_grid
 from sim.readers.table import json as table_json
+from sim.readers.validators.exports import recognise
 from sim.settings.errors import ScenarioError
 from sim.settings.input_files import frame_input
 from sim.text import TextError
@@ -140,7 +141,7 @@ def test_a_genesis_is_found_in_any_wrapping(pack: Any, is_answer: bool) -> None:
     }
     genesis = {"consensus_params": {"block": {}}, "app_state": state}
     text = json.dumps({"id": -1, "result": {"genesis": genesis}} if is_answer else genesis)
-    read = grid(pack(text.encode()), within=("validators",))
+    read = grid(pack(text.encode()), recognise=recognise)
     assert read.rows == [["name", "stake", "address"], ["ann", "60", "v1"]]
     assert read.around["result.genesis." * is_answer + "app_state.staking.params.max_validators"]
 

@@ -179,8 +179,6 @@ def test_what_is_clear_is_read(read: Callable[..., Any], text: str, right: Any) 
             [1, 2, 5, 9],
         ),
         (stakes, "date,name,stake\n2025-01-01,a,1\n2025-01-02,a,3\n2025-01-02,b,5\n", [3, 5]),
-        (stakes, "name,stake,jailed\na,5,nein\nb,7,ja\nc,9,nein\n", [5, 9]),
-        (stakes, "name,stake,active\na,5,x\nb,7,\n", [5]),
         (stakes, "name,amount\na,5\nb,7\n", [5, 7]),
         (stakes, "name,stake,denom\na,5,SOL\nb,7000000000,lamports\n", [5, 7]),
         (stakes, "Stakes in millions\nname,stake\na,5\nb,7\n", [5_000_000, 7_000_000]),
@@ -200,7 +198,6 @@ def test_what_is_clear_is_read(read: Callable[..., Any], text: str, right: Any) 
         (stakes, "name,stake\na,10\nb,20\nEurope,30\nc,30\nd,45\nAsia,75\n", STAKES),
         (stakes, "name,stake,epoch\na,1,9\nb,3,9\na,5,10\nb,7,10\n", [5, 7]),
         (stakes, "name,stake\na,5\nb,7\na,5\nb,7\n", [5, 7]),
-        (stakes, "stake,status\n5,active\n6,frozen\n", [5]),
         (stakes, "name,stake\na,5 ATOM\nb,7000000 uatom\n", [5, 7]),
         (stakes, "name,stake\na,1.2m\nb,7\n", [1_200_000, 7]),
         (stakes, "name,stake\na,12.5%\nb,7%\n", [12.5, 7]),
@@ -216,6 +213,24 @@ def test_the_advice_leads_to_the_value(read: Callable[..., Any], text: str, righ
         read(text)
     advice = re.findall(r"`((?:where|units|columns|totals|partial): [^`]+)`", str(raised.value))
     assert read(text, **yaml.safe_load(advice[0])) == right
+
+
+@pytest.mark.parametrize(
+    ("column", "cells", "choices"),
+    [
+        ("jailed", ("nein", "ja", "nein"), "`nein` (2 rows, 14 in total), `ja` (1 row, 7 in"),
+        ("active", ("x", "", "x"), "`x` (2 rows, 14 in total), empty (1 row, 7 in total)"),
+        ("status", ("active", "frozen", "active"), "`active` (2 rows, 14 in total), `frozen` ("),
+        ("status", ("4", "1", "4"), "`4` (2 rows, 14 in total), `1` (1 row, 7 in total)"),
+    ],
+)
+def test_unknown_statuses_are_shown_and_not_guessed(column: str, cells: Any, choices: str) -> None:
+    text = f"stake,{column}\n5,{cells[0]}\n7,{cells[1]}\n9,{cells[2]}\n"
+    with pytest.raises(TableErrors) as raised:
+        stakes(text)
+    assert choices in str(raised.value)
+    assert f"`where: {{{column}: [VALUE, ...]}}`" in str(raised.value)
+    assert stakes(text, where={column: [cells[0]]}) == [5, 9]
 
 
 def test_a_mark_that_is_no_status_can_be_kept() -> None:

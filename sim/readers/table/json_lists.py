@@ -1,0 +1,105 @@
+"""Finds lists in a JSON value by their keys, also inside other lists, and joins them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, TypeAlias
+
+from sim.readers.table.grid import refuse
+
+Objects: TypeAlias = list[dict[str, Any]]
+
+PLUS = " + "
+"""Stands between lists that are joined, and between columns that are added."""
+_WRAPPERS = ("result", "Result", "data")
+_OUTERMOST = "item"
+"""What the columns call a list that has no key."""
+
+
+def selected(value: Any, sheet: str) -> Any:
+    """Return what `sheet` names: a key, a path of keys, or a sum of lists. Raises TextError."""
+    if found := under(value, sheet) or _inside_lists(value, sheet):
+        return found
+    if PLUS not in sheet:
+        refuse(f"`sheet` names the key `{sheet}`, which has no list or object here")
+    lists = {}
+    for path in sheet.split(PLUS):
+        found = under(value, path) or _inside_lists(value, path)
+        if not found and _outermost(value, path.rpartition(".")[2], may_be_empty=True) == []:
+            found = []
+        elif not (found and isinstance(found, list) and all(isinstance(it, dict) for it in found)):
+            refuse(f"`sheet` names the key `{path}`, which has no list of objects here")
+        lists[path] = found
+    return joined(lists)
+
+
+def joined(lists: Mapping[str, Objects]) -> Objects:
+    """Return the rows of some lists. A flag for each list but the first marks the rows from it."""
+    filled = {path.rpartition(".")[2]: rows for path, rows in lists.items() if rows}
+    if len(filled) < sum(map(bool, lists.values())):
+        # The lists differ only in the keys around them.
+        filled = {path: rows for path, rows in lists.items() if rows}
+    flagged = list(filled)[1:]
+    return [
+        row | {flag: flag == key for flag in flagged} if flagged else row
+        for key, rows in filled.items()
+        for row in rows
+    ]
+
+
+def unwrapped(value: Any) -> Any:
+    """Return the list that is the `result` or the `data` of an answer, or else the whole value."""
+    inner = value
+    while isinstance(inner, dict):
+        inner = next((inner[key] for key in _WRAPPERS if key in inner), None)
+    return inner if isinstance(inner, list) and inner else value
+
+
+def under(value: Any, path: str) -> Any:
+    """Return the outermost list or object under a key that is not empty, or None.
+
+    A path such as `eras.weights` may also lead into the items of a list.
+    """
+    if found := _outermost(value, path):
+        return found
+    first, _, rest = path.partition(".")
+    outer = _outermost(value, first) if rest else None
+    return outer and (under(outer, rest) or _inside_lists({first: outer}, rest) or None)
+
+
+def _outermost(value: Any, key: str, *, may_be_empty: bool = False) -> Any:
+    level = [value]
+    while level := [each for each in level if isinstance(each, dict)]:
+        for each in level:
+            if isinstance(each.get(key), list | dict) and (each[key] or may_be_empty):
+                return each[key]
+        level = [inner for each in level for inner in each.values()]
+    return None
+
+
+def _inside_lists(value: Any, key: str) -> Objects:
+    """Return the rows of all the outermost lists under a key, wherever they are.
+
+    Each row also gets the single values of the items around it, under the keys of their lists.
+    """
+    level: list[tuple[str, Any, dict[str, Any]]] = [(_OUTERMOST, value, {})]
+    while level:
+        deeper = []
+        found: Objects = []
+        for name, each, around in level:
+            if isinstance(each, list):
+                items = (item for item in each if isinstance(item, dict))
+                deeper += [(name, it, around | {name: _single_values(it)}) for it in items]
+            elif isinstance(each.get(key), list):
+                rows = (row for row in each[key] if isinstance(row, dict))
+                found += [row | {k: it for k, it in around.items() if k not in row} for row in rows]
+            else:
+                deeper += [(k, it, around) for k, it in each.items() if isinstance(it, list | dict)]
+        if found:
+            return found
+        level = deeper
+    return []
+
+
+def _single_values(item: dict[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in item.items() if not isinstance(value, list | dict)}

@@ -1,0 +1,1 @@
+"""Recognises the files in which chains export their validators."""

@@ -1,0 +1,105 @@
+"""Finds out which format of `exports.toml` a JSON file has, and where its validators are."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cache, lru_cache
+from pathlib import Path
+from typing import Any
+
+from sim.readers.table.headers import folded
+from sim.readers.table.json import Recognised, json_cell
+from sim.readers.table.json_lists import PLUS, Objects, joined, under, unwrapped
+from sim.readers.validators.genesis import DECODERS
+
+_EXAMINED = 20_000
+"""The format is judged by so many rows, which is more than any chain lists."""
+_MOST_RESOURCES = 300
+"""A longer list is taken to hold validators, and is not searched for further lists."""
+_folded = lru_cache(maxsize=1 << 10)(folded)
+
+
+@dataclass(frozen=True, slots=True)
+class ChainExport:
+    """One entry of `exports.toml`, which explains the fields."""
+
+    name: str
+    source: str
+    lists: Sequence[str] = ()
+    decoder: str = ""
+    columns: Mapping[str, str] = field(default_factory=dict)
+    weight: Sequence[str] = ()
+    stake: str = ""
+    voting: Mapping[str, str] = field(default_factory=dict)
+    earliest: str = ""
+    remark: str = ""
+
+    @property
+    def sums(self) -> list[list[str]]:
+        """The columns of each sum that may be the weight, best first."""
+        return [each.split(PLUS) for each in self.weight]
+
+
+@cache
+def chain_exports() -> dict[str, ChainExport]:
+    """Return the known formats by their keys, in the order in which they are tried."""
+    text = Path(__file__).with_name("exports.toml").read_text(encoding="utf-8")
+    return {key: ChainExport(**entry) for key, entry in tomllib.loads(text).items()}
+
+
+def recognise(value: Any) -> Recognised | None:
+    """Return the key of the format that a JSON value has, with its validators. Raises TextError."""
+    for key, export in chain_exports().items():
+        if rows := DECODERS[export.decoder](value) if export.decoder else _listed(export, value):
+            return Recognised(key, rows)
+    return None
+
+
+def _listed(export: ChainExport, value: Any) -> Objects:
+    """Return the validators if a value has a format, or else nothing."""
+    for lists in _candidates(export, value):
+        rows = joined(lists)
+        # Several lists under the expected keys are proof enough.
+        if sum(map(bool, lists.values())) > 1 or _has_columns(export, rows[:_EXAMINED]):
+            return rows
+    return []
+
+
+def _candidates(export: ChainExport, value: Any) -> Iterator[dict[str, Objects]]:
+    """Yield the lists that may hold the validators, by their keys."""
+    bare = unwrapped(value)
+    if isinstance(bare, list):
+        yield {"": _objects(bare)}
+    for sheet in export.lists:
+        yield {path: _objects(under(_holder(value, path), path)) for path in sheet.split(PLUS)}
+
+
+def _holder(value: Any, path: str) -> Any:
+    """Return a value, or its only item with a path, such as one of an account's resources."""
+    if not isinstance(value, list):
+        return value
+    items = [item for item in value if len(value) <= _MOST_RESOURCES and under(item, path)]
+    return items[0] if len(items) == 1 else None
+
+
+def _objects(value: Any) -> Objects:
+    is_objects = isinstance(value, list) and all(isinstance(item, dict) for item in value)
+    return value if is_objects else []
+
+
+def _has_columns(export: ChainExport, rows: Objects) -> bool:
+    for column, pattern in export.columns.items():
+        if not any(re.fullmatch(pattern, json_cell(cell)) for cell in _cells(rows, column)):
+            return False
+    return not export.sums or any(_cells(rows, parts[0]) for parts in export.sums)
+
+
+def _cells(items: list[Any], column: str) -> list[Any]:
+    """Return the values that some objects have under a path such as `config.validator_index`."""
+    for name in map(_folded, column.split(".")):
+        pairs = (pair for item in items if isinstance(item, dict) for pair in item.items())
+        items = [value for key, value in pairs if _folded(key) == name]
+    return items

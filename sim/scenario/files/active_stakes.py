@@ -1,0 +1,167 @@
+"""Reduces a table of validators to its active set, step by step, and gives their stakes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from decimal import Decimal
+from typing import NamedTuple
+
+from sim.readers.table.files import CellTable, folded
+from sim.readers.table.rows import TOTAL_WORDS
+from sim.readers.table.totals import total_rows
+from sim.readers.validators.exports import ChainExport
+from sim.scenario.files.active_set import (
+    check_listed_once,
+    check_no_heading,
+    check_unmarked,
+    commented_rows,
+    inactive_rows,
+    later_rows,
+    status_doubts,
+    unseated_rows,
+    unvoting_rows,
+)
+from sim.scenario.files.stake_amounts import amount_text, exact_sum, stakes_if_any, summed_stakes
+from sim.scenario.files.stake_columns import rival_doubts
+from sim.scenario.files.stated_totals import compare_totals, totals_around
+from sim.settings.selection import MAX_VALIDATORS
+
+_IDENTITY = re.compile(r".*(?:address|pubkey|publickey|account)|id|identity|index")
+_OUTSIDE = "outside the active set"
+
+
+class ActiveStakes(NamedTuple):
+    """The stake of each row that is left, the lines whose stake is empty, and any warnings."""
+
+    amounts: list[Decimal]
+    unknown: tuple[str, ...]
+    doubts: tuple[str, ...]
+
+
+def active_stakes(
+    table: CellTable, export: ChainExport | None, parts: Sequence[str], name: str | None
+) -> ActiveStakes:
+    """Leave out all rows but active validators. `parts` are the columns that add up to a stake."""
+    free = table.others()
+    rows = _StakeRows(table, parts, name)
+    if export is None:
+        rows.leave_out_totals()
+        table.leave_out(commented_rows(table, rows.amounts), "commented out")
+    else:
+        table.leave_out(later_rows(table, export), "of later periods")
+    whole = exact_sum(rows.amounts)
+    rows.leave_out_inactive(export, free)
+    if not any(rows.amounts):
+        table.fail(f"0 validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
+    table.leave_out((row for row, stake in enumerate(rows.amounts) if not stake), "without stake")
+    check_listed_once(table, _identities(table, name, free), free)
+    table.leave_out(unseated_rows(table, rows.amounts), "beyond `max_validators`")
+    if rows.unit == "%" and whole < 95 and not (table.source.partial or table.source.where):
+        table.complain_of_file(
+            f"the shares add up to {amount_text(whole)} %, so rows are missing; add them, "
+            "or add `partial: true`"
+        )
+    rows.describe()
+    doubts = [*compare_totals(table, rows.stated, rows.totals(export, whole))]
+    if export is None:
+        doubts += rival_doubts(table, parts[0], rows.amounts) if parts else ()
+        doubts += status_doubts(table, free, rows.amounts if parts else None)
+    return ActiveStakes(rows.amounts, rows.unknown, tuple(doubts))
+
+
+def _identities(table: CellTable, name: str | None, free: Sequence[str]) -> list[str]:
+    """Return the columns that tell validators apart."""
+    own = [each for each in free if _IDENTITY.fullmatch(folded(each))]
+    if name:
+        return [name, *own]
+    # Lists inside the items of another list are often the same validators at different times.
+    may_be_nested = table.source.sheet and not table.has_lines
+    return own if may_be_nested and "name" not in (table.source.columns or {}) else []
+
+
+class _StakeRows:
+    """The stakes of a table's rows, which follow as rows are left out."""
+
+    def __init__(self, table: CellTable, parts: Sequence[str], name: str | None) -> None:
+        self._table = table
+        self._parts = parts
+        self._name = name
+        equal = [Decimal(1)] * len(table), ""
+        amounts, self.unit = summed_stakes(table, parts) if parts else equal
+        self._by_line = {table.line(row): amount for row, amount in enumerate(amounts)}
+        missing = enumerate(zip(*map(table.missing, parts), strict=True))
+        self.unknown = tuple(table.line(row) for row, cells in missing if all(cells))
+        """The lines without a stake."""
+        self.stated = totals_around(table)
+        """The totals that the file states, by their places."""
+
+    @property
+    def amounts(self) -> list[Decimal]:
+        """The stakes of the rows that are left."""
+        return [self._by_line[self._table.line(row)] for row in range(len(self._table))]
+
+    def leave_out_totals(self) -> None:
+        """Leave out the rows of totals, and note what a single one states."""
+        table = self._table
+        if not self._parts:
+            table.leave_out_summaries()
+            return
+        amounts = self.amounts
+        totals = total_rows(table, self._parts[0], amounts, self._name)
+        labels = table.texts(self._name or table.headers[0]) if totals else []
+        named = [at for at in totals if re.fullmatch(TOTAL_WORDS, folded(labels[at] or ""))]
+        if len(named) == 1 and amounts[named[0]]:
+            self.stated[table.line(named[0])] = amounts[named[0]]
+        table.leave_out(totals, "of totals")
+
+    def leave_out_inactive(self, export: ChainExport | None, free: Sequence[str]) -> None:
+        """Leave out the rows that do not vote."""
+        table = self._table
+        count = len(table)
+        if export is not None:
+            table.leave_out(unvoting_rows(table, export), _OUTSIDE)
+            settled = list(map(table.header, export.voting))
+            free = [each for each in free if each not in settled]
+        # A flag that marks the rows of a joined list is no reason to leave them out again.
+        free = [each for each in free if each not in table.joined_lists]
+        stakes = self.amounts if self._parts else None
+        table.leave_out(inactive_rows(table, free, stakes), _OUTSIDE)
+        if export is None:
+            # People write the other marks, and a chain's own export has none.
+            check_unmarked(table, free)
+            if self._parts and len(table) < count:
+                self.leave_out_totals()
+            check_no_heading(table, self.amounts)
+
+    def describe(self) -> None:
+        """Let the account give the range and the total of the stakes."""
+        if not self._parts:
+            return
+        amounts = self.amounts
+        said = [f"plus `{each}`" for each in self._parts[1:]]
+        said += [f"in {self.unit}"] if self.unit else []
+        low, high = (amount_text(_shortened(end(amounts))) for end in (min, max))
+        figures = f"{low} to {high}, {amount_text(exact_sum(amounts))} in total"
+        self._table.describe(self._parts[0], f"{', '.join(said)}: {figures}" if said else figures)
+
+    def totals(self, export: ChainExport | None, whole: Decimal) -> dict[str, Decimal]:
+        """Return the totals that the file may state. Show that of a stake beside the weight."""
+        table = self._table
+        found = {}
+        beside = table.header(export.stake) if export and export.stake else None
+        if beside and beside not in self._parts and (stakes := stakes_if_any(table, beside)):
+            found[f"the total of `{beside}`"] = total = exact_sum(stakes)
+            table.remarks.append(
+                f"`{beside}` ({amount_text(total)} in total) is not the voting weight, unless "
+                f"`columns: {{stake: {beside}}}` makes it so"
+            )
+        if self._parts:
+            found["the total of the active set"] = exact_sum(self.amounts)
+            found["the total of all rows"] = whole
+        return found
+
+
+def _shortened(amount: Decimal) -> Decimal:
+    """Return an amount without the noise of floating point, as in 106.67999999999999."""
+    return Decimal(f"{amount:.0f}" if amount >= 10**9 else f"{amount:.10g}")

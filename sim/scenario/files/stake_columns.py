@@ -1,0 +1,134 @@
+"""Decides which columns of a file of validators are the stake, or shows what they could be."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from decimal import Decimal
+from itertools import combinations
+
+from sim.readers.table.files import CellTable, choose, folded
+from sim.readers.table.json_lists import PLUS
+from sim.readers.table.rows import flow_text
+from sim.readers.validators.exports import ChainExport
+from sim.scenario.files.stake_amounts import exact_sum, holds_lists, rows_text, stakes_if_any
+from sim.settings.spellings import hint
+
+_MAY_BE_STAKE = "stake|amount|balance|delegat|bond|power|share|weight|token"
+_NAMES_STAKE = "stake|delegat|nominat|bonded|power|weight|token"
+_IS_NO_STAKE = (
+    r"count|^num|^n(?=del|stak)|rate|fee|commission|reward|time|height|epoch|rank|change|^min|^max"
+    r"|^cum|pending|unbond|unstak|address|(?:id|delegators|nominators|stakers)$"
+)
+"""Parts of a header that show that its numbers are about stake, but are no stake."""
+_SAME_SHARE = Decimal("0.001")
+"""Two columns say the same if no validator's share differs by more, as after rounding."""
+_MOST_CHOICES = 8
+
+
+def stake_columns(table: CellTable, export: ChainExport | None) -> list[str]:
+    """Return the columns that add up to the stake, of which the first takes the role.
+
+    Raises TableErrors if that is in doubt. There are none if the file has no stakes.
+    """
+    stated = (table.source.columns or {}).get("stake")
+    if stated is None:
+        columns = _weight_of(table, export) if export else []
+        if not columns and (export is None or export.weight):
+            columns = _by_usual_name(table)
+    elif PLUS in stated and stated not in table.headers:
+        columns = [_stated_part(table, part) for part in stated.split(PLUS)]
+    else:
+        columns = list(filter(None, [table.find("stake")]))
+    if columns:
+        table.take("stake", columns[0])
+    return columns
+
+
+def _weight_of(table: CellTable, export: ChainExport) -> list[str]:
+    for parts in export.sums:
+        columns = list(filter(None, map(table.header, parts)))
+        if len(columns) == len(parts):
+            return columns
+    return []
+
+
+def _stated_part(table: CellTable, name: str) -> str:
+    column = table.header(name)
+    if column is None:
+        near = hint(name, table.headers, f"columns: {', '.join(table.headers[:12])}")
+        table.fail(f"there is no column `{name}`, which `columns` names; {near}")
+    return column
+
+
+def _by_usual_name(table: CellTable) -> list[str]:
+    """Return the one column with a usual name. Refuse several, and ones with similar names."""
+    usual = table.fitting("stake")
+    if len(usual) > 1:
+        table.fail(_advice(table, usual))
+    if not usual and (similar := table.suspects("stake", _MAY_BE_STAKE)):
+        table.fail(f"{_advice(table, similar)}; without a stake, add `columns: {{stake: none}}`")
+    return usual
+
+
+def _advice(table: CellTable, choices: Sequence[str]) -> str:
+    shown = _choices_text({each: stakes_if_any(table, each) for each in choices[:_MOST_CHOICES]})
+    if len(choices) == 1:
+        advice = f"{shown} may be the stake; {choose('stake', choices[0])}"
+    else:
+        advice = f"the stake could be {shown}; {choose('stake')}, or several as `A + B`"
+    inner = (each.rpartition(".")[0] for each in choices if holds_lists(table, each))
+    if key := next(inner, None):
+        advice += f"; if the validators are in `{key}`, add `sheet: {flow_text(key)}`"
+    return advice
+
+
+def _choices_text(choices: Mapping[str, Sequence[Decimal] | None]) -> str:
+    return " or ".join(
+        f"`{column}` ({rows_text(list(filter(None, amounts)))})" if amounts else f"`{column}`"
+        for column, amounts in choices.items()
+    )
+
+
+def rival_doubts(table: CellTable, column: str, stakes: Sequence[Decimal]) -> Iterator[str]:
+    """Yield a warning if the stake was chosen by its name, and other columns would differ."""
+    if "stake" in (table.source.columns or {}):
+        return
+    others = {}
+    for each in table.others():
+        name = folded(each)
+        is_named = re.search(_NAMES_STAKE, name) and not re.search(_IS_NO_STAKE, name)
+        if is_named and each not in table.filtered and (amounts := stakes_if_any(table, each)):
+            others[each] = amounts
+    rivals = {
+        each: amounts
+        for each, amounts in others.items()
+        if not _have_same_shares(amounts, stakes) and not _is_part(each, others, column, stakes)
+    }
+    if rivals:
+        shown = dict(list(rivals.items())[:_MOST_CHOICES])
+        yield (
+            f"the stake is {_choices_text({column: stakes})}, which leaves out "
+            f"{_choices_text(shown)}; to confirm or change that, {choose('stake')}, or several "
+            "as `A + B`"
+        )
+
+
+def _have_same_shares(first: Sequence[Decimal], second: Sequence[Decimal]) -> bool:
+    first_total = exact_sum(first)
+    second_total = exact_sum(second)
+    pairs = zip(first, second, strict=True)
+    return all(abs(a / first_total - b / second_total) <= _SAME_SHARE for a, b in pairs)
+
+
+def _is_part(
+    name: str, others: Mapping[str, Sequence[Decimal]], column: str, stakes: Sequence[Decimal]
+) -> bool:
+    """Return whether the column `name` is known to be included in the stakes."""
+    if "total" in folded(column):
+        return all(part <= stake for part, stake in zip(others[name], stakes, strict=True))
+    return any(
+        list(map(exact_sum, zip(others[a], others[b], strict=True))) == list(stakes)
+        for a, b in combinations(list(others)[:_MOST_CHOICES], 2)
+        if name in (a, b)
+    )

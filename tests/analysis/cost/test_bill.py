@@ -29,7 +29,7 @@ GOV, OHIO, AZURE = "aws:us-gov-west-1", "aws:us-east-2", "az:eastus"
 GIB, MONTH_S = 2**30, 730 * 3600
 PER_MONTH = MONTH_S / GIB
 """Turns bytes per second into GiB per month."""
-AZURE_DISKS_GIB = 2 * (256 + 128) * 1.1665
+AZURE_DISKS_GIB = 2 * (256 * 1.1249 + 128 * 1.1665)
 """The disks of two small machines, as GiB at the price of a disk of 1,024 GiB."""
 SMALL: dict[str, Any] = {
     "duration": "5 s",
@@ -82,16 +82,16 @@ def test_a_small_bill_agrees_with_hand_arithmetic(tmp_path: Path) -> None:
         + tiered(0.25 * copy * 2, 0.09, 0.085)
         + tiered(0.25 * copy * 4, 0.087, 0.083),
         "egress to agents": messages * (0.5 * 0.125 + 0.25 * 0.0876 + 0.25 * 0.084),
-        # Azure sells disks of 256 and 128 GiB, at $0.154 per GiB.
-        "disks": 300 * (3 * 0.1 + 1 * 0.08) + 2 * 384 * 0.154,
+        # Azure sells disks of 256 and 128 GiB.
+        "disks": 300 * (3 * 0.096 + 1 * 0.08) + 2 * (38.01 + 19.71),
         # Each of 840 hourly backups on AWS holds the last 1,024 blocks, which take 210 ms each.
         "backups": 840 * 215 * 800 * 20_000 / GIB * (3 * 0.0625 + 1 * 0.05),
         # Each region of AWS has a tunnel to each other region, and Azure has one gateway.
-        "tunnels": 730 * (4 * 0.05 + 0.49),
-        "clusters": 2 * (730 * (0.1 + 5 * 3 * 0.01) + 1) + 730 * 0.025 + 5,
+        "tunnels": 730 * (2 * 0.065 + 2 * 0.05 + 0.49),
+        "clusters": 2 * (730 * 0.1 + 1) + 730 * 5 * 3 * (0.0125 + 0.01) + 730 * 0.025 + 5,
         # Transactions pass a load balancer once, and messages twice.
-        "load balancers": 730 * (2 * 0.0225 + 0.025)
-        + (copy + 2 * messages) * (0.75 * 0.006 + 0.25 * 0.005),
+        "load balancers": 730 * (0.032 + 0.0225 + 0.025)
+        + (copy + 2 * messages) * (0.5 * 0.0075 + 0.25 * 0.006 + 0.25 * 0.005),
     }
     assert found.by_item() == pytest.approx(by_hand, rel=0.05)
     millions = 800 * MONTH_S / 1e6
@@ -184,10 +184,10 @@ def test_keys_backups_and_standbys_follow_the_section_clouds() -> None:
     assert found.by_item() == pytest.approx(
         {
             "machines": 8 * 730 * 1.936,
-            "disks": 8 * 250 * 0.1,
+            "disks": 8 * 250 * 0.096,
             "backups": 4 * (20 + 6 * 10) * 0.0625,
             "key services": 4 * 1 + 40 * MONTH_S / 10_000 * 0.15,
-            "clusters": 730 * (0.1 + 6 * 3 * 0.01) + 1,
+            "clusters": 730 * (0.1 + 6 * 3 * 0.0125) + 1,
         },
         rel=1e-4,
     )
@@ -277,7 +277,7 @@ def test_a_misspelt_row_is_reported_although_other_rows_apply(tmp_path: Path) ->
     rows += ["zone,,aws:us-gov-west1,0", "zone,,eu-south-9,0"]
     file.write_text("\n".join(["item,type,from,usd", *rows]))
     found = bill_of(prices=file)
-    assert found.by_item()["disks"] == pytest.approx(600 * 0.1 + AZURE_DISKS_GIB * 0.01)
+    assert found.by_item()["disks"] == pytest.approx(600 * 0.096 + AZURE_DISKS_GIB * 0.01)
     (warning,) = found.warnings
     assert warning.endswith(
         "known: `m6i.8xlarg` (did you mean `m6i.8xlarge`?), "
@@ -286,9 +286,9 @@ def test_a_misspelt_row_is_reported_although_other_rows_apply(tmp_path: Path) ->
 
 
 def test_the_notes_say_how_little_history_the_bill_pays_for() -> None:
-    # Four disks at $0.10 or $0.154 per GiB each grow by 864 GiB per day, and have a quarter spare.
+    # Four disks at $0.096 or $0.154 per GiB grow by 864 GiB per day, and have a quarter spare.
     found = bill_of(growth=(5, 0.01 * GIB, 0))
-    assert found.disk.usd_per_retained_day == pytest.approx(549, abs=0.5)
+    assert found.disk.usd_per_retained_day == pytest.approx(540, abs=0.5)
     kept = "The disks keep only the last 1,024 blocks (3.4 minutes) of the chain."
     assert f"{kept} {found.disk.price_of_a_day}" in found.notes
 
@@ -302,7 +302,7 @@ def test_the_price_of_a_further_day_includes_the_backups() -> None:
     # Four disks grow by 86.4 GiB per day. Volumes have a quarter spare, and backups have none.
     backups = (two_months.by_item()["backups"] - month.by_item()["backups"]) / 30
     assert backups == pytest.approx(4 * 86.4 * 0.0625)
-    by_hand = 4 * 86.4 * 1.25 * 0.1 + backups
+    by_hand = 4 * 86.4 * 1.25 * 0.096 + backups
     assert month.disk.price_of_a_day == (
         f"Each further day of history adds ${by_hand:.2f} per month in volumes and backups."
     )

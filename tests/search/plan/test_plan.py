@@ -350,7 +350,7 @@ def test_the_best_machine_is_the_smallest_that_checks_all_signatures(found):
 @pytest.mark.slow
 def test_another_plan_copies_the_runs_that_it_shares(found, file, tmp_path):
     prices = tmp_path / "prices.csv"
-    prices.write_text("item,from,usd,source\ndisk,aws,0.081,A quotation\n")
+    prices.write_text("item,from,usd,source\ndisk,aws,0.1,A quotation\n")
     options = {"workers": 0, "replicates": 1, "keep_validators": True, "progress": False}
     other = sim.plan(file, 200, prices=prices, out=file.parent, **options)
     assert other.path != found.path

@@ -203,6 +203,7 @@ def _read_me(scenario: Scenario, whole: CloudDeployment, made: Sequence[PlanFile
         partitions=sorted({site.partition for site in whole.sites}),
         has_agents=whole.has_agents,
         tunnel_count=whole.tunnel_count,
+        as_number=whole.as_number,
         quotas=quotas(whole),
         signatures=scenario.signatures.kind if scenario.signatures else "ml-dsa-87",
         namespace=namespace_of(scenario),

@@ -14,6 +14,8 @@ from sim.world.cloud.custody import Custody
 from sim.world.cloud.machines import Machine
 from sim.world.cloud.settings import Clouds, ValidatorTraffic
 
+_FIRST_PRIVATE_AS = 64_512
+"""The first private AS number (RFC 6996). Azure reserves numbers only from 65,515 on."""
 PROVIDERS = ("aws", "az")
 """Providers that plans are written for."""
 PAIRED = "the region that Azure has paired with it"
@@ -155,6 +157,10 @@ class CloudDeployment:
     def tunnel_count(self, site: Site) -> int:
         """Return the number of tunnels that end at a site."""
         return sum(map(site.tunnels_to, self.tunnelled(site)))
+
+    def as_number(self, site: Site) -> int:
+        """Return the number by which a site's tunnels are known in BGP. Each site has its own."""
+        return _FIRST_PRIVATE_AS + [each.region for each in self.sites].index(site.region)
 
     def gateway_block(self, site: Site) -> ipaddress.IPv4Network:
         """Return addresses for the subnet of a site's VPN gateway, apart from all networks."""

@@ -56,6 +56,23 @@ def test_plans_pass_their_own_inspection(name: str) -> None:
     assert inspect(whole, templates(whole)) == []
 
 
+def test_both_ends_of_a_tunnel_agree_on_their_as_numbers(made: dict[str, dict[str, Any]]) -> None:
+    own = {}
+    expected = []
+    for region, template in made.items():
+        for each in template.get("resources", ()):
+            if each["type"] == "Microsoft.Network/virtualNetworkGateways":
+                own[re.sub(r"\W", "", region)] = each["properties"]["bgpSettings"]["asn"]
+        for name, each in template.get("Resources", {}).items():
+            if "AmazonSideAsn" in each.get("Properties", ()):
+                own[re.sub(r"\W", "", region)] = each["Properties"]["AmazonSideAsn"]
+            elif each["Type"] == "AWS::EC2::CustomerGateway":
+                expected.append((name.removeprefix("End").lower(), each["Properties"]["BgpAsn"]))
+    assert set(expected) == own.items()
+    assert len(set(own.values())) == len(made)
+    assert all(64_512 <= number < 65_515 for number in own.values())
+
+
 def test_there_are_the_thirteen_checks_of_the_source_document() -> None:
     """And one more, of where votes are signed, which it leaves open."""
     assert len(set(CHECKS) - {"votes_signed_as_simulated"}) == 13

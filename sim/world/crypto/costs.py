@@ -21,7 +21,7 @@ from functools import cache, lru_cache
 from importlib import resources
 from pathlib import Path
 from statistics import median_high
-from typing import Any
+from typing import Any, TypeAlias
 
 from sim.settings.document import REFUSED, YamlNode, read_document
 from sim.settings.errors import ScenarioError, ScenarioErrors
@@ -31,6 +31,10 @@ from sim.settings.quantities import MAX_INTEGER, QuantityError
 from sim.settings.spellings import hint, one_of
 from sim.world.crypto.suites import SIGNATURE_BYTES, SignatureSuite, available_suites
 
+Clock: TypeAlias = Callable[[], int]
+
+_COARSEST_TICK_NS = 5_000
+"""The fastest operation that `calibrate` times takes some tens of microseconds."""
 SCHEMA = "creto-sim/costs/1"
 KIB = 1024
 _NANOSECONDS = Count(0, MAX_INTEGER)
@@ -203,24 +207,35 @@ def calibrate(
     chosen = list(available_suites().values()) if suites is None else list(suites)
     day = datetime.now(UTC).date().isoformat()
     source = f"measured by calibrate on {_processor()}, {day}"
-    hash_ns = _hash_ns_per_kib()
-    decode_ns = _decode_ns_per_kib()
-    return {suite.name: _measure(suite, samples, hash_ns, decode_ns, source) for suite in chosen}
+    clock = _fine_clock()
+    return {suite.name: _measure(suite, samples, clock, source) for suite in chosen}
 
 
-def _measure(
-    suite: SignatureSuite, samples: int, hash_ns: int, decode_ns: int, source: str
-) -> CostModel:
-    keygen = median_high([_cpu_ns(suite.keygen) for _ in range(max(5, samples // 10))])
+def _fine_clock() -> Clock:
+    """Return the clock of CPU time, or that of real time if the first is too coarse.
+
+    On Windows, CPU time advances every 15.6 ms, and most operations would seem to take none.
+    """
+    ticks = []
+    for _ in range(3):
+        start = time.process_time_ns()
+        while (now := time.process_time_ns()) == start:
+            pass
+        ticks.append(now - start)
+    return time.process_time_ns if min(ticks) <= _COARSEST_TICK_NS else time.perf_counter_ns
+
+
+def _measure(suite: SignatureSuite, samples: int, clock: Clock, source: str) -> CostModel:
+    keygen = median_high([_time_ns(suite.keygen, clock) for _ in range(max(5, samples // 10))])
     keys = suite.keygen()
     messages = [b"creto-sim calibration %d" % i for i in range(samples)]
     suite.sign(keys.secret, b"warm-up: the key is expanded and cached here")
     signing = []
     signatures = []
     for message in messages:
-        start = time.process_time_ns()
+        start = clock()
         signatures.append(suite.sign(keys.secret, message))
-        signing.append(time.process_time_ns() - start)
+        signing.append(clock() - start)
     signing.sort()
     low, high = signing[samples // 10], signing[samples * 9 // 10]
     few = _attempts_at(10)
@@ -228,9 +243,9 @@ def _measure(
     attempt = (high - low) // (many - few)
     verifying = []
     for message, signature in zip(messages, signatures, strict=True):
-        start = time.process_time_ns()
+        start = clock()
         valid = suite.verify(keys.public, message, signature)
-        verifying.append(time.process_time_ns() - start)
+        verifying.append(clock() - start)
         if not valid:
             raise RuntimeError(f"suite {suite.name} refused its own signature of {message!r}")
     return CostModel(
@@ -239,8 +254,8 @@ def _measure(
         sign_fixed_ns=max(0, low - few * attempt),
         sign_attempt_ns=attempt,
         verify_ns=median_high(verifying),
-        hash_ns_per_kib=hash_ns,
-        decode_ns_per_kib=decode_ns,
+        hash_ns_per_kib=_hash_ns_per_kib(clock),
+        decode_ns_per_kib=_decode_ns_per_kib(clock),
         source=source,
     )
 
@@ -249,12 +264,13 @@ def _attempts_at(percent: int) -> int:
     return signing_attempts((percent << 64) // 100)
 
 
-def _hash_ns_per_kib() -> int:
+def _hash_ns_per_kib(clock: Clock) -> int:
     block = bytes(64 * KIB)
-    return median_high([_cpu_ns(lambda: hashlib.sha256(block).digest()) for _ in range(50)]) // 64
+    times = [_time_ns(lambda: hashlib.sha256(block).digest(), clock) for _ in range(50)]
+    return median_high(times) // 64
 
 
-def _decode_ns_per_kib() -> int:
+def _decode_ns_per_kib(clock: Clock) -> int:
     """Measure the cost per KiB of splitting a certificate of 101 signatures."""
     count = 101
     wire = bytes(count * SIGNATURE_BYTES)
@@ -264,13 +280,13 @@ def _decode_ns_per_kib() -> int:
         parts = [bytes(view[i * SIGNATURE_BYTES : (i + 1) * SIGNATURE_BYTES]) for i in range(count)]
         assert len(parts) == count
 
-    return max(1, median_high([_cpu_ns(cut) for _ in range(50)]) * KIB // len(wire))
+    return max(1, median_high([_time_ns(cut, clock) for _ in range(50)]) * KIB // len(wire))
 
 
-def _cpu_ns(work: Callable[[], object]) -> int:
-    start = time.process_time_ns()
+def _time_ns(work: Callable[[], object], clock: Clock) -> int:
+    start = clock()
     work()
-    return time.process_time_ns() - start
+    return clock() - start
 
 
 def _processor() -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 from pathlib import Path
 
 import numpy as np
@@ -116,3 +117,12 @@ def test_bad_calibration_files_say_what_is_wrong(tmp_path: Path) -> None:
             costs.parse_costs(broken, "file")
     with pytest.raises(ValueError, match="neither a file nor one of pqcrypto"):
         costs.load_costs(str(tmp_path / "absent.json"))
+
+
+def test_calibration_does_not_trust_a_coarse_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+    tick_ns = 15_625_000  # of CPU time on Windows
+    fine = time.process_time_ns
+    monkeypatch.setattr(time, "process_time_ns", lambda: fine() // tick_ns * tick_ns)
+    model = costs.calibrate([PycryptodomeSuite()], samples=20)["pycryptodome"]
+    assert model.verify_ns > 0
+    assert model.hash_ns_per_kib > 0

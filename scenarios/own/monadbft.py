@@ -17,6 +17,7 @@ github.com/category-labs/monad-bft, commit 532472d5e930. It departs from them in
 - The QC or tip of a TC may be higher than all that its timeouts name.
 - A validator that holds a requested block sends it. It counts as held without the agents' batches.
 - Votes are not paced, and nothing is executed speculatively.
+- The view timer grows after each failed view, whereas theirs is constant.
 """
 
 from sim.protocol.rules import Ballot, BlockWord, Certificate, Rules, Word

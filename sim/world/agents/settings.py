@@ -444,10 +444,10 @@ class Compression:
 
 @settings
 class RetryBudget:
-    """Each agent's token bucket for retries, like the retry throttling of gRPC.
+    """Each agent's token bucket for retries, which resembles the retry budget of Tower.
 
-    A retry takes one token. An agent without a whole token does not retry. The defaults are the
-    share and the minimum of Envoy's retry budget.
+    A retry takes one token. An agent without a whole token does not retry. Unlike in Tower, tokens
+    do not expire and time earns none. The defaults are assumptions.
     """
 
     ratio_ppm: Annotated[int, share()] = 200_000
@@ -477,9 +477,9 @@ class Retries:
     """A limit on each agent's retries as a share of its requests; `{}` gives the defaults. If
     omitted, only `limit` applies."""
     deadline_propagation: Annotated[bool, Flag()] | None = None
-    """Whether each attempt carries its deadline, as in gRPC. Gateways then drop the attempts that
-    have timed out from the queues of `ingress` and `egress`, instead of serving them. Default:
-    false."""
+    """Whether each attempt carries its own deadline, whereas in gRPC one deadline spans all
+    attempts. Gateways then drop the attempts that have timed out from the queues of `ingress` and
+    `egress`, instead of serving them. Default: false."""
     commit_timeout_ns: Annotated[int, duration("100 ms", "1 h")] | None = None
     """How long an agent waits for the commit of a transaction that its gateway has acknowledged,
     before it submits the transaction again. If omitted, it waits for ever."""

@@ -17,6 +17,7 @@ REQUIREMENTS = {
     "mypyc": "mypy>=2.5,<3",
     "optuna": "optuna>=5.1,<6",
     "plotly": "plotly>=6.0",
+    "pqcrypto": "pqcrypto>=1.0",
     "rocksdict": "rocksdict>=0.3.29",
     "setuptools": "setuptools>=75.3",
     "wheel": "wheel>=0.45",

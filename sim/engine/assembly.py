@@ -75,7 +75,7 @@ from sim.world.crypto import schemes
 from sim.world.crypto.checks import self_check
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.signing import Signatures
-from sim.world.crypto.suites import available_suites
+from sim.world.crypto.suites import suite
 from sim.world.network.links import LinkRules
 from sim.world.payload import Payload
 
@@ -410,8 +410,7 @@ def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
         return None
     # Test the signature library before anything is signed, which takes 80 ms.
     self_check()
-    suite = available_suites()[scenario.crypto.suite]
-    return RealSigner(suite, identities, scenario.seed)
+    return RealSigner(suite(scenario.crypto.suite), identities, scenario.seed)
 
 
 def build_agent_faults(

@@ -366,8 +366,8 @@ def test_calibrate_writes_a_table_that_scenarios_take(
     result = call("calibrate", "mine.json", "--samples", 20)
     assert result.exit_code == 0, result.output
     suites = json.loads((here / "mine.json").read_text())["suites"]
-    assert suites["pqcrypto"]["verify_ns"] > 1_000
-    assert "pqcrypto" in result.stdout
+    assert suites["pycryptodome"]["verify_ns"] > 1_000
+    assert "pycryptodome" in result.stdout
     assert call("check", "small", "--set", "crypto.costs=mine.json").exit_code == 0
     assert [path.name for path in here.glob(".mine*")] == []
 

@@ -7,6 +7,7 @@ import importlib.util
 
 import pytest
 
+from sim.extras import MissingLibrary
 from sim.world.crypto.checks import SuiteFailure, self_check, vectors
 from sim.world.crypto.suites import (
     PUBLIC_KEY_BYTES,
@@ -18,6 +19,8 @@ from sim.world.crypto.suites import (
     available_suites,
     suite,
 )
+
+pytest.importorskip("pqcrypto", reason="the two suites are checked against each other")
 
 NAMES = ("pqcrypto", "pycryptodome")
 
@@ -148,3 +151,10 @@ def test_unknown_and_missing_suites_are_refused(monkeypatch: pytest.MonkeyPatch)
     assert tuple(available_suites()) == ("pqcrypto",)
     with pytest.raises(ValueError, match="needs the package"):
         suite("pycryptodome")
+
+
+def test_the_optional_suite_says_how_to_install_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sim.world.crypto.suites._installed", lambda module: module != "pqcrypto")
+    assert len(self_check([*available_suites().values()])) == 1
+    with pytest.raises(MissingLibrary, match="pip install 'pqcrypto>="):
+        suite("pqcrypto")

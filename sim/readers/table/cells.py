@@ -52,6 +52,7 @@ class InputTable:
         self.has_lines = grid.has_lines
         self.format = grid.format
         """The key of the known format that the file has, if any."""
+        self.is_gathered = grid.is_gathered
         self._separator = grid.separator
         self._locate = grid.locate
         self._errors = ErrorList(source, has_lines=grid.has_lines or grid.locate is not None)

@@ -41,6 +41,8 @@ class Grid:
     """The single values of a JSON file outside its lists, under keys such as `result.total`."""
     format: str = ""
     """The key of the known format that a JSON file has, if the reader recognised one."""
+    is_gathered: bool = False
+    """Whether `sheet` has taken the rows from several lists, or from inside a list."""
     remarks: list[str] = field(default_factory=list)
     """What a person should know about the way in which the file was read."""
     title: str | None = None

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeAlias
 import numpy as np
 
 from sim.readers.table.grid import MAX_ROWS, Grid, Row, check_size, refuse
-from sim.readers.table.json_lists import Objects, selected, under
+from sim.readers.table.json_lists import Objects, outermost, selected, under
 from sim.settings.input_files import NAMING_KEYS
 from sim.settings.quantities import plural
 
@@ -42,6 +42,7 @@ def json_grid(
         else:
             usual = (under(value, key) for key in (() if sheet else within))
             grid = Grid.counted(_json_rows(next(filter(None, usual), chosen)))
+        grid.is_gathered = bool(sheet and not outermost(value, sheet))
         # Of several pages, the last shows whether more follow.
         outer = value[-1] if sheet and isinstance(value, list) else value
         grid.around = dict(_around(outer)) if isinstance(outer, dict) else {}

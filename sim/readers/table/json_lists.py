@@ -8,6 +8,8 @@ from typing import Any, TypeAlias
 from sim.readers.table.grid import refuse
 
 Objects: TypeAlias = list[dict[str, Any]]
+_Place: TypeAlias = tuple[str, Any, dict[str, Any]]
+"""A key, its list or object, and the single values of the items around it."""
 
 PLUS = " + "
 """Stands between lists that are joined, and between columns that are added."""
@@ -25,7 +27,7 @@ def selected(value: Any, sheet: str) -> Any:
     lists = {}
     for path in sheet.split(PLUS):
         found = under(value, path) or _inside_lists(value, path)
-        if not found and _outermost(value, path.rpartition(".")[2], may_be_empty=True) == []:
+        if not found and outermost(value, path.rpartition(".")[2], may_be_empty=True) == []:
             found = []
         elif not (found and isinstance(found, list) and all(isinstance(it, dict) for it in found)):
             refuse(f"`sheet` names the key `{path}`, which has no list of objects here")
@@ -60,14 +62,15 @@ def under(value: Any, path: str) -> Any:
 
     A path such as `eras.weights` may also lead into the items of a list.
     """
-    if found := _outermost(value, path):
+    if found := outermost(value, path):
         return found
     first, _, rest = path.partition(".")
-    outer = _outermost(value, first) if rest else None
+    outer = outermost(value, first) if rest else None
     return outer and (under(outer, rest) or _inside_lists({first: outer}, rest) or None)
 
 
-def _outermost(value: Any, key: str, *, may_be_empty: bool = False) -> Any:
+def outermost(value: Any, key: str, *, may_be_empty: bool = False) -> Any:
+    """Return the outermost list or object under a key, without looking into lists, or None."""
     level = [value]
     while level := [each for each in level if isinstance(each, dict)]:
         for each in level:
@@ -82,9 +85,9 @@ def _inside_lists(value: Any, key: str) -> Objects:
 
     Each row also gets the single values of the items around it, under the keys of their lists.
     """
-    level: list[tuple[str, Any, dict[str, Any]]] = [(_OUTERMOST, value, {})]
+    level: list[_Place] = [(_OUTERMOST, value, {})]
     while level:
-        deeper = []
+        deeper: list[_Place] = []
         found: Objects = []
         for name, each, around in level:
             if isinstance(each, list):

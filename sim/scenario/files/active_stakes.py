@@ -27,7 +27,9 @@ from sim.scenario.files.stake_columns import rival_doubts
 from sim.scenario.files.stated_totals import compare_totals, totals_around
 from sim.settings.selection import MAX_VALIDATORS
 
-_IDENTITY = re.compile(r".*(?:address|pubkey|publickey|account)|id|identity|index")
+_IDENTITY = re.compile(
+    r".*(?:addr|address|pubkey|publickey|account|accountid|nodeid)|id|identity|index"
+)
 _OUTSIDE = "outside the active set"
 
 
@@ -76,8 +78,7 @@ def _identities(table: CellTable, name: str | None, free: Sequence[str]) -> list
     if name:
         return [name, *own]
     # Lists inside the items of another list are often the same validators at different times.
-    may_be_nested = table.source.sheet and not table.has_lines
-    return own if may_be_nested and "name" not in (table.source.columns or {}) else []
+    return own if table.is_gathered and "name" not in (table.source.columns or {}) else []
 
 
 class _StakeRows:

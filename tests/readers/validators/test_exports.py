@@ -257,6 +257,14 @@ def test_lists_inside_a_list_can_be_reached():
     assert "add `sheet: members`" in refusal({"eras": [{"members": rows}]})
 
 
+def test_validators_of_one_list_may_share_a_key():
+    rows = [{"public_key": "ed25519:a", "stake": stake} for stake in (5, 7)]
+    assert stakes({"now": rows, "next": rows[:1]}, sheet="now") == [5, 7]
+    assert "has this validator too" in refusal(
+        {"now": rows[:1], "next": rows[:1]}, sheet="now + next"
+    )
+
+
 def test_pages_can_be_joined_unless_the_last_is_missing():
     rows = cosmos(3, 1, 3)
     first = json.dumps({"validators": rows[:2], "pagination": {"next_key": "k"}})

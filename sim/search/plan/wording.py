@@ -143,9 +143,10 @@ class Wording:
         )
 
     def price_range(self) -> str:
-        """Give the lowest and the highest bill, or "" for a plan of an earlier release."""
+        """Give the lowest and the highest bill, or "" if they are the same or not known."""
         ranges = self.plan.best.cost.ranges if self.plan.best else ()
-        return " to ".join(dict.fromkeys(map(rough, ranges[0][1:]))) if ranges else ""
+        ends = dict.fromkeys(map(rough, ranges[0][1:] if ranges else ()))
+        return " to ".join(ends) if len(ends) > 1 else ""
 
     def _needs_reputation(self, option: Option) -> bool:
         return option.deployment.leader_reputation and not self.scenario.consensus.leader_reputation
@@ -180,8 +181,8 @@ class Wording:
             ("binds first", self.binds()),
             self._binding_test(best),
         ]
-        if ranges := best.cost.ranges:
-            most = range_words(ranges[1][0])
+        if self.price_range():
+            most = range_words(best.cost.ranges[1][0])
             facts.insert(0, ("range", f"{self.price_range()}, depending most on the {most}"))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.plan.peaks)))

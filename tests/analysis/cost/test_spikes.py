@@ -119,4 +119,4 @@ def test_a_plan_carries_one_spike_and_does_not_pay_for_it_all_month(tmp_path: Pa
     facts = dict(sim.open_plan(plan.path).wording().facts())
     assert facts["binds first"].startswith("CPU for checking transactions")
     assert plan.frame()["busiest_percent"][0] == pytest.approx(64, abs=3)
-    assert facts["limit confirmed"].endswith("workers.agents from 3 to 6 makes it hold")
+    assert "CPU workers for agents from 3 to 6" in facts["limit confirmed"]

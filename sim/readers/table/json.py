@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeAlias
 import numpy as np
 
 from sim.readers.table.grid import MAX_ROWS, Grid, Row, check_size, refuse
-from sim.readers.table.json_lists import Objects, outermost, selected, under
+from sim.readers.table.json_lists import Objects, lists_like, outermost, selected, under
 from sim.settings.input_files import NAMING_KEYS
 from sim.settings.quantities import plural
 
@@ -39,9 +39,15 @@ def json_grid(
         if known := recognise and recognise(chosen):
             grid = Grid.counted(_json_rows(known.rows))
             grid.format = known.format
+        elif key := next((key for key in within if not sheet and under(value, key)), None):
+            rows = under(value, key)
+            grid = Grid.counted(_json_rows(rows))
+            grid.remarks += [
+                f"`{other}` ({plural(size, 'item')}) is not used without `sheet: {key} + {other}`"
+                for other, size in lists_like(value, rows).items()
+            ]
         else:
-            usual = (under(value, key) for key in (() if sheet else within))
-            grid = Grid.counted(_json_rows(next(filter(None, usual), chosen)))
+            grid = Grid.counted(_json_rows(chosen))
         grid.is_gathered = bool(sheet and not outermost(value, sheet))
         # Of several pages, the last shows whether more follow.
         outer = value[-1] if sheet and isinstance(value, list) else value

@@ -49,6 +49,21 @@ def joined(lists: Mapping[str, Objects]) -> Objects:
     ]
 
 
+def lists_like(value: Any, rows: Any) -> dict[str, int]:
+    """Return the keys and lengths of the other lists whose objects have the keys of `rows`."""
+    if not (isinstance(rows, list) and isinstance(rows[0], dict)):
+        return {}
+    found = {}
+    level = [value]
+    while level := [each for each in level if isinstance(each, dict)]:
+        for key, other in (pair for each in level for pair in each.items()):
+            first = other[0] if isinstance(other, list) and other and other is not rows else None
+            if isinstance(first, dict) and first.keys() == rows[0].keys():
+                found[key] = len(other)
+        level = [inner for each in level for inner in each.values()]
+    return found
+
+
 def unwrapped(value: Any) -> Any:
     """Return the list that is the `result` or the `data` of an answer, or else the whole value."""
     inner = value

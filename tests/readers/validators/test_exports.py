@@ -249,6 +249,13 @@ def test_lists_can_be_joined():
     assert "`gone`, which has no list" in refusal(content, sheet="active + gone")
 
 
+def test_a_like_list_beside_the_validators_is_named():
+    content = {"validators": [{"stake": 5}], "leaving": [{"stake": 7}], "peers": [{"ip": "a"}]}
+    account = read(content).account[-1]
+    assert account.endswith("`leaving` (1 item) is not used without `sheet: validators + leaving`")
+    assert stakes(content, sheet="validators + leaving") == [5, 7]
+
+
 def test_lists_inside_a_list_can_be_reached():
     rows = [{"key_address": name, "power": 5} for name in "ab"]
     content = {"eras": [{"number": n, "total_stake": 10, "members": rows} for n in (1, 2)]}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from itertools import pairwise
 from statistics import median
@@ -112,6 +112,7 @@ def _timelines(run: Run, scenario: Scenario, point: int, replicate: int) -> list
     end_ns = ended["simulated_ns"][0]
     rows = {name: table(name).to_dicts() for name in ("alerts", "levels", "epochs", "validators")}
     commits = sorted(table("blocks").filter(status="committed")["committed_ns"])
+    idle = dict(table("idle").select("from_ns", "to_ns").iter_rows())
     parties = _parties(faults, scenario, end_ns)
     of_offences = {rule.name for rule in scenario.alert_rules() if rule.metric in _OF_OFFENCES}
     median_ns = median(b - a for a, b in pairwise(commits)) if commits[BASELINE_COMMITS:] else 0
@@ -121,7 +122,7 @@ def _timelines(run: Run, scenario: Scenario, point: int, replicate: int) -> list
     for party, evidence in zip(parties, _evidence_of(parties, table("evidence")), strict=True):
         later = (each.begin_ns for each in parties if each.begin_ns > party.begin_ns)
         until_ns = min((at_ns for at_ns in later if at_ns >= party.end_ns), default=end_ns + 1)
-        gaps = _recovery(commits, party.begin_ns, end_ns, calm_until_ns, until_ns, pause_ns)
+        gaps = _recovery(commits, idle, party.begin_ns, end_ns, calm_until_ns, until_ns, pause_ns)
         own = _timeline(party, evidence, rows, of_offences, until_ns, gaps)
         beside = (
             max(0, each.begin_ns - party.begin_ns)
@@ -231,6 +232,7 @@ def _first_alerts(alerts: Rows) -> list[str]:
 
 def _recovery(
     commits: list[int],
+    idle: Mapping[int, int],
     attack_ns: int,
     end_ns: int,
     calm_until_ns: int,
@@ -241,18 +243,22 @@ def _recovery(
 
     The usual gap is that before `calm_until_ns`. Without one, a gap above `pause_ns` is a stall. A
     gap that spans `until_ns` counts only if it was a stall by then, and later ones do not count.
+    `idle` has the end of each idle period by its start. Such a period is no gap.
     """
-    calm = [time_ns for time_ns in commits if time_ns < calm_until_ns]
-    usual_ns = max(b - a for a, b in pairwise(calm)) if len(calm) >= BASELINE_COMMITS else None
+    times = sorted([*commits, *idle, *idle.values()])
+    calm = [time_ns for time_ns in times if time_ns < calm_until_ns]
+    has_baseline = sum(time_ns < calm_until_ns for time_ns in commits) >= BASELINE_COMMITS
+    calm_gaps_ns = [b - a for a, b in pairwise(calm) if idle.get(a) != b]
+    usual_ns = max(calm_gaps_ns) if has_baseline else None
     stall_ns = pause_ns if usual_ns is None else STALL * usual_ns
-    start_ns = max((time_ns for time_ns in commits if time_ns < attack_ns), default=attack_ns)
-    after = [time_ns for time_ns in commits if time_ns >= attack_ns]
+    start_ns = max((time_ns for time_ns in times if time_ns < attack_ns), default=attack_ns)
+    after = [time_ns for time_ns in times if time_ns >= attack_ns]
     gaps = []
     for from_ns, to_ns in pairwise([start_ns, *after, end_ns]):
         is_stalled = until_ns - from_ns > stall_ns
-        if from_ns < until_ns:
+        if from_ns < until_ns and idle.get(from_ns) != to_ns:
             gaps.append((from_ns, to_ns if is_stalled else min(to_ns, until_ns)))
-    longest_ns = max(to_ns - from_ns for from_ns, to_ns in gaps)
+    longest_ns = max((to_ns - from_ns for from_ns, to_ns in gaps), default=0)
     stalls = [to_ns for from_ns, to_ns in gaps if to_ns - from_ns > stall_ns]
     if not stalls:
         return usual_ns, longest_ns, 0

@@ -71,6 +71,7 @@ _RESOURCES = {
     ("relay_downlink", "agents"): "downlink for relayed messages",
     ("block", "transactions"): "space for transactions in blocks",
     ("block", "batches"): "space for batches in blocks",
+    ("block", "payload_bytes"): "space for bytes in blocks",
     ("block", MEMPOOL): "space in the mempool",
 }
 """By class and lane: the resource in plain words."""
@@ -325,7 +326,7 @@ def block_loads(account: MachineAccount, first: int | None = None) -> list[Class
     blocks = (
         account.tables("blocks")
         .filter(pl.col("status") == "committed", pl.col("proposed_ns") >= after_ns)
-        .select("transactions", "batches", "proposed_ns")
+        .select("transactions", "batches", "payload_bytes", "proposed_ns")
         .collect()
     )
     if blocks.height < 2 or not int(blocks["transactions"].sum()):
@@ -339,6 +340,10 @@ def block_loads(account: MachineAccount, first: int | None = None) -> list[Class
         "transactions": scenario.consensus.max_block_transactions,
         "batches": scenario.consensus.max_block_refs,
     }
+    if most_bytes := scenario.consensus.max_block_size_bytes:
+        # A block is full once it has no room for another of the clients' transactions.
+        unusable_bytes = most_bytes % scenario.clients.size_bytes if scenario.clients else 0
+        limits["payload_bytes"] = most_bytes - unusable_bytes
     loads = []
     for lane, limit in limits.items():
         whole = limit * blocks.height

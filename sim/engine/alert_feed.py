@@ -25,7 +25,8 @@ from sim.protocol.units import PPM
 from sim.record.metrics.histogram import bucket_edges
 from sim.scenario.model import Scenario
 from sim.scenario.sections.alerts import block_interval_ns
-from sim.settings.alerting import METRIC
+from sim.scenario.sections.protocols import may_idle
+from sim.settings.alerting import METRIC, AlertRule
 from sim.world.agents.kinds import KINDS, REASONS, STATION_CLASSES
 from sim.world.recent import Recent
 
@@ -61,6 +62,14 @@ _RETRIED = 3
 _DROPPED = 4
 
 
+def _rules_of(scenario: Scenario) -> tuple[AlertRule, ...]:
+    """Return the rules to evaluate. Without empty blocks, few commits only mean a light load."""
+    rules = scenario.alert_rules()
+    if may_idle(scenario.protocol):
+        return tuple(rule for rule in rules if rule.metric != "blocks_committed")
+    return rules
+
+
 class AlertFeed:
     """Count the rows of a run, and evaluate the alert rules each whole second."""
 
@@ -68,7 +77,7 @@ class AlertFeed:
         self._chain_rows = chain_rows
         self._sums: dict[str, dict[str, int]] = {}
         self._gauges: dict[str, dict[str, int]] = {}
-        self.rules = AlertEvaluator(scenario.alert_rules(), partial(rows.append_row, "alerts"))
+        self.rules = AlertEvaluator(_rules_of(scenario), partial(rows.append_row, "alerts"))
         self.on_sample: Callable[[int, Sample], None] = lambda now_ns, sample: None
         """Called with every sample that the rules were evaluated on. It may keep the sample."""
         self._epoch: Mapping[str, Any] = {"epoch": -1, "total_weight": 1}
@@ -173,7 +182,7 @@ class AlertFeed:
         if now_ns % GRID_NS or now_ns <= self._seen_ns:
             return
         self._seen_ns = now_ns
-        self.gauge("commit_age", now_ns - self._chain_rows.last_commit_ns)
+        self.gauge("commit_age", self._chain_rows.waited_ns(now_ns))
         self._latency("block_latency_p99", self._block_ns, now_ns)
         self._latency("certificate_latency_p99", self._certified_ns, now_ns)
         self._weigh()

@@ -36,6 +36,7 @@ from sim.engine.faults.rollouts import turning_points as rollout_points
 from sim.engine.machines.lending import Lending
 from sim.engine.programs.clients import ProgramClients
 from sim.engine.recording.chain_rows import ChainRows
+from sim.engine.recording.idle import IdlePeriods
 from sim.engine.recording.machine_rows import MachineRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.resolved import ResolvedScenario
@@ -68,6 +69,7 @@ from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.alerts import rules_in_force
 from sim.scenario.sections.checks import LivenessCheck
 from sim.scenario.sections.dissemination import Coded
+from sim.scenario.sections.protocols import may_idle
 from sim.scenario.sybils import count_newcomers
 from sim.settings.user_code.own import instance
 from sim.world.agents.kinds import NEVER
@@ -157,6 +159,21 @@ def build_chain_rows(resolved: ResolvedScenario, rows: RowStream) -> ChainRows:
     known = (tuple(resolved.regions), resolved.honest, resolved.ledger, resolved.first)
     pauses = PauseRows(rows, resolved.nodes, resolved.scenario.consensus.timer_base_ns)
     return ChainRows(rows, *known, sizes, pauses, chained=resolved.chained, later=resolved.later)
+
+
+def build_idle_periods(
+    resolved: ResolvedScenario,
+    payload: Payload,
+    chain_rows: ChainRows,
+    monitors: Monitors,
+    rows: RowStream,
+) -> IdlePeriods | None:
+    """Return the recorder of idle periods, or None if a commit is always due."""
+    scenario = resolved.scenario
+    is_ever_busy = scenario.lockstep is not None and scenario.lockstep.is_ever_busy
+    if is_ever_busy or not may_idle(scenario.protocol):
+        return None
+    return IdlePeriods(resolved, payload, chain_rows, monitors, rows)
 
 
 def schedule_agents(

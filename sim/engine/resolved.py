@@ -194,6 +194,7 @@ def _replicas(scenario: Scenario, census: Census, chance: Chance) -> Callable[[i
         electorate = found
     if scenario.lockstep is not None:
         electorate.order = scenario.lockstep.leaders or ()
+        electorate.is_ever_busy = scenario.lockstep.is_ever_busy
     return lambda me: Replica(me, parameters, electorate, rules, settings)
 
 

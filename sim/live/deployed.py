@@ -15,9 +15,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from sim.live.node import HOST
-from sim.live.plan import SIMULATED_CLIENTS, LiveError
+from sim.live.plan import NO_IDLE_PERIODS, SIMULATED_CLIENTS, LiveError
 from sim.scenario.model import Scenario
 from sim.scenario.sections.dissemination import Star
+from sim.scenario.sections.protocols import may_idle
 from sim.scenario.sections.recording import Record
 from sim.settings.fields import to_plain
 from sim.settings.input_files import InputPath
@@ -66,6 +67,8 @@ def deployable(scenario: Scenario) -> Scenario:
     """
     if scenario.protocol.kind == "program":
         raise LiveError("protocol: an external program can only be simulated")
+    if may_idle(scenario.protocol):
+        raise LiveError(f"protocol: {NO_IDLE_PERIODS}")
     if scenario.signatures and scenario.signatures.kind not in ("ml-dsa-87", "ed25519"):
         raise LiveError(
             f"signatures: real validators sign with ml-dsa-87 or ed25519, not with "

@@ -15,6 +15,7 @@ from sim.engine.validators.processes import KEPT_A_VALIDATOR
 from sim.faults.kinds import Crash, LinkDelay, LinkLoss, LinkReordering, Outage, Partition
 from sim.live.node import HOST
 from sim.scenario.model import Scenario
+from sim.scenario.sections.protocols import may_idle
 from sim.world.crypto.ed25519 import Ed25519Suite
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.suites import suite
@@ -23,6 +24,7 @@ MAX_LIMIT_NS = 600_000_000_000
 MAX_PROCESSES = 64
 SIMULATED_CLIENTS = ("batches", "costs", "mempool")
 """The keys of `clients` that real processes cannot honour."""
+NO_IDLE_PERIODS = "real validators record no idle periods, so `empty_blocks` must be true"
 _FAULTS = (Crash, Outage, Partition, LinkLoss, LinkDelay, LinkReordering)
 _ONLY_SIMULATED = (
     "agents adversaries clouds compliance lockstep monitors operations start_from sweep"
@@ -82,6 +84,8 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
         )
     if scenario.protocol.kind == "program":
         yield "protocol: an external program can only be simulated"
+    if may_idle(scenario.protocol):
+        yield f"protocol: {NO_IDLE_PERIODS}"
     if scenario.signatures and scenario.signatures.kind not in ("ml-dsa-87", "ed25519"):
         yield "signatures: real processes sign with ml-dsa-87 or ed25519"
     if scenario.consensus.dissemination.kind != "star":

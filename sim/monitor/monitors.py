@@ -143,6 +143,12 @@ class Monitors:
         for monitor in self.active:
             monitor.healed(now_ns)
 
+    def set_idle(self, now_ns: int, is_idle: bool) -> None:
+        """Record that a chain without empty blocks begins or ceases to have nothing to commit."""
+        for monitor in self.active:
+            if isinstance(monitor, Liveness):
+                monitor.set_idle(now_ns, is_idle)
+
     def open_heal_ns(self, now_ns: int) -> int | None:
         """Return when the last fault ended, if liveness is checked and no commit has followed."""
         heals = (each.open_heal_ns(now_ns) for each in self.active if isinstance(each, Liveness))

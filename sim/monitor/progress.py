@@ -17,7 +17,8 @@ class Liveness(Monitor):
     The clock starts at `start_ns`, and restarts whenever an honest validator is the first to commit
     a new height. Time during a fault counts, and the end of a fault does not restart the clock.
     Otherwise recurring faults would hide a chain that never commits. If a fault ended during the
-    wait, the proof says when. The worst violation is the longest wait.
+    wait, the proof says when. The worst violation is the longest wait. The clock stops while a
+    chain without empty blocks is idle, and restarts afterwards.
     """
 
     name = "liveness"
@@ -28,6 +29,7 @@ class Liveness(Monitor):
         self._start_ns = self._since_ns = context.start_ns
         self._height = 0
         self._healed_ns = 0
+        self._is_idle = False
 
     @classmethod
     def applies(cls, context: MonitorContext) -> bool:
@@ -35,6 +37,12 @@ class Liveness(Monitor):
 
     def healed(self, now_ns: int) -> None:
         self._healed_ns = now_ns
+
+    def set_idle(self, now_ns: int, is_idle: bool) -> None:
+        """End the present wait, because an idle period begins or ends."""
+        self._judge(NOBODY, now_ns)
+        self._since_ns = max(now_ns, self._start_ns)
+        self._is_idle = is_idle
 
     def open_heal_ns(self, now_ns: int) -> int | None:
         """Return when the last fault ended, if that was before `now_ns` and no commit followed."""
@@ -52,7 +60,7 @@ class Liveness(Monitor):
 
     def _judge(self, node: int, now_ns: int) -> None:
         waited_ns = now_ns - self._since_ns
-        if waited_ns <= self._bound_ns:
+        if waited_ns <= self._bound_ns or self._is_idle:
             return
         proof = {"height": self._height, "waited_ns": waited_ns, "bound_ns": self._bound_ns}
         if self._healed_ns > self._since_ns:

@@ -74,6 +74,8 @@ class RequestPayload(NamedTuple):
     own_from: int | None = None
     """If it is set, the answer waits until the validator's own batch with this transaction may be
     ready. A driver that cannot foresee that answers at once. A later request replaces this one."""
+    any_from: tuple[int, ...] | None = None
+    """The same for a batch of any gateway. It has the first transaction of each that counts."""
 
 
 class RequestBlocks(NamedTuple):

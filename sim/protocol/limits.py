@@ -137,7 +137,8 @@ class Limits:
         self.block = self._size(Block(0, 0, 0, 0, nothing, QC(0, 0, nothing, 0)))
         self.block += self._others * ID_BYTES
         if sizes.inline:
-            self.block += parameters.max_block_transactions * transaction_bytes
+            full_bytes = parameters.max_block_transactions * transaction_bytes
+            self.block += min(full_bytes, parameters.max_block_size_bytes or full_bytes)
         else:
             self.block += parameters.max_block_refs * 4 * FIELD_BYTES
         tail = self._size(Block(0, 0, 0, 0, nothing, qc, tc))

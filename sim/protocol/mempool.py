@@ -85,14 +85,20 @@ class Mempool:
                 del queue[: bisect_left(queue, next_tx[gateway], key=_first)]
 
     def draw_refs(
-        self, next_tx: Sequence[int], *, turn: int, refs: int, transactions: int
+        self,
+        next_tx: Sequence[int],
+        *,
+        turn: int,
+        refs: int,
+        transactions: int,
+        size_bytes: int | None = None,
     ) -> tuple[PayloadRef, ...]:
         """Choose a block's transaction batches by round robin over the gateways that made them.
 
         `next_tx` holds each gateway's next transaction after the block's parent. `turn` selects the
-        first gateway, so that full blocks do not always omit the same ones. `refs` and
-        `transactions` limit the block. A reference with more transactions than a block may hold is
-        never chosen, and blocks its gateway.
+        first gateway, so that full blocks do not always omit the same ones. `refs`,
+        `transactions` and `size_bytes` limit the block. A reference that no block can hold is never
+        chosen, and blocks its gateway.
         """
         gateways = sorted(gateway for gateway, queue in self._queues.items() if queue)
         if not gateways:
@@ -106,6 +112,7 @@ class Mempool:
                 runs.append((queue, at))
         chosen: list[PayloadRef] = []
         room = transactions
+        chosen_bytes = 0
         while runs and len(chosen) < refs:
             further = []
             for queue, at in runs:
@@ -113,7 +120,10 @@ class Mempool:
                 count = ref.last - ref.first + 1
                 if count > room or len(chosen) >= refs:
                     continue
+                if size_bytes is not None and chosen_bytes + ref.size_bytes > size_bytes:
+                    continue
                 chosen.append(ref)
+                chosen_bytes += ref.size_bytes
                 room -= count
                 if at + 1 < len(queue) and queue[at + 1].first == ref.last + 1:
                     further.append((queue, at + 1))

@@ -52,6 +52,8 @@ class ConsensusParameters:
     """Minimum time from when a leader first sees the parent block to its own proposal."""
     max_block_refs: int = 2_000
     max_block_transactions: int = 100_000
+    max_block_size_bytes: int | None = None
+    """The most bytes that the batches of one block may have together, or None without a limit."""
     max_block_operations: int = 64
     max_block_evidence: int = 16
     max_block_attendance: int = 128

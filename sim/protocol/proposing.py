@@ -54,6 +54,7 @@ def assemble(
             turn=view,
             refs=parameters.max_block_refs,
             transactions=parameters.max_block_transactions,
+            size_bytes=parameters.max_block_size_bytes,
         ),
         _operations(chain, pool, parent, parameters.max_block_operations),
         _attendance(chain, pool, parent, parameters.max_block_attendance),
@@ -84,6 +85,9 @@ def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str 
 
 def _too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> bool:
     """Return whether a block with valid content exceeds a size limit."""
+    most_bytes = parameters.max_block_size_bytes
+    if most_bytes is not None and sum([ref.size_bytes for ref in block.payload]) > most_bytes:
+        return True
     ledger = chain.ledger
     transactions = 0
     if block.payload:

@@ -75,6 +75,9 @@ class Rules:
     lane_phases: ClassVar[tuple[Phase, ...]] = ()
     """The phases that `upon_lanes` handles. Their messages and new transactions cause no call of
     `upon`, unless that waits for transactions. A subclass must repeat this to save those calls."""
+    empty_blocks = True
+    """Whether commits go on while no transaction waits. If False, such a time is idle, and counts
+    as no gap between commits. A subclass may annotate this, to make it a setting."""
 
     def __init_subclass__(cls) -> None:
         if hidden := [name for name in _PROVIDED if callable(vars(cls).get(name))]:
@@ -111,8 +114,11 @@ class Rules:
         self.block = replica.block
         self.parent = replica.blocks.parent
         self.waiting = replica.waiting
-        if not hasattr(self, "own_batches"):  # Protocols of earlier releases may use the name.
+        # Protocols of earlier releases may use these two names.
+        if not hasattr(self, "own_batches"):
             self.own_batches = replica.own_batches
+        if not hasattr(self, "has_transactions"):
+            self.has_transactions = replica.has_transactions
         # Actions
         self.say = replica.say
         self.propose = replica.propose

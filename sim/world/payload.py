@@ -8,6 +8,20 @@ from __future__ import annotations
 from typing import Protocol
 
 from sim.protocol.types import Block, PayloadRef
+from sim.world.agents.kinds import NEVER
+
+_SHORTEST_LOOK_NS = 1_000_000
+_LONGEST_LOOK_NS = 50_000_000
+_LOOKS_PER_AGE = 64
+
+
+def next_look_ns(since_ns: int, now_ns: int) -> int:
+    """Return when to look again for a batch that has been held up since some time.
+
+    It is then noticed late by a sixty-fourth of its age, but by 1 ms to 50 ms.
+    """
+    pause_ns = (now_ns - since_ns) // _LOOKS_PER_AGE
+    return now_ns + min(max(_SHORTEST_LOOK_NS, pause_ns), _LONGEST_LOOK_NS)
 
 
 class Payload(Protocol):
@@ -30,6 +44,13 @@ class Payload(Protocol):
         An earlier one means that the batch is ready, or that the source cannot tell.
         """
 
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        """Return when a validator holds a batch that is not committed and that it could propose.
+
+        Only the transactions of each gateway from `next_tx` on count. A time after `now_ns` is only
+        a lower bound, so the caller must ask again at that time, unless it is NEVER.
+        """
+
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         """Take back references that overflowed the validator's mempool, to offer them again
         later."""
@@ -49,6 +70,9 @@ class NoPayload:
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
         return now_ns
+
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        return int(NEVER)
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         return

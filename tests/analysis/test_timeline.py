@@ -158,4 +158,4 @@ def test_a_run_without_disorder_has_no_course(tmp_path: Path) -> None:
 def test_recovery_is_the_end_of_the_last_stall(
     commits: list[int], end: int, expected: tuple[int | None, int, int | None]
 ) -> None:
-    assert _recovery(commits, 100, end, 100, end + 1, pause_ns=50) == expected
+    assert _recovery(commits, {}, 100, end, 100, end + 1, pause_ns=50) == expected

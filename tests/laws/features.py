@@ -102,6 +102,18 @@ for _name, _kinds in {
     _setting(_name, "protocol.kind", list(_kinds), *_kinds, group="protocol")
 
 
+def _pbft_option(name: str, key: str, value: bool) -> None:
+    """Enter an option of PBFT. It selects that protocol, so it excludes the others."""
+
+    @feature(name, _at(f"protocol.{key}", value), "protocol")
+    def add(rng: Rng, draft: Draft) -> None:
+        draft.settings["protocol"] = rng.fill(RANGES["pbft_options"]) | {key: value}
+
+
+_pbft_option("no empty blocks", "empty_blocks", False)
+_pbft_option("one block at a time", "one_at_a_time", True)
+
+
 @feature("program", _at("protocol.kind", "program"), "protocol")
 def _program(rng: Rng, draft: Draft) -> None:
     files = {"node.py": "python.txt", "wire.py": "wire.py.txt"}
@@ -246,6 +258,16 @@ def _load_table(rng: Rng, draft: Draft) -> None:
     flow = _flow(rng, draft)
     flow.pop("rate", None)
     flow["arrivals"] = arrivals_table(rng, draft, 200)
+
+
+@feature("limit on the size of blocks", _at("consensus.max_block_size"))
+def block_size(rng: Rng, draft: Draft) -> None:
+    """Limit blocks to a few transactions or batches."""
+    _flow(rng, draft)
+    if "agents" in draft.settings:
+        _put(draft, "agents.transaction_batch.size", "8 kB")
+    is_small = "agents" not in draft.settings and not _is_heavy(draft)
+    _put(draft, "consensus.max_block_size", rng.pick(("9 kB", "40 kB")) if is_small else "40 kB")
 
 
 # -- faults and attacks -------------------------------------------------------------------------

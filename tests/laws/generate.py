@@ -307,6 +307,14 @@ def _operating(rng: Rng, draft: Draft) -> None:
         features.FEATURES[name].add(rng, draft)
 
 
+def _blocks(rng: Rng, draft: Draft) -> None:
+    """Draw the options of PBFT, and a limit on the size of blocks."""
+    if draft.get("protocol.kind") == "pbft" and rng.chance(60):
+        draft.settings["protocol"] = rng.fill(RANGES["pbft_options"])
+    if (draft.get("clients") or draft.get("agents.workload.transactions")) and rng.chance(6):
+        features.block_size(rng, draft)
+
+
 _PARTS = (
     _chain,
     _published_rules,
@@ -321,4 +329,5 @@ _PARTS = (
     _rare_features,
     _batch_certificates,
     _operating,
+    _blocks,
 )

@@ -19,6 +19,7 @@ from tests.laws.generate import rng_of
 
 Claims = Iterator[tuple[bool, str]]
 MODULES = (
+    "blocks",
     "cuts",
     "capacities",
     "order",

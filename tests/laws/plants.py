@@ -32,6 +32,8 @@ from sim.engine.transport.connections import Connections
 from sim.engine.variation import Variation
 from sim.export.viewer import page as viewer
 from sim.faults.kinds import Crash, Partition, Throttle
+from sim.protocol.baselines.pbft import Pbft
+from sim.protocol.mempool import Mempool
 from sim.record.metrics import outcomes
 from sim.scenario import geography
 from sim.search.capacity import resources
@@ -83,6 +85,19 @@ def crashed_validators_keep_running(patch: Patch) -> None:
 @caught_by("no_request_of_an_agent_crosses_a_cut", 18)
 def agents_ignore_link_rules(patch: Patch) -> None:
     patch.setattr(AgentModelFaults, "rules_changed", lambda self, now_ns: None)
+
+
+@caught_by("no_block_exceeds_its_size", 19)
+def the_mempool_ignores_the_size(patch: Patch) -> None:
+    sound = Mempool.draw_refs
+    patch.setattr(
+        Mempool, "draw_refs", lambda *args, **keys: sound(*args, **keys | {"size_bytes": None})
+    )
+
+
+@caught_by("no_block_is_empty_without_empty_blocks", 3)
+def a_block_is_always_due(patch: Patch) -> None:
+    patch.setattr(Pbft, "_is_due", lambda self, parent: True)
 
 
 @caught_by("no_station_works_longer_than_the_run", 61)

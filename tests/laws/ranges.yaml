@@ -10,6 +10,7 @@ protocol:
   - {kind: mysticeti}
   - {kind: bullshark}
   - {kind: tusk}
+pbft_options: {kind: pbft, empty_blocks: [true, false], one_at_a_time: [true, false]}
 
 consensus:
   timer_base: [300 ms, 400 ms, 600 ms]

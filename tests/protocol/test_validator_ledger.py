@@ -150,7 +150,7 @@ def test_a_stranger_to_the_view_is_rejected() -> None:
 
 
 def test_a_block_that_is_too_large_or_out_of_order_gets_no_vote() -> None:
-    network = Network(4, parameters=settings(max_block_transactions=10))
+    network = Network(4, parameters=settings(max_block_transactions=10, max_block_size_bytes=50))
     core = network.validators[1]
     leader = core.leader(1)
     for node in network.validators.values():
@@ -158,6 +158,7 @@ def test_a_block_that_is_too_large_or_out_of_order_gets_no_vote() -> None:
     genesis = core.ledger.genesis_block
     for payload, reason in (
         ((PayloadRef(0, 0, 10, 5),), "too_large"),
+        ((PayloadRef(0, 0, 1, 30), PayloadRef(1, 0, 1, 21)), "too_large"),
         ((PayloadRef(0, 5, 6, 5),), "gap"),
     ):
         block = Block(1, 1, 1, leader, genesis.id, core.chain.high_qc, None, payload)

@@ -26,6 +26,7 @@ from sim.analysis.replicate import RunData
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
 from sim.record.folder.runs import ReplicateResult, Run, RunError, read_result
+from sim.record.metrics.outcomes import few
 from sim.scenario.model import Scenario
 from sim.settings.quantities import SHARE
 
@@ -130,14 +131,12 @@ class Diagnosis:
     def pauses(self, from_ns: int, to_ns: int) -> list[tuple[int, int]]:
         """Return the start and end of each pause that overlaps a period, the longest first."""
         recorded = self.recorded
-        times = np.concatenate(([0], recorded.committed["committed_ns"].to_numpy()))
+        waits = recorded.waits.ended
         if (stopped_ns := stop_of(self.result.metrics)[1]) is not None:
-            times = times[times <= stopped_ns]
-        gaps = np.diff(times)
+            waits = [each for each in waits if each[1] <= stopped_ns]
         least_ns = shortest_pause_ns(recorded.timer_ns, recorded.usual_gap_ns)
-        long = np.flatnonzero((gaps > least_ns) & (times[1:] > from_ns) & (times[:-1] < to_ns))
-        longest = long[np.argsort(-gaps[long], kind="stable")]
-        return [(int(times[i]), int(times[i + 1])) for i in longest]
+        long = [(a, b) for a, b in waits if b - a > least_ns and b > from_ns and a < to_ns]
+        return sorted(long, key=lambda pause: pause[0] - pause[1])
 
     @cached_property
     def fork(self) -> Incident | None:
@@ -233,14 +232,15 @@ class Diagnosis:
     def _stall(self, kind: Literal["halt", "stall", "pause"], from_ns: int, to_ns: int) -> Incident:
         from sim.analysis.diagnosis.stalls import StallEvidence
 
+        due_ns = from_ns if kind == "pause" else self._due_ns(from_ns)
         evidence = StallEvidence(
             self.course,
-            from_ns,
+            due_ns,
             to_ns,
             lambda start, end: self.limits.full_between(start, end),
             is_halt=kind == "halt",
         )
-        found = self._answered(self._question(kind, from_ns, to_ns, evidence))
+        found = self._answered(self._question(kind, due_ns, to_ns, evidence))
         part = evidence.situation(found.causes)
         is_by_fork = kind != "pause" and self._has_stopped_at_a_fork
         of_fork = self.fork.causes if is_by_fork and self.fork is not None else ()
@@ -278,6 +278,11 @@ class Diagnosis:
             evidence=sentences,
         )
         return replace(incident, silent=tuple(np.flatnonzero(part.silent).tolist()))
+
+    def _due_ns(self, last_ns: int) -> int:
+        """Return from when a commit was due after the last one: later, if the chain was idle."""
+        ends = few(self.recorded.table("idle").select("to_ns"))["to_ns"]
+        return max([last_ns, *ends.clip(upper_bound=self.recorded.end_ns - 1)])
 
     def _question(self, kind: str, from_ns: int, to_ns: int, evidence: StallEvidence) -> Question:
         from sim.analysis.diagnosis.effects import Gap, Halt

@@ -14,6 +14,7 @@ from sim.analysis.replicate import RunData
 from sim.engine.recording.pauses import PAUSE_TIMERS
 from sim.record.folder.runs import NotRecorded, RunError
 from sim.record.metrics.outcomes import few
+from sim.record.metrics.unfinished import CommitWaits
 from sim.record.tables.definitions import table_of
 
 _PAUSE_GAPS = 5
@@ -67,9 +68,14 @@ class Recorded:
         )
 
     @cached_property
+    def waits(self) -> CommitWaits:
+        """The times in which the chain waited for a commit on any branch."""
+        return CommitWaits.of(self.committed["committed_ns"], self.table("idle"))
+
+    @cached_property
     def usual_gap_ns(self) -> float:
-        """The median time between commits, or 0 if there were too few."""
-        gaps = np.diff(np.unique(self.committed["committed_ns"].to_numpy()))
+        """The median wait between two commits, or 0 if there were too few."""
+        gaps = [to_ns - from_ns for from_ns, to_ns in self.waits.ended if from_ns]
         return float(np.median(gaps)) if len(gaps) > 2 else 0.0
 
     @cached_property

@@ -93,9 +93,12 @@ class _RepetitionWatch:
         seen = self.seen
         seen.now_ns = world.now_ns
         seen.broken = frozenset(each.name for each in world.monitors.active if each.violation)
-        if isinstance(self._effect, Halt) and self._is_check_due(self._effect):
+        is_idle = world.chain_rows.is_idle
+        if isinstance(self._effect, Halt) and (is_idle or self._is_check_due(self._effect)):
             self._checked_ns = seen.now_ns
             seen.has_halted = standing(world).halted_since_ns is not None
+        if is_idle and not seen.has_halted:
+            seen.commits_ns.append(seen.now_ns)  # No commit is due, so this ends a gap too.
         return self._effect.shown_by(seen) is not None
 
     def _is_check_due(self, halt: Halt) -> bool:

@@ -24,7 +24,7 @@ from sim.scenario.sections.protocols import ClientBatches, Clients
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
 from sim.world.network.tcp import SEGMENT_BYTES
-from sim.world.payload import NoPayload, Payload
+from sim.world.payload import NoPayload, Payload, next_look_ns
 
 
 class BatchedPayload(QueuedPayload):
@@ -44,7 +44,7 @@ class BatchedPayload(QueuedPayload):
         self._epoch = resolved.first
         """The epoch of the last committed block, whose weights count the acknowledgements."""
         fitting = batches.size_bytes // clients.size_bytes
-        self._most = min(fitting, self._limits.max_block_transactions)
+        self._most = min(fitting, self._per_block)
         self._age_ns = batches.age_ns or NEVER
         self._closed_ns = [0] * len(self._nodes)
         self._next_close_ns = [0] * len(self._nodes)
@@ -139,6 +139,21 @@ class BatchedPayload(QueuedPayload):
         batch = self._open[validator].get(first)
         answered_ns = now_ns if batch is None else self._answered_ns(batch, now_ns)
         return answered_ns if answered_ns < NEVER else now_ns
+
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        gateways = self._gateways_of(validator)
+        return min(self._usable_ns(validator, each, next_tx[each], now_ns) for each in gateways)
+
+    def _usable_ns(self, validator: int, gateway: int, first: int, now_ns: int) -> int:
+        """Return when a validator may be offered a gateway's batch from a transaction on."""
+        batch = self._open[gateway].get(max(first, self._ended[gateway]))
+        if batch is None:
+            return max(self._next_close_ns[gateway], now_ns + 1)
+        if gateway == validator:
+            usable_ns = self._answered_ns(batch, now_ns)
+        else:
+            usable_ns = batch.held_ns[validator]
+        return usable_ns if usable_ns < NEVER else next_look_ns(batch.held_ns[gateway], now_ns)
 
     def _acknowledged(self, gateway: int, now_ns: int) -> list[PayloadRef]:
         """Return a gateway's batches up to the first whose acknowledgements it still awaits."""

@@ -24,6 +24,7 @@ from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.chance import mix
 from sim.world.latency_buckets import bucket_of
 from sim.world.network.links import LinkRules, added_ns, stopped
+from sim.world.payload import next_look_ns
 from sim.world.recent import Recent
 
 if TYPE_CHECKING:
@@ -72,7 +73,8 @@ class ClientPayload:
         self._profile = clients.profile()
         self._chained = chained
         """Whether a block may hold any gateway's batches. In a DAG it holds its proposer's."""
-        self._largest = limits.max_block_transactions
+        self._per_block = limits.transactions_per_block(clients.size_bytes)
+        self._largest = self._per_block
         """The most transactions in one batch."""
         # Batches have size `_sizes[i]` from a validator's transaction `_firsts[i]` on.
         self._firsts = [0]
@@ -109,9 +111,13 @@ class ClientPayload:
     def crashed(self, node: Node) -> None:
         """Drop the transactions that a validator is sending or receiving when it crashes."""
 
+    def _gateways_of(self, proposer: int) -> Sequence[int]:
+        """Return the gateways whose transactions the blocks of a proposer may hold."""
+        return range(len(self._regions)) if self._chained else (proposer,)
+
     def _heard(self, proposer: int, now_ns: int) -> list[tuple[int, int]]:
         """Return the gateways whose transactions reach a proposer, and up to which time they do."""
-        gateways = range(len(self._regions)) if self._chained else (proposer,)
+        gateways = self._gateways_of(proposer)
         if self._faults is None:
             return [(gateway, now_ns) for gateway in gateways]
         (links, is_up, key) = self._faults
@@ -180,7 +186,7 @@ class ClientPayload:
             full = first + size * (begun // size > gateway)
             if gateway in self._paces:
                 full = self._batch_at(self._received(gateway, full, now_ns))[0]
-            fit = limits.max_block_transactions // self._batch_at(number)[1]
+            fit = self._per_block // self._batch_at(number)[1]
             ahead = BLOCKS_AHEAD * min(limits.max_block_refs, fit)
             for _ in range(max(1, min(ahead, limits.mempool_refs // len(self._ended)))):
                 if number >= full:
@@ -202,6 +208,25 @@ class ClientPayload:
             return now_ns
         size = self._batch_at(full)[1]
         return self._submitted_by_ns(full * len(self._regions) + (validator + 1) * size)
+
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        heard = dict(self._heard(validator, now_ns))
+        soonest_ns = int(NEVER)
+        for gateway in self._gateways_of(validator):
+            first = max(next_tx[gateway], self._ended[gateway])
+            ready_ns = self._ready_at_gateway_ns(gateway, first, now_ns)
+            if ready_ns <= now_ns and gateway in heard:
+                ready_ns += now_ns - heard[gateway]
+            elif ready_ns <= now_ns:
+                # The batch is held up, and nothing says for how long.
+                ready_ns = next_look_ns(ready_ns, now_ns)
+            soonest_ns = min(soonest_ns, ready_ns)
+        return soonest_ns
+
+    def _ready_at_gateway_ns(self, gateway: int, first: int, now_ns: int) -> int:
+        """Return when a gateway's batch with a transaction was ready, or when it may be."""
+        begins, size = self._batch_at(first)
+        return self._submitted_by_ns(begins * len(self._regions) + (gateway + 1) * size)
 
     def _submitted_by_ns(self, count: int) -> int:
         """Return a time, at most 1 ns late, by which so many transactions are submitted in all."""

@@ -104,6 +104,19 @@ class AgentPayload:
         """Return the present, because the agent model does not foresee when a batch closes."""
         return now_ns
 
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        self._advance(now_ns)
+        # Later batches arrive after the time up to which the agent model has run.
+        unknown_ns = self._agent_model.now_ns + 1
+        wanted = [
+            ref
+            for ref in self._agent_model.uncommitted()
+            if ref.first == max(next_tx[ref.gateway], self._ended.get(ref.gateway, 0))
+        ]
+        if not wanted:
+            return unknown_ns
+        return min(unknown_ns, int(self._agent_model.held_ns(wanted)[:, validator].min()))
+
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         self._returned.setdefault(validator, []).extend(self._agent_model.made(refs))
 

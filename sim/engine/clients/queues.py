@@ -25,6 +25,7 @@ from sim.scenario.sybils import with_newcomers
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto import schemes
 from sim.world.latency_buckets import bucket_of
+from sim.world.payload import next_look_ns
 
 _PARTS = 16
 """The number of parts of a batch whose latencies are counted separately."""
@@ -182,8 +183,8 @@ class InlinePayload(QueuedPayload):
         limits = self._limits
         gateways = len(self._nodes) if resolved.chained else 1
         batches = min(limits.max_block_refs, max(gateways, _BATCHES_PER_BLOCK))
-        self._most = max(1, limits.max_block_transactions // batches)
-        self._ahead = BLOCKS_AHEAD * limits.max_block_transactions
+        self._most = max(1, self._per_block // batches)
+        self._ahead = BLOCKS_AHEAD * self._per_block
         """The most transactions of one gateway that are in uncommitted batches."""
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
@@ -209,6 +210,18 @@ class InlinePayload(QueuedPayload):
             return now_ns
         received = intake.queued + intake.refused
         return self._submitted_by_ns(received * len(self._nodes) + validator + 1)
+
+    def _ready_at_gateway_ns(self, gateway: int, first: int, now_ns: int) -> int:
+        intake = self._intake(gateway, now_ns)
+        if first >= intake.queued:
+            # A full mempool has room again at a time that is not known yet.
+            arrival_ns = self.own_batch_ns(gateway, first, now_ns)
+            return arrival_ns if arrival_ns > now_ns else next_look_ns(now_ns, now_ns)
+        submitted_ns = self.submitted_ns(PayloadRef(gateway, first, first, 0))
+        if first < intake.accepted:
+            return min(submitted_ns, now_ns)
+        checked_ns = submitted_ns + intake.least_wait_ns
+        return checked_ns if checked_ns > now_ns else next_look_ns(submitted_ns, now_ns)
 
     def _first_after(self, gateway: int, until_ns: int, end: int) -> int:
         """Return a gateway's first transaction outside batches that came after a time, or `end`."""

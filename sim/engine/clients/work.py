@@ -125,6 +125,11 @@ class Intake:
         cpu.busy_ns += count * cost_ns
         self._spare_ns = time_ns - count * cost_ns if self.accepted < self.queued else 0
 
+    @property
+    def least_wait_ns(self) -> int:
+        """The time after which idle workers have accepted a single transaction."""
+        return -(-self.cpu.slowed_ns(self._cost_ns) // self.cpu.workers) + 1
+
     def skipped(self, number: int) -> int:
         """Return how many transactions were refused before the one with this number."""
         return self._skipped[max(0, bisect_right(self._numbers, number) - 1)]

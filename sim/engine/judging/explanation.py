@@ -29,7 +29,7 @@ def explanation_of(replicate: Replicate, violations: Sequence[Violation]) -> Exp
 def _stall(replicate: Replicate, violations: Sequence[Violation]) -> str:
     """Describe the honest validators, if the chain has waited longer than a liveness bound."""
     bounds = [each.proof["bound_ns"] for each in violations if each.monitor == Liveness.name]
-    if not bounds or replicate.now_ns - replicate.chain_rows.last_commit_ns <= min(bounds):
+    if not bounds or replicate.chain_rows.waited_ns(replicate.now_ns) <= min(bounds):
         return ""
     running = [
         node for node in replicate.nodes if node.up and replicate.monitors.is_honest(node.id)

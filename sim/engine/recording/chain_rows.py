@@ -126,6 +126,8 @@ class ChainRows:
         """If set, it receives the time at which each block is first committed."""
         self.certificate_times: list[int] | None = None
         """If set, it receives the time at which each block is first certified."""
+        self.first_honest_commits: list[Callable[[Block, int], None]] = []
+        """Called with each block, and the time, when an honest validator first commits it."""
         self.first_commits: list[Callable[[Block, int], None]] = []
         """Called with (block, now_ns) once a quorum has committed a block, parents first.
 
@@ -171,6 +173,10 @@ class ChainRows:
         """Height of the highest committed block that is written."""
         self.last_commit_ns = 0
         """When the latest block was first committed, or 0 before the first commit."""
+        self.is_idle = False
+        """Whether a chain without empty blocks has nothing to commit."""
+        self._idle_until_ns = 0
+        """When the latest idle period ended."""
         self.blocks_committed = 0
         self.transactions_committed = 0
         """Both counts include commits that a reconciliation later undoes."""
@@ -188,6 +194,19 @@ class ChainRows:
     def released(self, node: int) -> None:
         """Count the commits of `node` again, since the adversary has released it."""
         self._honest |= 1 << node
+
+    def set_idle(self, now_ns: int, is_idle: bool) -> None:
+        """Note that an idle period begins or ends."""
+        self.is_idle = is_idle
+        if is_idle:
+            self.pauses.committed(now_ns)
+        else:
+            self._idle_until_ns = now_ns
+            self.pauses.begin_wait(now_ns)
+
+    def waited_ns(self, now_ns: int) -> int:
+        """Return for how long the chain has been waiting for a commit. Idle time does not count."""
+        return 0 if self.is_idle else now_ns - max(self.last_commit_ns, self._idle_until_ns)
 
     def height_of(self, block: Block) -> int:
         """Return the height that the tables give a block whose commit is being reported."""
@@ -354,6 +373,8 @@ class ChainRows:
         """Note a block that an honest validator is the first to commit."""
         block = record.block
         record.committed_ns = self.last_commit_ns = now_ns
+        for listener in self.first_honest_commits:
+            listener(block, now_ns)
         self.pauses.committed(now_ns)
         if self.commit_times is not None:
             self.commit_times.append(now_ns)

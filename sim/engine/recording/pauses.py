@@ -100,6 +100,11 @@ class PauseRows:
                 self._write(now_ns)
             elif heappushpop(longest, gap_ns) < gap_ns:
                 self._write(now_ns)
+        self._gaps += int(gap_ns > 0)
+        self.begin_wait(now_ns)
+
+    def begin_wait(self, now_ns: int) -> None:
+        """Discard what was gathered, because a new wait for a commit begins."""
         self.sent.clear()
         self._values.clear()
         self._periods.clear()
@@ -107,7 +112,6 @@ class PauseRows:
         if self._pending:
             self._pending = {k: held for k, held in self._pending.items() if sum(held) > now_ns}
             self._values.update({key: held[0] for key, held in self._pending.items()})
-        self._gaps += int(gap_ns > 0)
         self._commit_ns = self._period_ns = now_ns
 
     def close_second(self, now_ns: int) -> None:

@@ -108,8 +108,8 @@ class Driver(MessageReceiver):
         self._sizes: dict[type, int] = {}
         self._last_signed: tuple[Any, Any, int] = (None, None, 0)
         self._answers: deque[tuple[Node, Event]] = deque()
-        self._awaited_batches: dict[tuple[int, int], tuple[int, int]] = {}
-        """By validator and request: the transaction of its own that it awaits, and until when."""
+        self._awaited_batches: dict[tuple[int, int], tuple[RequestPayload, int]] = {}
+        """By validator and request id: a request that waits for a new batch, and until when."""
 
     # -- events in ----------------------------------------------------------------------------
 
@@ -422,8 +422,8 @@ class Driver(MessageReceiver):
         now = self.queue.now_ns
         if effect.refs:
             self._await_payload(node, effect, now)
-        elif effect.own_from is not None:
-            self._await_own_batch(node, effect.request_id, effect.own_from)
+        elif effect.own_from is not None or effect.any_from is not None:
+            self._await_batch(node, effect)
         else:
             refs = self.payload.new_refs(node.id, now)
             self._answers.append((node, PayloadReady(refs, effect.request_id)))
@@ -442,20 +442,26 @@ class Driver(MessageReceiver):
         self._await_payload(node, asked[0], asked[1])
         self._answer(self.queue.now_ns)
 
-    def _await_own_batch(self, node: Node, request_id: int, first: int) -> None:
-        ready_ns = self.payload.own_batch_ns(node.id, first, self.queue.now_ns)
-        if ready_ns > self.queue.now_ns:
-            self._awaited_batches[node.id, request_id] = (first, ready_ns)
-            self._later(node, ready_ns, self._own_batch_due, request_id)
+    def _await_batch(self, node: Node, effect: RequestPayload) -> None:
+        now = self.queue.now_ns
+        request_id = effect.request_id
+        if effect.any_from is not None:
+            ready_ns = self.payload.next_batch_ns(node.id, effect.any_from, now)
+        else:
+            ready_ns = self.payload.own_batch_ns(node.id, effect.own_from or 0, now)
+        if ready_ns > now:
+            self._awaited_batches[node.id, request_id] = (effect, ready_ns)
+            if ready_ns < NEVER:
+                self._later(node, ready_ns, self._batch_due, request_id)
         else:
             self._awaited_batches.pop((node.id, request_id), None)
             self._answers.append((node, PayloadReady((), request_id)))
 
-    def _own_batch_due(self, node: Node, request_id: int) -> None:
+    def _batch_due(self, node: Node, request_id: int) -> None:
         """Look for an awaited batch again, unless a later request has replaced this one."""
         awaited = self._awaited_batches.get((node.id, request_id))
         if awaited is not None and awaited[1] == self.queue.now_ns:
-            self._await_own_batch(node, request_id, awaited[0])
+            self._await_batch(node, awaited[0])
             self._answer(self.queue.now_ns)
 
     def _request_blocks(self, node: Node, effect: RequestBlocks) -> None:

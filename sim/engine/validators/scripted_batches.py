@@ -10,11 +10,9 @@ from collections import Counter
 from collections.abc import Iterable
 
 from sim.protocol.types import PayloadRef
-from sim.scenario.sections.lockstep import LockstepBatch
+from sim.scenario.sections.lockstep import BATCH_BYTES, LockstepBatch
 from sim.world.agents.kinds import NEVER
 from sim.world.payload import NoPayload
-
-BATCH_BYTES = 100
 
 
 class ScriptedBatches(NoPayload):
@@ -39,6 +37,10 @@ class ScriptedBatches(NoPayload):
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         return max([now_ns, *(self._held_ns(validator, ref) for ref in refs)])
+
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        wanted = [ref for ref in self.entered_ns if ref.first == next_tx[ref.gateway]]
+        return min((self._held_ns(validator, ref) for ref in wanted), default=int(NEVER))
 
     def _held_ns(self, validator: int, ref: PayloadRef) -> int:
         if ref.gateway != validator and ref in self.withheld:

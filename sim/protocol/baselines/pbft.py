@@ -47,6 +47,8 @@ class Pbft(Rules):
     symmetric = True
     timers_grow = True
     checkpoint_interval: int = 16
+    empty_blocks: bool = True
+    one_at_a_time: bool = False
 
     def start(self) -> None:
         self.first = self.prepared = self.high(Prepare)
@@ -69,12 +71,18 @@ class Pbft(Rules):
         # Section 4.4: a backup's timer runs until the request that it waits for is executed.
         view = self.view
         patience = self.patience(self.view - done.view)
-        request = self.active and self.leader(view) != self.me and self.waiting()
+        due = self._is_due(self.final.id)
+        request = due and self.active and self.leader(view) != self.me and self.waiting()
         ignored = request and self.timer("request", patience, (view, request))
         # Section 4.5.2: another runs once a quorum has requested a view. Here it goes on from block
-        # to block, because the primary proposes even without requests.
-        if self.timer("view", patience, (view, self.final.height)) or ignored:
+        # to block. It starts again when a block becomes due, so idle time does not count.
+        expired = self.timer("view", patience, (view, self.final.height, due))
+        if (due and expired) or ignored:
             self.give_up(view + 1)
+
+    def _is_due(self, parent: bytes) -> bool:
+        """Return whether the primary has a reason to propose a block on `parent`."""
+        return self.empty_blocks or self.has_transactions(parent)
 
     def order(self) -> None:
         """Run the normal case (section 4.2) for the next sequence number."""
@@ -89,7 +97,7 @@ class Pbft(Rules):
             if self.prepared.view == view and self.prepared.height >= height:
                 below = self.prepared.value
                 height = self.prepared.height + 1
-            if primary == self.me and self.below_high_water_mark(height):
+            if primary == self.me and self._may_propose(below, height):
                 self.propose(Proposal, view, below, height)
             block = self.proposal(Proposal, primary, view, height)
             if block and block.parent != below:
@@ -101,6 +109,12 @@ class Pbft(Rules):
         if prepared := self.said(Prepare, view, block.height).certificates.get(block.id):
             self.prepared = prepared
             self.say(Commit, view, block.id, block.height)
+
+    def _may_propose(self, parent: bytes, height: int) -> bool:
+        """Return whether the primary may assign the next sequence number now."""
+        if self.one_at_a_time and parent != self.final.id:
+            return False
+        return self.below_high_water_mark(height) and self._is_due(parent)
 
     def below_high_water_mark(self, height: int) -> bool:
         """Section 4.3: a checkpoint interval may start only once the checkpoint before the previous

@@ -55,6 +55,8 @@ class Electorate:
         if model.quorum_percent:
             self.quorum = (self.total * model.quorum_percent + 99) // 100
         self.loaded = loaded
+        self.is_ever_busy = False
+        """Whether the rules are told that transactions always wait, although none is simulated."""
         zero = digest("equal", self.size, beacon)
         self.genesis = Block(0, 0, 0, 0, bytes(32), QC(0, 0, zero, 0))
         self._equal = max(self.weights) == min(self.weights)

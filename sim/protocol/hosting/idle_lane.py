@@ -1,17 +1,20 @@
-"""The wait of a protocol written as `Rules` for the next batch of its validator's own clients.
+"""The waits of a protocol written as `Rules` for a batch of its own clients, or of any gateway.
 
 The driver says when the batch is ready. If it cannot foresee that, the validator polls.
 """
 
 from __future__ import annotations
 
+from operator import ge
 from typing import Final
 
 from sim.protocol.effects import Effect, RequestPayload
 from sim.protocol.words import FARTHEST
 
 AWAITED_BATCH = 2
-"""The id of the request that the driver answers when the batch is ready."""
+"""The id of the request that the driver answers when the validator's own batch is ready."""
+AWAITED_ANY_BATCH = 3
+"""The same for a batch of any gateway."""
 LANE_POLL = "(lane)"
 """The timer between two polls."""
 _SHORTEST_PAUSE_NS: Final = 5_000_000
@@ -21,11 +24,13 @@ _PAUSES_PER_STALL: Final = 64
 
 
 class IdleLane:
-    """Which of its own transactions a validator is waiting for, if any."""
+    """Which transactions a validator is waiting for, if any."""
 
     def __init__(self) -> None:
         self._first = FARTHEST
-        """The first transaction that is known to be missing."""
+        """The first of its own transactions that is known to be missing."""
+        self._next_tx: tuple[int, ...] = ()
+        """The same for each gateway, or nothing if the rules do not wait for any."""
         self._asked_ns = -1
         self._committed = 0
         self._committed_ns = 0
@@ -42,17 +47,28 @@ class IdleLane:
             self._asked_ns = now_ns
             out.append(RequestPayload((), AWAITED_BATCH, first))
 
+    def lacks_any(self, next_tx: tuple[int, ...]) -> bool:
+        """Return whether the batches of all gateways from `next_tx` on are being waited for."""
+        return bool(self._next_tx) and all(map(ge, next_tx, self._next_tx))
+
+    def wait_for_any(self, next_tx: tuple[int, ...], now_ns: int, out: list[Effect]) -> None:
+        """Ask the driver to report a batch from `next_tx` on, or one that is already awaited."""
+        self._next_tx = tuple(map(min, next_tx, self._next_tx or next_tx))
+        self._asked_ns = now_ns
+        out.append(RequestPayload((), AWAITED_ANY_BATCH, None, self._next_tx))
+
     def found(self, first: int) -> None:
         """Note that the batch that begins with transaction `first` is here."""
         if self.lacks(first):
-            self.forget()
+            self._first = FARTHEST
 
     def forget(self) -> None:
-        """End the wait, so that the next query looks again."""
+        """End both waits, so that the next query looks again."""
         self._first = FARTHEST
+        self._next_tx = ()
 
     def look(self, out: list[Effect]) -> None:
-        """End the wait, and ask for the batches that have arrived."""
+        """End the waits, and ask for the batches that have arrived."""
         self.forget()
         out.append(RequestPayload((), 0))
 

@@ -37,7 +37,7 @@ from sim.protocol.events import (
 from sim.protocol.hosting.blocks import BlockStore, StoreState
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.hosting.gate import Contents, is_plain, is_sound
-from sim.protocol.hosting.idle_lane import AWAITED_BATCH, LANE_POLL, IdleLane
+from sim.protocol.hosting.idle_lane import AWAITED_ANY_BATCH, AWAITED_BATCH, LANE_POLL, IdleLane
 from sim.protocol.hosting.rounds import RoundStore
 from sim.protocol.hosting.snapshots import StoreSource, snapshot_heights
 from sim.protocol.hosting.tallies import KEPT_BEHIND, Slot, Tallies
@@ -381,16 +381,50 @@ class Replica:
             self._out.append(RequestPayload((), 0))
             self._has_missed = True
             return None
-        if not self.chained:
-            # After a snapshot, the parent may be another validator's block.
-            next_tx = tuple(map(max, next_tx, self.blocks.tip.final_tx))
-        limits = self.parameters
+        return self._drawn(self._not_final(next_tx), self.parameters.max_block_refs)
+
+    def _not_final(self, next_tx: tuple[int, ...]) -> tuple[int, ...]:
+        """Return where the transactions of a block continue, given those of its first parent."""
+        if self.chained:
+            return next_tx
+        # After a snapshot, the parent may be another validator's block.
+        return tuple(map(max, next_tx, self.blocks.tip.final_tx))
+
+    def _drawn(self, next_tx: tuple[int, ...], most: int) -> tuple[PayloadRef, ...]:
+        """Return up to `most` batches of the mempool from `next_tx` on, which fit into a block."""
         return self._mempool.draw_refs(
             next_tx,
             turn=self.committed,
-            refs=limits.max_block_refs,
-            transactions=limits.max_block_transactions,
+            refs=most,
+            transactions=self.parameters.max_block_transactions,
+            size_bytes=self.parameters.max_block_size_bytes,
         )
+
+    def has_transactions(self, parent: BlockId) -> bool:
+        """Return whether a block on `parent` would hold transactions, if it were proposed now.
+
+        If not, the rules are applied as soon as one arrives.
+        """
+        if not self.electorate.loaded:
+            return self.electorate.is_ever_busy
+        if self.block(parent) is None:
+            return False
+        next_tx = self._not_final(self.blocks.held[parent].next_tx)
+        if self._drawn(next_tx, 1):
+            return True
+        self._has_missed = True
+        if not self.chained:
+            # A block of a DAG holds only the transactions of its proposer.
+            places = [FARTHEST] * self.electorate.size
+            places[self.me] = next_tx[self.me]
+            next_tx = tuple(places)
+        if self._idle_lane.lacks_any(next_tx):
+            return False
+        if self._drawn_ns == self._now_ns:
+            self._idle_lane.wait_for_any(next_tx, self._now_ns, self._out)
+        else:
+            self._out.append(RequestPayload((), 0))
+        return False
 
     def own_batches(self, first: int = 0) -> tuple[PayloadRef, ...] | None:
         """Return a block's worth of this validator's own batches, or None while they are requested.
@@ -426,8 +460,7 @@ class Replica:
         if ref is not None and ref.first >= next_tx[ref.gateway]:
             return ref
         if ref is not None or self._drawn_ns == self._now_ns:
-            room = self.parameters.max_block_transactions
-            found = self._mempool.draw_refs(next_tx, turn=self.committed, refs=1, transactions=room)
+            found = self._drawn(next_tx, 1)
             self._waiting = found[0] if found else None
         pause_ns = max(1, self._patience_ns // _POLLS_PER_TIMER)
         if self._waiting is None and self.timer(_POLL, pause_ns, self._polls):
@@ -662,7 +695,7 @@ class Replica:
                 self._idle_lane.look(self._out)
                 return False
         elif isinstance(event, PayloadReady):
-            if event.request_id == AWAITED_BATCH:
+            if event.request_id in (AWAITED_BATCH, AWAITED_ANY_BATCH):
                 self._wake_lane()
                 return False
             self._take_payload(event)
@@ -679,7 +712,7 @@ class Replica:
         return True
 
     def _wake_lane(self) -> None:
-        """Look for the batch that `own_batches` awaits, or poll if the driver cannot foresee it."""
+        """Look for the batch that the rules await, or poll if the driver cannot foresee it."""
         if self._idle_lane.must_poll(self._now_ns):
             self._arm(LANE_POLL, None, self._idle_lane.pause_ns(self.committed, self._now_ns))
         else:

@@ -352,7 +352,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         longest_commit_gap_ns=(
             "longest time without a commit",
-            "longest time without a commit, from the start to the end of the run",
+            "longest time without a commit, from the start to the end of the run, unless idle",
             unfinished.longest_gap_ns,
         ),
         halted_since_ns=(

@@ -7,8 +7,9 @@ The tables show that commits have stopped, but not whether they can resume:
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import accumulate, pairwise
+from typing import NamedTuple
 
 import polars as pl
 
@@ -32,14 +33,34 @@ def commits_ns(tables: Tables) -> list[int]:
     return sorted(few(times).to_series().to_list())
 
 
+class CommitWaits(NamedTuple):
+    """The times in which a chain waited for a commit. Idle periods are no such times."""
+
+    ended: list[tuple[int, int]]
+    """The start and end of each wait that a commit or an idle period has ended."""
+    open_from_ns: int
+    """The start of the wait that the end of the run interrupts."""
+
+    @classmethod
+    def of(cls, commits_ns: Iterable[int], idle: pl.LazyFrame) -> CommitWaits:
+        """Return the waits, given the table `idle`. A DAG commits many blocks at once."""
+        periods = dict(few(idle.select("from_ns", "to_ns")).iter_rows())
+        times = sorted({0, *commits_ns, *periods, *periods.values()})
+        return cls([each for each in pairwise(times) if each[0] not in periods], times[-1])
+
+    def lengths_ns(self, after_ns: int = 0) -> list[int]:
+        """Return the lengths of the waits that ended after a time, the shortest first."""
+        return sorted(to_ns - from_ns for from_ns, to_ns in self.ended if to_ns > after_ns)
+
+
 def longest_gap_ns(tables: Tables) -> int | None:
     """Return the longest time without a commit, the waits at both ends of the run included."""
     end_ns = ended_ns(tables)
     times = commits_ns(tables)
     if end_ns is None:
         return max((b - a for a, b in pairwise(times)), default=None)
-    *ended, open_ns = (b - a for a, b in pairwise([0, *times, end_ns]))
-    return longest_of(max(ended, default=None), open_ns)
+    waits = CommitWaits.of(times, tables("idle"))
+    return longest_of(max(waits.lengths_ns(), default=0), end_ns - waits.open_from_ns)
 
 
 def longest_of(ended_ns: int | None, open_ns: int | None) -> int | None:
@@ -84,19 +105,17 @@ def _waiting_since_ns(tables: Tables, usual_gaps: int, onset_ns: int) -> int | N
     end_ns = ended_ns(tables)
     if end_ns is None:
         return None
-    gaps = _gaps(tables)
+    times = commits_ns(tables)
+    last_ns = max(times, default=0)
+    waits = CommitWaits.of(times, tables("idle"))
+    open_ns = end_ns - waits.open_from_ns
+    gaps = waits.lengths_ns()
     if not gaps:
-        return 0
-    usual_ns = sorted(b - a for a, b in gaps)[len(gaps) // 2]
-    present = sorted(b - a for a, b in gaps if b > onset_ns)
+        # There is no gap to compare with, and the chain may have been idle until just now.
+        return last_ns if _USUAL_GAPS * open_ns >= end_ns else None
+    present = waits.lengths_ns(onset_ns)
     long_ns = present[len(present) * 99 // 100] if present else 0
-    last_ns = gaps[-1][1]
-    return last_ns if end_ns - last_ns > max(usual_gaps * usual_ns, long_ns) else None
-
-
-def _gaps(tables: Tables) -> list[tuple[int, int]]:
-    """Return the start and end of each gap before a commit. A DAG commits many blocks at once."""
-    return list(pairwise([0, *dict.fromkeys(commits_ns(tables))]))
+    return last_ns if open_ns > max(usual_gaps * gaps[len(gaps) // 2], long_ns) else None
 
 
 def last_onset_ns(tables: Tables, *, with_recurrences: bool = False) -> int | None:
@@ -121,9 +140,10 @@ def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:
     before it stops.
     """
     end_ns = ended_ns(tables) or 0
-    gaps = sorted(b - a for a, b in _gaps(tables))
+    before = CommitWaits.of(commits_ns(tables), tables("idle"))
+    gaps = before.lengths_ns() or [0]
     long_ns = _USUAL_GAPS * gaps[len(gaps) // 2]
-    open_ns = end_ns - since_ns
+    open_ns = end_ns - max(since_ns, before.open_from_ns)
     waits = [open_ns, *(gap for gap in reversed(gaps) if gap > long_ns)]
     sums = zip(waits, accumulate(waits), strict=True)
     return next((min(w, open_ns) for w, all_ns in sums if all_ns * 10**6 > end_ns * share_ppm), 0)

@@ -13,6 +13,7 @@ from sim.scenario.rules import (  # noqa: F401
     agents,
     alerts,
     batch_certificates,
+    block_size,
     clouds,
     compliance,
     expect,

@@ -38,6 +38,7 @@ from sim.settings.fields import (
     probability,
     settings,
     share,
+    size,
 )
 from sim.settings.selection import MAX_VALIDATORS, Selection, ValidatorIndex
 
@@ -174,6 +175,10 @@ class Consensus:
     attendance."""
     max_block_transactions: Annotated[int, Count(1, 10**9)] = _CORE.max_block_transactions
     """Maximum number of agents' transactions in a block."""
+    max_block_size_bytes: Annotated[int, size("1 B", "1000 GB")] | None = None
+    """Maximum size of the transactions in a block, whether it contains them or refers to their
+    batches. Its header, votes and certificates do not count. A scenario is refused if one
+    transaction, or one batch of agents, can be larger. Default: no limit."""
     max_block_refs: Annotated[int, Count(1, 10**6)] = _CORE.max_block_refs
     """Maximum number of payload references in a block."""
     max_block_operations: Annotated[int, Count(1, 10_000)] = _CORE.max_block_operations
@@ -220,6 +225,12 @@ class Consensus:
         if self.timer_max_ns is None:
             return LONGEST_TIMER * self.timer_base_ns
         return self.timer_max_ns
+
+    def transactions_per_block(self, size_bytes: int) -> int:
+        """Return how many transactions of one size a block may hold."""
+        if self.max_block_size_bytes is None:
+            return self.max_block_transactions
+        return min(self.max_block_transactions, self.max_block_size_bytes // size_bytes)
 
 
 @settings

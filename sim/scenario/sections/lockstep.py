@@ -11,6 +11,9 @@ from sim.scenario.sections.protocols import Creto, Protocol
 from sim.scenario.sections.script import ScriptRule, Validators
 from sim.settings.fields import Count, duration, settings
 
+BATCH_BYTES = 100
+"""The size of each of `lockstep.batches`."""
+
 
 @settings
 class LockstepAction:
@@ -91,7 +94,13 @@ class Lockstep:
     """A scripted attack: rules that drop, delay or falsify messages by phase, view and link.
     Default: none."""
     batches: tuple[LockstepBatch, ...] | None = None
-    """The transactions of the run. Not for the main protocol. Default: none."""
+    """The transactions of the run. Not for the main protocol. Default: none, and a protocol that
+    waits for transactions proposes as if there were always some."""
+
+    @property
+    def is_ever_busy(self) -> bool:
+        """Whether transactions are taken to wait at all times, because none is simulated."""
+        return not self.batches
 
 
 @needs("lockstep!", "validators", "protocol")

@@ -36,6 +36,12 @@ class PbftSettings:
     checkpoint_interval: Annotated[int, Count(1, 10_000)] = 16
     """Number of blocks between checkpoints. The primary stays within two such intervals of the last
     stable checkpoint. The default is an assumption."""
+    empty_blocks: Annotated[bool, Flag()] | None = None
+    """Whether the primary proposes blocks while no transaction waits. With `false`, the chain is
+    idle then: no view timer runs, and the time counts as no gap between commits. Default: true."""
+    one_at_a_time: Annotated[bool, Flag()] | None = None
+    """Whether the primary proposes a block only after it has committed the previous one, as in
+    BFT-SMaRt. Default: false, so it proposes once the previous block is prepared."""
 
 
 @settings
@@ -250,6 +256,14 @@ def is_chained(protocol: Protocol) -> bool:
     return isinstance(protocol, Creto | ProgramSettings) or rules_of(protocol)[0].chained
 
 
+def may_idle(protocol: Protocol) -> bool:
+    """Return whether a protocol commits nothing while no transaction waits."""
+    if isinstance(protocol, Creto | ProgramSettings):
+        return False
+    rules, stated = rules_of(protocol)
+    return stated.get("empty_blocks", rules.empty_blocks) is False
+
+
 def is_foreign(protocol: Protocol) -> bool:
     """Return whether a protocol is the user's, so that only its declarations are known."""
     return isinstance(protocol, OwnProtocol | ProgramSettings)
@@ -362,6 +376,10 @@ class Clients:
             return read_load(self.arrivals)
         assert self.rate_nhz is not None
         return LoadProfile.constant(self.rate_nhz)
+
+
+LIGHT_CLIENTS = Clients(rate_nhz=100 * 10**9, size_bytes=1)
+"""A load that costs next to nothing, for commands that need blocks of a protocol that may idle."""
 
 
 @settings

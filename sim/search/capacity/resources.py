@@ -309,7 +309,8 @@ def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief
     if station == BUDGET:
         return _larger_budget(scenario, max(0, node))
     stage = {"shard": "directory", "relay": "next_hop"}.get(station, station)
-    limit = "max_block_refs" if lane == "batches" else "max_block_transactions"
+    limits = {"batches": "max_block_refs", "payload_bytes": "max_block_size_bytes"}
+    limit = limits.get(lane, "max_block_transactions")
     fields = {
         **dict.fromkeys(("ingress", "egress", "shard", "relay"), f"agents.{stage}.servers"),
         "admission": "agents.admission.rate_nhz",

@@ -14,7 +14,7 @@ from typing import Any
 from sim.protocol.rules import FaultModel
 from sim.scenario.model import Scenario, validate
 from sim.scenario.rules.protocol import ON_WORDS
-from sim.scenario.sections.protocols import rules_of
+from sim.scenario.sections.protocols import may_idle, rules_of
 from sim.search.draws import Rng, Settings, time_text
 from sim.search.fuzz import generate
 from sim.search.fuzz.lasting_attacks import draw_lasting, is_lasting
@@ -51,6 +51,9 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
                 drawn = _drawn(rng, heading, model, "long_outage" in draw_options(seed, number))
             else:
                 drawn = _synchronous(rng, heading, model, model.delay_bound_ns)
+        if may_idle(protocol):
+            # Without load no commit is due. At the lower rate, faults also strike an idle chain.
+            drawn["clients"] = {"rate": rng.pick(("2 /s", "20 /s"))}
         if protocol.kind == "streamlet":
             del drawn["consensus"]["min_block_interval"]
         drawn |= {key: parts[key] for key in ("protocol", "monitors") if key in parts}

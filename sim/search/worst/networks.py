@@ -21,6 +21,7 @@ from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import Weights
+from sim.scenario.sections.protocols import LIGHT_CLIENTS, may_idle
 from sim.scenario.sybils import evenly, honest_stake, seats_taken
 from sim.search.worst.floods import flood
 from sim.search.worst.listed import LISTED
@@ -147,6 +148,8 @@ def full_network(scenario: Scenario) -> CalmNetwork:
         ("crypto", "signatures"),
     ):
         plain.get(section, {}).pop(key, None)
+    if may_idle(scenario.protocol):
+        plain["clients"] = to_plain(LIGHT_CLIENTS)
     return CalmNetwork.of({key: value for key, value in plain.items() if value != {}})
 
 

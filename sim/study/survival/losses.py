@@ -9,7 +9,7 @@ from sim.engine.genesis import validator_regions
 from sim.faults.kinds import Crash, Partition, ProviderOutage, RegionOutage, ZoneOutage
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Safety
-from sim.scenario.sections.protocols import is_foreign
+from sim.scenario.sections.protocols import LIGHT_CLIENTS, is_foreign, may_idle
 from sim.settings.selection import Ids, IdsEnd
 from sim.world.network.regions import provider_of, spread_over_zones
 
@@ -82,4 +82,6 @@ def undisturbed(scenario: Scenario) -> Scenario:
 def unloaded(scenario: Scenario) -> Scenario:
     """Return the scenario without load. A user's protocol may need clients to commit at all."""
     clients = scenario.clients if is_foreign(scenario.protocol) else None
+    if may_idle(scenario.protocol):
+        clients = LIGHT_CLIENTS
     return replace(scenario, agents=None, clients=clients)

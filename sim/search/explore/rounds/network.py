@@ -25,6 +25,7 @@ from sim.protocol.rules import AuthorError, FaultModel, Rules
 from sim.protocol.words import BlockWord, phases_of
 from sim.scenario.model import validate
 from sim.scenario.sections.lockstep import LockstepBatch
+from sim.scenario.sections.protocols import may_idle
 from sim.scenario.sections.script import Numbers, ScriptRule
 from sim.search.explore.rounds.execution import NO_GOAL, ScheduleExecution, Witness
 from sim.search.explore.rounds.history import PROPOSAL, REPORT, VOTE, History, Slot
@@ -269,11 +270,10 @@ class SmallNetwork:
 
     def _resolve(self) -> None:
         plain = self.scenario(())
-        if not self.shape.has_batches:
-            del plain["lockstep"]
         scenario, findings = validate(plain)
         if scenario is None:
             raise ValueError(findings[0][1])
+        self._may_idle = may_idle(scenario.protocol)
         self._core = resolve(scenario, Chance(self.seed, 0)).core
 
     def _rounds_of(self, views: int) -> int:
@@ -370,7 +370,7 @@ class SmallNetwork:
             waited = execution.number - execution.healed
             if waited <= HOLD_ROUNDS:
                 continue
-            if self.is_excused(execution.schedule):
+            if self.is_excused(execution.schedule) or self._is_idle(execution):
                 break
             limit = execution.patience or self.patience(attacked=execution.ongoing is not None)
             if waited >= limit and waited >= limit * self.slack(execution.schedule):
@@ -378,6 +378,14 @@ class SmallNetwork:
         if self.shape.has_batches and not (broke or execution.schedule):
             return self._order_batches(execution)
         return broke
+
+    def _is_idle(self, execution: ScheduleExecution) -> bool:
+        """Return whether a protocol without empty blocks has ordered all honest batches."""
+        if not (self._may_idle and self.shape.has_batches):
+            return False
+        honest = {me: node for me, node in execution.nodes.items() if not node.liar}
+        ordered = {ref for node in honest.values() for ref in node.ordered if ref.gateway in honest}
+        return len(ordered) == len(honest) * len(BATCH_ROUNDS)
 
     def _order_batches(self, execution: ScheduleExecution) -> str:
         """Go on with a run without faults until some validator has ordered every batch."""

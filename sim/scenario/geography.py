@@ -137,6 +137,14 @@ def peers_of(how: Dissemination, validators: Validators, newcomers: int = 0) -> 
     return peers
 
 
+def parts_of(peers: LinkGraph) -> list[list[int]]:
+    """Return the groups of validators that reach one another both ways, the largest first."""
+    import networkx as nx
+
+    parts = sorted(map(sorted, nx.strongly_connected_components(peers)))
+    return sorted(parts, key=len, reverse=True)
+
+
 def newcomers_degree(peers: LinkGraph) -> int:
     """Return to how many nodes of a graph a newcomer connects: their mean degree, rounded up."""
     return max(1, -(-peers.number_of_edges() // len(peers)))

@@ -87,7 +87,7 @@ def agents_ignore_link_rules(patch: Patch) -> None:
     patch.setattr(AgentModelFaults, "rules_changed", lambda self, now_ns: None)
 
 
-@caught_by("no_block_exceeds_its_size", 19)
+@caught_by("no_block_exceeds_its_size", 52)
 def the_mempool_ignores_the_size(patch: Patch) -> None:
     sound = Mempool.draw_refs
     patch.setattr(

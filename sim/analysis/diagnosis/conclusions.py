@@ -10,8 +10,12 @@ from sim.analysis.diagnosis.removal import Finding
 from sim.analysis.diagnosis.wording import (
     ADAPTIVE_QUORUM,
     FIREWALL,
+    FLOW_LIMIT,
+    GRAPH,
     INHERENT,
+    PATH_LIMITS,
     RELIEF,
+    TUNNELS,
     UNKNOWN,
     VIEW_TIMER,
     Cause,
@@ -45,6 +49,10 @@ _CHANGES = {
     ADAPTIVE_QUORUM: "a fixed quorum",
     VIEW_TIMER: f"a view timer {RELIEF} times as long",
     FIREWALL: "an open firewall",
+    GRAPH: "direct links between all validators",
+    FLOW_LIMIT: "unlimited flows",
+    PATH_LIMITS: "paths of unlimited bandwidth and equal delay",
+    TUNNELS: "unlimited tunnels",
 }
 
 
@@ -54,6 +62,8 @@ class Conclusion:
 
     answer: Finding | Obstacle
     entries: Sequence[Cause]
+    settings: Sequence[Cause] = ()
+    """The settings and resources that the evidence points at."""
 
     @property
     def causes(self) -> tuple[Cause, ...]:
@@ -67,7 +77,7 @@ class Conclusion:
 
     @property
     def suspects(self) -> tuple[Cause, ...]:
-        return tuple(self.entries) if isinstance(self.answer, str) else ()
+        return tuple(self.entries or self.settings) if isinstance(self.answer, str) else ()
 
     @property
     def certainty(self) -> Certainty:
@@ -127,9 +137,9 @@ class Conclusion:
         return "; ".join(filter(None, [text, relation_text(self.sets)]))
 
     def _suspects_text(self, obstacle: Obstacle) -> str:
-        if not self.entries:
+        if not self.suspects:
             return UNKNOWN
-        names = [each.name for each in self.entries]
+        names = [each.name for each in self.suspects]
         is_one = len(names) == 1
         named = listed(names, most=1 if len(names) > 2 else 2)
         text = f"the {'suspect is' if is_one else 'suspects are'} {named}"
@@ -141,9 +151,9 @@ class Conclusion:
         """Yield what was tested and how sure the result is, or why nothing was tested."""
         finding = self.answer
         if isinstance(finding, str):
-            if self.entries:
-                names = listed((each.name for each in self.entries), _NAMED)
-                subject = "suspects are" if self.entries[1:] else "suspect is"
+            if self.suspects:
+                names = listed((each.name for each in self.suspects), _NAMED)
+                subject = "suspects are" if self.suspects[1:] else "suspect is"
                 yield f"The {subject} {names}. No cause was tested, because {_OBSTACLES[finding]}."
             return
         if not finding.runs:
@@ -158,10 +168,9 @@ class Conclusion:
                 "contributed."
             )
         yield from self._results(finding)
-        for setting in finding.settings:
-            part = "links" if "link" in setting.kind else "CPUs"
-            change = _CHANGES.get(setting, f"{part} {RELIEF} times as fast")
-            yield f"It does not happen with {change}."
+        if finding.settings:
+            changes = listed(map(_change_text, finding.settings), len(finding.settings))
+            yield f"It does not happen with {changes}."
         if finding.bystanders:
             names = listed(each.name for each in finding.bystanders)
             yield f"With other seeds, it happens about as often without {names}."
@@ -188,6 +197,11 @@ class Conclusion:
             yield f"{text}, but not if one of them is removed."
         else:
             yield f"{text}, and does not happen without it."
+
+
+def _change_text(setting: Cause) -> str:
+    part = "links" if "link" in setting.kind else "CPUs"
+    return _CHANGES.get(setting, f"{part} {RELIEF} times as fast")
 
 
 def _named(cause: Cause, clause: str) -> str:

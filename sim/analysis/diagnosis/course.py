@@ -29,6 +29,7 @@ from sim.record.metrics.unfinished import DOWN_KINDS
 from sim.scenario.geography import network_tables, peers_of
 from sim.world.chance import Chance
 from sim.world.network.links import DUPLICATE, FOREVER_NS, PPB, LinkRule, NodeGroup
+from sim.world.network.tables import NetworkTables
 
 Mask: TypeAlias = NDArray[np.bool_]
 UNABLE = {"kms_outage": "could not sign", "full_disk": "could not write to disk"}
@@ -90,6 +91,7 @@ class RunCourse:
         ]
         self._members: dict[NodeGroup, Mask] = {}
         graph = peers_of(self.scenario.consensus.dissemination, self.scenario.validators)
+        self.graph = graph
         self.has_graph = graph is not None
         self.edges = np.full((self.size, self.size), graph is None)
         """Whether there is a link, by sender and receiver. Each validator has one to itself."""
@@ -153,12 +155,15 @@ class RunCourse:
         return is_open
 
     @cached_property
+    def tables(self) -> NetworkTables:
+        """The delays and limits of the network itself, between the validators' regions."""
+        return network_tables(self.scenario.network, list(dict.fromkeys(self.regions)))
+
+    @cached_property
     def delays_ns(self) -> F64:
         """The median delay of the network itself, by sender and receiver."""
-        names = list(dict.fromkeys(self.regions))
-        places = [names.index(region) for region in self.regions]
-        medians = network_tables(self.scenario.network, names).median_ns
-        delays: F64 = medians[np.ix_(places, places)].astype(np.float64)
+        places = [self.tables.index(region) for region in self.regions]
+        delays: F64 = self.tables.median_ns[np.ix_(places, places)].astype(np.float64)
         np.fill_diagonal(delays, 0)
         return delays
 

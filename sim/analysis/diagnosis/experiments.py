@@ -290,15 +290,31 @@ class Experiments:
         return replace(finding, fixed_until_ns=from_ns)
 
     def _with_settings(self, question: Question, finding: Finding) -> Finding:
-        """Add the first setting or resource whose change removes the effect."""
+        """Add the first setting or resource whose change removes the effect, or else several."""
         if finding.state not in ("found", "inherent"):
             return finding
         for setting in question.settings:
             if finding.state == "inherent" or setting == ADAPTIVE_QUORUM:
                 finding = replace(finding, runs=finding.runs + 1)
-                if not self._shows(question.effect, frozenset(finding.entries), changed=setting):
+                if not self._shows(question.effect, frozenset(finding.entries), changed=(setting,)):
                     return replace(finding, settings=(setting,))
+        if finding.state == "inherent" and len(question.settings) > 1:
+            return self._with_all_settings(question, finding)
         return finding
+
+    def _with_all_settings(self, question: Question, finding: Finding) -> Finding:
+        """Add the changes that remove an effect only together, as for two limits on one path."""
+        needed = tuple(question.settings)
+        if self._shows(question.effect, frozenset(), changed=needed):
+            return replace(finding, runs=finding.runs + 1)
+        runs = finding.runs + 1
+        for setting in reversed(question.settings):
+            others = tuple(each for each in needed if each != setting)
+            if len(others) > 1:
+                runs += 1
+                if not self._shows(question.effect, frozenset(), changed=others):
+                    needed = others
+        return replace(finding, settings=needed, runs=runs)
 
     def _shows(
         self,
@@ -307,14 +323,14 @@ class Experiments:
         luck: int = 0,
         *,
         from_ns: int = 0,
-        changed: Cause | None = None,
+        changed: tuple[Cause, ...] = (),
     ) -> bool:
         shows = self._repetitions.shows(effect, kept, luck, from_ns, changed)
         if self._progress is not None:
             names = listed((each.key for each in in_order(kept)), most=_MOST_RUNS)
             text = f"with only {names}" if kept else "without any fault or attack"
             text += f" from {instant_text(from_ns)} on" if from_ns else ""
-            text += f", and a change of {changed.kind}" if changed else ""
+            text += "".join(f", and a change of {each.kind}" for each in changed)
             text += f", other seed {luck}" if luck else ""
             outcome = "it recurs" if shows else "it does not recur"
             self._progress(f"{effect.name}, {text}: {outcome}")

@@ -15,6 +15,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.diagnosis.recorded import Recorded, shortest_pause_ns, stop_of
 from sim.analysis.diagnosis.service import user_troubles
 from sim.analysis.diagnosis.wording import (
+    GRAPH,
     Cause,
     Incident,
     entries_of,
@@ -244,9 +245,10 @@ class Diagnosis:
         part = evidence.situation(found.causes)
         is_by_fork = kind != "pause" and self._has_stopped_at_a_fork
         of_fork = self.fork.causes if is_by_fork and self.fork is not None else ()
+        fell_apart = part.has_fallen_apart and GRAPH not in found.causes
         reason = found.reason(
             lambda cause: _STOPPED_AT_A_FORK if cause in of_fork else evidence.clause(cause),
-            so="the graph of peers fell apart" if part.has_fallen_apart else "",
+            so="the graph of peers fell apart" if fell_apart else "",
             lead="leaders failed" if evidence.failed_leaders(found.causes) else "",
         )
         sentences = tuple(evidence.sentences(found.causes))
@@ -318,7 +320,7 @@ class Diagnosis:
     def _answered(self, question: Question) -> Conclusion:
         from sim.analysis.diagnosis.conclusions import Conclusion
 
-        return Conclusion(self._experiments.answer(question), question.suspects)
+        return Conclusion(self._experiments.answer(question), question.suspects, question.settings)
 
     @property
     def _has_stopped_at_a_fork(self) -> bool:

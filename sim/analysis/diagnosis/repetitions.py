@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import reduce
+from typing import TypeAlias
 
 from sim.analysis.diagnosis.effects import FAILED, Effect, Halt, Observed, Shortfall
 from sim.analysis.diagnosis.removal import Entries
 from sim.analysis.diagnosis.wording import (
     ADAPTIVE_QUORUM,
     FIREWALL,
+    FLOW_LIMIT,
+    GRAPH,
+    PATH_LIMITS,
     RELIEF,
+    TUNNELS,
     VIEW_TIMER,
     Cause,
     entries_of,
@@ -22,11 +28,18 @@ from sim.engine.probe import Probe
 from sim.engine.variation import Variation
 from sim.protocol.units import PPM
 from sim.record.tables.recorder import NullRecorder
+from sim.scenario.geography import mean_round_trip_ns
 from sim.scenario.model import Scenario
+from sim.scenario.rules.faults import homes
+from sim.scenario.sections.dissemination import Coded, Star
+from sim.scenario.sections.protocols import Constant
 from sim.world.cloud.settings import ValidatorTraffic
 
 _STEP_NS = 100_000_000
 _MOST_STEPS = 2_000
+_UNLIMITED = 10**12
+"""The highest bandwidth of a link, in bits per second."""
+Changes: TypeAlias = tuple[Cause, ...]
 
 
 class Repetitions:
@@ -36,15 +49,15 @@ class Repetitions:
         # Modelled signatures give the same results as real ones.
         self._scenario = replace(scenario, crypto=replace(scenario.crypto, signatures="modelled"))
         self._replicate = replicate
-        self._seen: dict[tuple[Variation, Cause | None], Observed] = {}
+        self._seen: dict[tuple[Variation, Changes], Observed] = {}
 
     def shows(
-        self, effect: Effect, kept: Entries, luck: int, from_ns: int, changed: Cause | None
+        self, effect: Effect, kept: Entries, luck: int, from_ns: int, changed: Changes
     ) -> bool:
         """Return whether an effect shows with only the entries `kept` from `from_ns` on.
 
-        `luck` above 0 draws other leaders and delays. `changed` is a setting to switch off or to
-        relax, or a resource to enlarge.
+        `luck` above 0 draws other leaders and delays. `changed` has the settings to switch off or
+        to relax, and the resources to enlarge.
         """
         effect = effect.with_other_luck() if luck else effect
         left_out = (each[:2] for each in entries_of(self._scenario) if each not in kept)
@@ -55,16 +68,16 @@ class Repetitions:
                 self._seen[key] = self._run(effect, variation, changed)
         return bool(effect.shown_by(self._seen[key]))
 
-    def _run(self, effect: Effect, variation: Variation, changed: Cause | None) -> Observed:
-        scenario = _relaxed(self._scenario, changed)
+    def _run(self, effect: Effect, variation: Variation, changed: Changes) -> Observed:
+        scenario = reduce(_relaxed, changed, self._scenario)
         scenario = replace(scenario, duration_ns=max(scenario.duration_ns, effect.horizon_ns))
         is_judged = isinstance(effect, Shortfall)
         # Without tables, agents would wait a minute for their kernels to be compiled.
         has_tables = is_judged or kernel_choice.lacks_kernels(scenario)
         rows = None if has_tables else NullRecorder()
         probe = Probe(scenario, self._replicate, rows=rows, variation=variation)
-        if changed is not None and changed.section == "resource":
-            _enlarge(probe.world, changed.kind)
+        for is_link in sorted({"link" in e.kind for e in changed if e.section == "resource"}):
+            _enlarge(probe.world, is_link=is_link)
         watch = _RepetitionWatch(probe.world, effect)
         try:
             step_ns = max(_STEP_NS, effect.horizon_ns // _MOST_STEPS)
@@ -113,8 +126,8 @@ class _RepetitionWatch:
         return wait_ns >= 2 * max(halt.timer_ns, self._checked_ns - last_ns)
 
 
-def _relaxed(scenario: Scenario, setting: Cause | None) -> Scenario:
-    """Return a scenario with a fixed quorum, a longer view timer, or an open firewall."""
+def _relaxed(scenario: Scenario, setting: Cause) -> Scenario:
+    """Return a scenario in which a setting no longer holds the chain back."""
     if setting == ADAPTIVE_QUORUM:
         return replace(scenario, quorum=replace(scenario.quorum, adaptive=False))
     if setting == VIEW_TIMER:
@@ -127,13 +140,31 @@ def _relaxed(scenario: Scenario, setting: Cause | None) -> Scenario:
     if setting == FIREWALL and scenario.clouds is not None:
         allow = (*scenario.clouds.allow, ValidatorTraffic(kind="validators"))
         return replace(scenario, clouds=replace(scenario.clouds, allow=allow))
+    return _without_limit(scenario, setting)
+
+
+def _without_limit(scenario: Scenario, setting: Cause) -> Scenario:
+    """Return a scenario whose network lacks the limit that a setting imposes."""
+    network = scenario.network
+    if setting == GRAPH:
+        how = scenario.consensus.dissemination
+        direct = replace(how, graph=None) if isinstance(how, Coded) else Star()
+        return replace(scenario, consensus=replace(scenario.consensus, dissemination=direct))
+    if setting == FLOW_LIMIT:
+        return replace(scenario, network=replace(network, flow_limit_bits_per_s=_UNLIMITED))
+    if setting == PATH_LIMITS:
+        round_trip_ns = mean_round_trip_ns(network, homes(scenario.validators))
+        delays = Constant(kind="constant", delay_ns=max(1, round(round_trip_ns / 2)))
+        return replace(scenario, network=replace(network, delays=delays))
+    if setting == TUNNELS and scenario.clouds is not None:
+        return replace(scenario, clouds=replace(scenario.clouds, tunnels=None))
     return scenario
 
 
-def _enlarge(world: Replicate, resource: str) -> None:
-    """Make the links of all validators faster if `resource` is a link, and else their CPUs."""
+def _enlarge(world: Replicate, *, is_link: bool) -> None:
+    """Make the links of all validators faster, or else their CPUs."""
     for node in world.nodes:
-        if "link" in resource:
+        if is_link:
             world.faults.throttle(node.id, RELIEF * PPM, on=True)
         else:
             world.faults.slow(node.id, PPM // RELIEF, on=True)

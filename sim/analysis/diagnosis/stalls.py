@@ -13,10 +13,12 @@ import polars as pl
 
 from sim.analysis.diagnosis.activity import ValidatorActivity
 from sim.analysis.diagnosis.course import RunCourse
+from sim.analysis.diagnosis.network_limits import network_suspects
 from sim.analysis.diagnosis.situation import ROUNDING, Observation, Situation
 from sim.analysis.diagnosis.wording import (
     ADAPTIVE_QUORUM,
     FIREWALL,
+    GRAPH,
     VIEW_TIMER,
     Cause,
     entries_of,
@@ -143,7 +145,7 @@ class StallEvidence:
         return sorted(period for period, part in self._parts.items() if part.lacks_quorum)
 
     def settings(self) -> list[Cause]:
-        """Return the settings and the resource that the evidence gives a reason to test."""
+        """Return the settings and the resources that the evidence gives a reason to test."""
         part = self.situation()
         found = [FIREWALL] if FIREWALL in part.links else []
         rise = self._rise if part.lacks_quorum else None
@@ -154,7 +156,27 @@ class StallEvidence:
             found.append(Cause("resource", -1, what))
         elif what == "transactions":
             found += [Cause("resource", load.node, load.resource) for load in self._full[:1]]
-        return [*found, VIEW_TIMER] if 2 * self._round_trip_ns > self._recorded.timer_ns else found
+        # A limit that a setting names is a better answer than the link that waits for it.
+        found = [*(each for each in self._of_network if each.section == "setting"), *found]
+        found += self._of_network
+        is_slow = bool(self._of_network) and not part.lacks_quorum
+        if is_slow or 2 * self._round_trip_ns > self._recorded.timer_ns:
+            found.append(VIEW_TIMER)
+        return list(dict.fromkeys(found))
+
+    @cached_property
+    def _of_network(self) -> dict[Cause, str]:
+        """What in the network itself may have held up the largest block that was waiting."""
+        is_open = (pl.col("committed_ns") < 0) | (pl.col("committed_ns") > self._from_ns)
+        waiting = self._recorded.table("blocks").filter(
+            is_open, pl.col("proposed_ns") <= self._to_ns
+        )
+        # The batches to which a block refers come from several gateways at once.
+        gateways = pl.col("batches").clip(1, self._course.size)
+        size = pl.max_horizontal("size_bytes", pl.col("payload_bytes") // gateways)
+        blocks = few(waiting.select("proposer", size=size))
+        proposers = blocks["proposer"].unique().to_list()
+        return network_suspects(self._course, max(blocks["size"], default=0), proposers)
 
     @property
     def _round_trip_ns(self) -> int:
@@ -169,11 +191,14 @@ class StallEvidence:
         """Return what shows how a cause held up the chain; nothing if the records do not."""
         part = self.situation([cause])
         if cause == VIEW_TIMER:
-            clause = (
-                f"the view timer of {time_text(self._recorded.timer_ns)} was too short for views "
-                f"with round trips of up to {time_text(self._round_trip_ns)}"
-            )
+            timer_ns = self._recorded.timer_ns
+            clause = f"the view timer of {time_text(timer_ns)} was too short"
+            if 2 * self._round_trip_ns > timer_ns:
+                clause += f" for views with round trips of up to {time_text(self._round_trip_ns)}"
             return [Observation(clause, 0)]
+        is_measured = cause.section == "resource" and part.longest_wait() is not None
+        if cause in self._of_network and not is_measured:
+            return [Observation(self._of_network[cause], 0)]
         if found := part.observations(cause):
             return found
         # Added load and a flood show as waits of validators that the entry does not name.
@@ -286,7 +311,7 @@ class StallEvidence:
         return f"Of these validators, {listed(parts, len(parts))}."
 
     def _consequence(self, part: Situation, causes: Sequence[Cause]) -> Iterator[str]:
-        if part.has_fallen_apart:
+        if part.has_fallen_apart and GRAPH not in causes:
             largest = np.flatnonzero(part.groups[0]).tolist()
             yield (
                 f"The graph of peers fell apart into {len(part.groups)} parts with no path between "

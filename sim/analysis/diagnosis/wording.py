@@ -46,7 +46,11 @@ class Cause(NamedTuple):
 
     @property
     def name(self) -> str:
-        """An entry as a noun, such as the fault “crash” (`faults.0`)."""
+        """The cause as a noun, such as the fault “crash” (`faults.0`)."""
+        if self.section == "setting":
+            return f"the setting {self}"
+        if self.section == "resource":
+            return f"the {self.kind.replace('cpu', 'CPU')}"
         noun = _NOUNS.get(self.section, self.section)
         return f"the {noun} “{self.kind.replace('_', ' ')}” (`{self.key}`)"
 
@@ -70,6 +74,12 @@ _NOUNS = {
 ADAPTIVE_QUORUM = Cause("setting", -1, "quorum.adaptive")
 VIEW_TIMER = Cause("setting", -1, "consensus.timer_base")
 FIREWALL = Cause("setting", -1, "clouds.allow")
+GRAPH = Cause("setting", -1, "consensus.dissemination.graph")
+FLOW_LIMIT = Cause("setting", -1, "network.flow_limit")
+PATH_LIMITS = Cause("setting", -1, "network.delays")
+TUNNELS = Cause("setting", -1, "clouds.tunnels")
+UPLINK = Cause("resource", -1, "uplink")
+DOWNLINK = Cause("resource", -1, "downlink")
 
 
 def entries_of(scenario: Scenario, before_ns: int | None = None) -> list[Cause]:
@@ -110,7 +120,7 @@ class Incident:
         what: What happened, in a clause without the time and the cause.
         sufficient: The smallest sets of entries with which it happens. One set of two means that
             both were needed, and two sets of one that either was enough.
-        suspects: The entries that may have caused it, the most likely first, if it is untested.
+        suspects: What may have caused it, the most likely first, if it is untested.
         certainty: `tested`, `probable` if the tests leave a doubt, or `untested`.
     """
 

@@ -16,6 +16,7 @@ from sim.scenario.files.incidents import IncidentSetting, read_incidents
 from sim.scenario.geography import (
     links_by_kind,
     newcomers_degree,
+    parts_of,
     paths_between,
     peer_source,
     peers_of,
@@ -28,12 +29,13 @@ from sim.scenario.sections.protocols import Regional
 from sim.scenario.sybils import groups_of
 from sim.settings.quantities import plural
 from sim.world.cloud.machines import read_types
-from sim.world.network.graphs import GraphFile, Underlay, read_graph
+from sim.world.network.graphs import GraphFile, LinkGraph, Underlay, read_graph
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 from sim.world.network.paths import KINDS, LATEST_EDITION, NEARBY_KM, PlaceMatrix
 
 _SLOWEST_NS = 2 * 10**9
 """A usual round trip longer than this suggests a wrong unit. Those on Earth take under 0.5 s."""
+_PEERS_NAMED = 5
 _FROM_TABLE = [KINDS.index(kind) for kind in ("given", "mirrored", "nearby", "relayed")]
 _FILLED = {
     "mirrored": "from the opposite direction",
@@ -99,6 +101,30 @@ def latency_warnings(scenario: Scenario) -> list[str]:
     return [f"network.delays: {text}" for text in found]
 
 
+def graph_warnings(scenario: Scenario) -> list[str]:
+    """Warn if the graph of peers is in several parts, and name the smallest."""
+    peers = peers_of(scenario.consensus.dissemination, scenario.validators)
+    if peers is None or len(parts := parts_of(peers)) == 1:
+        return []
+    names = [f"`{peers.nodes[node]['name']}`" for node in parts[-1]]
+    if len(names) > _PEERS_NAMED:
+        names[_PEERS_NAMED:] = [f"{len(names) - _PEERS_NAMED:,} more"]
+    return [
+        f"consensus.dissemination.graph: {parts_text(peers, parts)}, so the chain halts unless one "
+        f"of them has a quorum; the smallest has {', '.join(names)}"
+    ]
+
+
+def parts_text(peers: LinkGraph, parts: list[list[int]]) -> str:
+    """Return a clause on a graph of peers that is in several parts."""
+    part_of = {node: number for number, part in enumerate(parts) for node in part}
+    is_one_way = any(part_of[a] != part_of[b] for a, b in peers.edges)
+    between = (
+        "paths between them in one direction at most" if is_one_way else "no path between them"
+    )
+    return f"the graph of peers has {len(parts):,} parts with {between}"
+
+
 def _underlay(scenario: Scenario, source: Underlay) -> Iterator[str]:
     graph = read_graph(source)
     used = len(set(scenario.validators.regions()))
@@ -111,11 +137,9 @@ def _peers(scenario: Scenario) -> Iterator[str]:
     how = scenario.consensus.dissemination
     if (peers := peers_of(how, validators)) is None:
         return
-    import networkx as nx
-
     edges = peers.to_undirected(as_view=True)
     degrees = [degree for _, degree in edges.degree]
-    parts = nx.number_strongly_connected_components(peers)
+    parts = len(parts_of(peers))
     text = f"{plural(edges.size(), 'edge')}, {min(degrees)} to {max(degrees)} at a node"
     text += f"; the graph falls into {parts:,} parts" if parts > 1 else ""
     account = ()

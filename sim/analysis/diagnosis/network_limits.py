@@ -1,0 +1,91 @@
+"""The properties of the network itself that can stop a chain: its parts, and its slow paths.
+
+No fault is needed for either. The times here are rough, and only choose what is tested.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import numpy as np
+from scipy.sparse.csgraph import shortest_path
+
+from sim.analysis.diagnosis.course import RunCourse
+from sim.analysis.diagnosis.wording import (
+    DOWNLINK,
+    FLOW_LIMIT,
+    GRAPH,
+    PATH_LIMITS,
+    TUNNELS,
+    UPLINK,
+    Cause,
+)
+from sim.analysis.formatting import DIGITS, time_text
+from sim.engine.validators.servers import Servers
+from sim.scenario.geography import parts_of
+from sim.scenario.notes.data_notes import parts_text
+from sim.settings.quantities import BANDWIDTH, SIZE
+from sim.world.cloud.tunnels import tunnels_between
+from sim.world.network.stations import serialisation_ns
+
+_STEPS_PER_VIEW = 4
+"""A path is slow if this many crossings outlast the view timer. A view needs two or three."""
+
+
+def network_suspects(
+    course: RunCourse, block_bytes: int, proposers: Sequence[int]
+) -> dict[Cause, str]:
+    """Return what in the network may stop blocks of a size, the likeliest first, with a clause."""
+    found: dict[Cause, str] = {}
+    if course.graph is not None and len(parts := parts_of(course.graph)) > 1:
+        found[GRAPH] = parts_text(course.graph, parts)
+    size = SIZE.approximate(block_bytes, DIGITS)
+    block = f"the largest block, of {size}," if block_bytes else "a message"
+    timer_ns = course.recorded.timer_ns
+    for time_ns, cause, way in sorted(_crossings(course, block_bytes, proposers), reverse=True):
+        if _STEPS_PER_VIEW * time_ns > timer_ns:
+            found.setdefault(cause, f"{block} needed {time_text(time_ns)} {way}")
+    return found
+
+
+def _crossings(
+    course: RunCourse, size_bytes: int, proposers: Sequence[int]
+) -> Iterator[tuple[int, Cause, str]]:
+    """Yield the time that a block takes at each limit of the network, and words for that way."""
+    scenario = course.scenario
+
+    def at(bits_per_s: int, cause: Cause, way: str, copies: int = 1) -> tuple[int, Cause, str]:
+        time_ns = serialisation_ns(copies * size_bytes, bits_per_s)
+        return time_ns, cause, way.format(BANDWIDTH.approximate(bits_per_s, DIGITS))
+
+    yield at(scenario.network.flow_limit_bits_per_s, FLOW_LIMIT, "on a flow of {}")
+    servers = Servers(scenario)
+    lanes = [servers.bits_per_s("uplink", "consensus", n) for n in range(len(servers.hardware))]
+    sending = min((lane for n, lane in enumerate(lanes) if n in proposers), default=max(lanes))
+    peers = int(course.edges.sum(axis=1).max()) - 1
+    yield at(sending, UPLINK, "to reach all peers over an uplink with {} for consensus", peers)
+    yield at(min(lanes), DOWNLINK, "on a downlink with {} for consensus")
+    limits = course.tables.flow_bits_per_s
+    if limits is not None and limits.any():
+        yield at(int(limits[limits > 0].min()), PATH_LIMITS, "on a path of {}")
+    tunnels = None if scenario.clouds is None else scenario.clouds.tunnels
+    if tunnels is not None and tunnels_between(tunnels, course.tables.regions):
+        own = course.regions[0].partition(":")[0]
+        near = sum(region.partition(":")[0] == own for region in course.regions)
+        copies = max(near, course.size - near)
+        way = "to reach the validators behind a tunnel of {}"
+        yield at(tunnels.bandwidth_bits_per_s, TUNNELS, way, copies)
+    if course.graph is not None:
+        yield _across_graph_ns(course, size_bytes), GRAPH, "to cross the graph of peers"
+
+
+def _across_graph_ns(course: RunCourse, size_bytes: int) -> int:
+    """Return the longest time from one peer to another, by the edges' delays and bandwidths."""
+    assert course.graph is not None
+    hops_ns = np.zeros(course.edges.shape)
+    for sender, receiver, edge in course.graph.edges.data():
+        delay_ns = edge.get("delay_ns", course.delays_ns[sender, receiver])
+        sending_ns = serialisation_ns(size_bytes, edge["bits_per_s"]) if "bits_per_s" in edge else 0
+        hops_ns[sender, receiver] = max(1, delay_ns + sending_ns)
+    paths_ns = shortest_path(hops_ns)
+    return int(paths_ns[np.isfinite(paths_ns)].max())

@@ -1,0 +1,131 @@
+"""Halts and stalls without any fault, whose cause is a property of the network itself."""
+
+from __future__ import annotations
+
+import pytest
+import yaml
+
+import sim
+from sim.analysis.diagnosis import diagnose
+from sim.analysis.diagnosis.wording import DOWNLINK, FLOW_LIMIT, GRAPH, PATH_LIMITS, TUNNELS, UPLINK
+from sim.record.folder.runs import open_run
+from sim.scenario.notes.warnings import warnings_of
+
+TRIANGLES = "a b\nb c\nc a\nd e\ne f\nf d\n"
+CONSENSUS = {"timer_base": "200 ms", "leader": "round_robin"}
+LARGE_BLOCKS = {
+    "duration": "12 s",
+    "protocol": {"kind": "tendermint", "commit_wait": "200 ms"},
+    "signatures": {"kind": "ed25519"},
+    "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+    "consensus": CONSENSUS,
+    "clients": {"rate": "1 /s", "size": "250 kB"},
+}
+"""At 1 Mbit/s a block takes 2 s, and the view timer ends at 0.8 s."""
+
+
+def over(file, **keys):
+    return {
+        "consensus": CONSENSUS
+        | {"dissemination": {"kind": "mesh", "graph": {"file": file, **keys}}}
+    }
+
+
+def scenario_of(folder, sections, files):
+    for name, text in files.items():
+        (folder / name).write_text(text)
+    (folder / "s.yaml").write_text(yaml.safe_dump({"schema": "creto-sim/1"} | sections))
+    return sim.load_scenario(folder / "s.yaml")
+
+
+def stop_of(scenario, folder, **options):
+    return diagnose(open_run(sim.run(scenario, folder).path), **options).stop
+
+
+def two_parts(folder, edges=TRIANGLES, **keys):
+    sections = {"duration": "1 s", "validators": {"count": 6}} | over("peers.txt", **keys)
+    return scenario_of(folder, sections, {"peers.txt": edges})
+
+
+@pytest.mark.parametrize(
+    ("edges", "keys", "between"),
+    [
+        (TRIANGLES, {}, "no path between them"),
+        (TRIANGLES + "a d\n", {"directed": True}, "paths between them in one direction at most"),
+    ],
+)
+def test_a_graph_in_two_parts_is_named_before_and_after_the_run(edges, keys, between, tmp_path):
+    scenario = two_parts(tmp_path, edges, **keys)
+    clause = f"the graph of peers has 2 parts with {between}"
+    (warning,) = [each for each in warnings_of(scenario) if clause in each]
+    assert warning.endswith("the smallest has `d`, `e`, `f`")
+    stop = stop_of(scenario, tmp_path)
+    assert (stop.kind, stop.causes, stop.is_explained) == ("halt", (GRAPH,), True)
+    assert stop.reason == f"{clause} (`consensus.dissemination.graph`)"
+
+
+def test_a_connected_graph_gets_no_warning(tmp_path):
+    assert not [e for e in warnings_of(two_parts(tmp_path, TRIANGLES + "a d\n")) if "graph" in e]
+
+
+def test_an_untested_halt_has_the_graph_as_its_suspect(tmp_path):
+    stop = stop_of(two_parts(tmp_path), tmp_path, test=False)
+    assert (stop.causes, stop.suspects) == ((), (GRAPH,))
+    assert stop.reason.startswith("the suspect is the setting `consensus.dissemination.graph`")
+
+
+def ring(column, value):
+    return {
+        "p.csv": f"source,target,{column}\n"
+        + "".join(f"{n},{(n + 1) % 4},{value}\n" for n in range(4))
+    }
+
+
+SLOW_FLOW = {"network": {"flow_limit": "1 Mbit/s"}}
+HARMLESS = {"kind": "slow_node", "nodes": {"ids": [1]}, "factor": 1.05, "at": "400 ms"}
+MAIN = {"protocol": {"kind": "creto"}, "consensus": CONSENSUS | {"min_block_interval": "100 ms"}}
+TWO_CLOUDS = {"validators": {"count": 4, "placement": ["aws:us-east-1", "az:eastus"]}}
+TABLE = {
+    "network": {"delays": {"kind": "table", "file": "t.csv"}},
+    "validators": {"count": 4, "placement": ["west", "east"]},
+}
+PATHS = {"t.csv": "from,to,rtt (ms),bandwidth\nwest,east,20,1 Mbit/s\neast,west,20,1 Mbit/s\n"}
+ONE_LEADER = {
+    "protocol": {"kind": "pbft"},
+    "validators": {"file": "v.csv", "stake": {"kind": "equal"}},
+    "consensus": CONSENSUS
+    | {"timer_base": "400 ms", "min_block_interval": "100 ms", "first_leader": {"ids": [0]}},
+}
+MACHINES = {
+    "v.csv": "name,region,bandwidth\n"
+    + "".join(f"v{n},aws:us-east-1,{rate} Mbit/s\n" for n, rate in enumerate((1000, 1000, 2, 2)))
+}
+SLOW = {
+    "flow": (SLOW_FLOW, {}, {FLOW_LIMIT}, "on a flow of 1 Mbit/s"),
+    "flow beside a fault": (SLOW_FLOW | {"faults": [HARMLESS]}, {}, {FLOW_LIMIT}, "on a flow"),
+    "links": ({"network": {"bandwidth": "12 Mbit/s"}}, {}, {UPLINK}, "uplink"),
+    "downlinks": (ONE_LEADER, MACHINES, {DOWNLINK}, "downlink"),
+    "narrow edges": (over("p.csv"), ring("bandwidth", "1 Mbit/s"), {GRAPH}, "cross the graph"),
+    "long edges": (over("p.csv"), ring("latency", "2 s"), {GRAPH}, "cross the graph"),
+    "table": (TABLE, PATHS, {PATH_LIMITS}, "on a path of 1 Mbit/s"),
+    "tunnel": (
+        MAIN | TWO_CLOUDS | {"clouds": {"tunnels": {"bandwidth": "1 Mbit/s"}}},
+        {},
+        {TUNNELS},
+        "behind a tunnel of 1 Mbit/s",
+    ),
+    "flow and links": (
+        {"network": {"flow_limit": "1 Mbit/s", "bandwidth": "12 Mbit/s"}},
+        {},
+        {FLOW_LIMIT, UPLINK},
+        "on a flow",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", SLOW)
+def test_a_stall_on_a_slow_path_has_that_cause(name, tmp_path):
+    sections, files, causes, words = SLOW[name]
+    stop = stop_of(scenario_of(tmp_path, LARGE_BLOCKS | sections, files), tmp_path)
+    assert (set(stop.causes), stop.is_explained) == (causes, True)
+    assert words in stop.reason

@@ -41,10 +41,11 @@ from sim.engine.recording.machine_rows import MachineRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.coding import Coding
-from sim.engine.transport.connections import Connections
+from sim.engine.transport.connections.order import MessageOrder
 from sim.engine.transport.message_trace import MessageTrace
 from sim.engine.transport.node import Chained, Node
 from sim.engine.transport.overlay import Overlay
+from sim.engine.transport.paths import Paths
 from sim.engine.transport.traffic import ConsensusTraffic
 from sim.engine.transport.transport import Transport
 from sim.engine.validators.driver import Driver
@@ -78,7 +79,6 @@ from sim.world.crypto.checks import self_check
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.signing import Signatures
 from sim.world.crypto.suites import suite
-from sim.world.network.links import LinkRules
 from sim.world.payload import Payload
 
 if TYPE_CHECKING:
@@ -150,7 +150,7 @@ def build_tunnels(
         return None
     # The rows bypass the stream's listeners, which expect only the stations of validators.
     tunnels = TunnelTraffic(clouds.tunnels, resolved, agent_model, rows.recorder)
-    driver.transport.cross_tunnel = tunnels.cross
+    driver.transport.paths.tunnels = tunnels
     return tunnels
 
 
@@ -276,7 +276,7 @@ def build_driver(
     chain_rows: ChainRows,
     monitors: Monitors,
     traffic: ConsensusTraffic,
-    links: LinkRules,
+    paths: Paths,
     signer: RealSigner | None,
 ) -> Driver:
     scenario = resolved.scenario
@@ -304,7 +304,7 @@ def build_driver(
         tables=resolved.tables,
         costs=costs,
         aggregate_ns=aggregate_ns,
-        links=links,
+        paths=paths,
         dissemination=scenario.consensus.dissemination,
         chance=resolved.chance,
         traffic=traffic,
@@ -321,7 +321,7 @@ def build_driver(
         transport.coding = Coding(transport, how, stakes, sizes, key, signs_slices=signs_slices)
     graph = peers_of(how, scenario.validators, count_newcomers(scenario.adversaries))
     if graph is not None:
-        transport.overlay = Overlay(transport, how, graph, key)
+        transport.overlay = paths.overlay = Overlay(transport, how, graph, key)
         transport.overlay.limit_flows(scenario.network.flow_limit_bits_per_s)
     if scenario.network.sending == "by_stake":
         stakes = resolved.census.stakes
@@ -329,9 +329,9 @@ def build_driver(
     if scenario.lockstep is None:  # Rounds have an order of their own, which scripts rely on.
         transport.tie_key = resolved.chance.key("validators/ties")
     if (host := resolved.program) is not None:
-        transport.connections = Connections(len(nodes), MOST_CONNECTIONS)
-        transport.connections.is_strict = host.program.ordered
-        transport.connections.may_overtake = not host.program.ordered
+        transport.order = MessageOrder(len(nodes), MOST_CONNECTIONS)
+        transport.order.is_strict = host.program.ordered
+        transport.order.may_overtake = not host.program.ordered
         host.decided = lambda block: chain_rows.decided(block, resolved.env.now)
     if isinstance(payload, ClientPayload):
         payload.connect(driver.transport, resolved.chance.key("clients/batches"))
@@ -431,10 +431,10 @@ def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
 
 
 def build_agent_faults(
-    resolved: ResolvedScenario, agent_model: AgentModel | None, links: LinkRules
+    resolved: ResolvedScenario, agent_model: AgentModel | None, paths: Paths
 ) -> AgentModelFaults | None:
     """Return what applies faults to the agent model, or None for a scenario without agents."""
-    return None if agent_model is None else AgentModelFaults(agent_model, links, resolved.regions)
+    return None if agent_model is None else AgentModelFaults(agent_model, paths)
 
 
 def build_injector(

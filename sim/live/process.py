@@ -19,7 +19,7 @@ from typing import IO, Any
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.faults.resolve import fault_injections, link_rules
 from sim.engine.resolved import ResolvedScenario
-from sim.engine.transport.wire import repair_ns
+from sim.engine.transport.paths import Paths
 from sim.engine.validators.peer_limits import limits_of
 from sim.engine.validators.processes import CopyDraws
 from sim.live import line
@@ -33,7 +33,7 @@ from sim.protocol.messages import Message, proposed_block
 from sim.protocol.types import Block, BlockId, PayloadRef
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.signing import Signatures
-from sim.world.network.links import LinkRules, added_ns
+from sim.world.network.links import added_ns
 
 PACE_NS = 20_000_000
 _PAGE = bytes(4096)
@@ -84,10 +84,10 @@ class ProcessNode(LiveNode):
         self._draws = CopyDraws(resolved.chance, self.id, process.size)
         injections = fault_injections(resolved.scenario, resolved.census)
         rules = link_rules(resolved.scenario, resolved.census, injections)
-        self._rules = LinkRules(rules, resolved.regions)
+        self._paths = Paths(resolved.nodes, resolved.tables, rules, resolved.regions)
         self._downtimes = downtimes(resolved)
         if isinstance(process.payload, ClientPayload):
-            process.payload.obey(self._rules, self._is_up, resolved.chance.key("clients/batches"))
+            process.payload.obey(self._paths, self._is_up, resolved.chance.key("clients/batches"))
         self._booked_ns = 0
 
     def _is_up(self, node: int, now_ns: int) -> bool:
@@ -180,7 +180,7 @@ class ProcessNode(LiveNode):
         length, body = self._framing.body(message)
         since_ns = self._clock_ns()
         write = partial(self._write, to, length, body)
-        if self._links is None and not self._rules.rules:
+        if self._links is None and not self._paths.has_rules:
             write(0, True, b"")
         else:
             self._send_late(to, message, len(body), write)
@@ -190,7 +190,7 @@ class ProcessNode(LiveNode):
         """Send a message over the scenario's link, unless a rule drops it."""
         now_ns = self._cluster.now_ns()
         bits = self._draws.bits(to, message)
-        verdict = self._rules.judge(self.id, to, now_ns, bits)
+        verdict = self._paths.ruled(self.id, to, now_ns, bits)
         if verdict is not None and verdict.dropped:
             write = partial(self._write, None, 0, bytes(size_bytes))
         if self._links is None:
@@ -200,7 +200,7 @@ class ProcessNode(LiveNode):
         tables = self._resolved.tables
         ends = nodes[self.id].region, nodes[to].region
         delay_ns = tables.delay_ns(*ends, bits)
-        delay_ns += repair_ns(int(tables.loss_ppb[ends]), size_bytes, delay_ns, bits)
+        delay_ns = self._paths.wire_ns(*ends, size_bytes, delay_ns, bits, now_ns)
         self._links.send(to, size_bytes, (delay_ns, added_ns(verdict)), write)
 
     def _write(

@@ -132,7 +132,7 @@ def no_edge_exceeds_its_bandwidth(case: Case, rng: Rng) -> Claims:
             bytes_per_s[ends] += BANDWIDTH.parse(edge["bandwidth"]) // 8
     lanes = ("consensus",) if case.scenario.agents else ("consensus", "batches")
     # The copies that a link rule duplicates have not passed the sender's end of the edge.
-    if any(rule.verdict == DUPLICATE for rule in case.probe.world.transport.links.rules):
+    if any(rule.verdict == DUPLICATE for rule in case.probe.world.transport.paths.rules):
         lanes = lanes[1:]
     is_declared = case.metrics["machine_overloaded_since_ns"] is not None
     for source, target in permutations(dict.fromkeys(case.regions), 2):

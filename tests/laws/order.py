@@ -17,7 +17,7 @@ def _is_handled_in_order(case: Case) -> bool:
         return bool(case.draft.get("protocol.ordered"))
     if case.draft.get("consensus.dissemination.graph"):
         return False  # The row of a hop that is only passed on ends without any verification.
-    rules = case.probe.world.transport.links.rules
+    rules = case.probe.world.transport.paths.rules
     is_ruled = any(rule.verdict in (DELAY, DUPLICATE) for rule in rules)
     has_one_worker = all(node.cpu.workers == 1 for node in case.probe.world.nodes)
     return has_one_worker and not is_ruled

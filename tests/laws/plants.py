@@ -28,7 +28,7 @@ from sim.engine.links import access
 from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import Transfer
 from sim.engine.recording.machine_rows import MachineRows
-from sim.engine.transport.connections import Connections
+from sim.engine.transport.connections.order import MessageOrder
 from sim.engine.variation import Variation
 from sim.export.viewer import page as viewer
 from sim.faults.kinds import Crash, Partition, Throttle
@@ -121,7 +121,7 @@ def copies_of_a_broadcast_do_not_queue(patch: Patch) -> None:
 
 @caught_by("messages_of_a_connection_keep_their_order", 9)
 def jitter_reorders_messages(patch: Patch) -> None:
-    patch.setattr(Connections, "last_bit_ns", lambda self, sender, to, due, ruled: due + ruled)
+    patch.setattr(MessageOrder, "last_bit_ns", lambda self, sender, to, due, ruled: due + ruled)
 
 
 @caught_by("no_batches_exceed_their_lane", 159)

@@ -9,24 +9,21 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import pairwise, product
 from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.engine.faults.link_effects import LinkEffect, Nodes, link_effects
+from sim.engine.transport.bulk_paths import UNCHANGED, OpenRoutes
 from sim.engine.transport.edge_use import Edge
 from sim.engine.transport.transport import Transport
 from sim.protocol.units import SECOND_NS
 from sim.world.agents.tables import DrainedTables
-from sim.world.network.links import PPB, LinkRule
+from sim.world.network.link_effects import LinkEffect, Nodes
+from sim.world.network.links import LinkRule
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
-
-_UNCHANGED = LinkEffect(blocked=False, extra_delay_ns=0, extra_loss_ppb=0)
-_BLOCKED = LinkEffect(blocked=True, extra_delay_ns=0, extra_loss_ppb=0)
 
 
 class GatewayPaths:
@@ -37,76 +34,48 @@ class GatewayPaths:
         self._transport = transport
         self._overlay = transport.overlay
         self._agent_model = agent_model
-        self._sites = sites
         self._nodes = range(len(sites))
         self._regions = [node.region for node in transport.nodes]
-        self._hops: list[dict[int, int]] = []
-        """For each destination, the next hop of each validator that has a path to it."""
+        self._routes: OpenRoutes | None = None
         self._effects: dict[Edge, LinkEffect] = {}
         self._sealed_bytes = [0] * len(sites)
 
     def have_changed(self) -> bool:
         """Return whether any path differs from the one that the agent model has."""
-        return self._hops != self._open_hops()
-
-    def _open_hops(self) -> list[dict[int, int]]:
-        return [self._overlay.next_hops(to) for to in self._nodes]
-
-    def _path(self, source: int, to: int) -> list[Edge]:
-        """Return the edges from one validator to another; none if it has no path."""
-        hops = self._hops[to]
-        passed = [source]
-        while passed[-1] in hops:
-            passed.append(hops[passed[-1]])
-        return list(pairwise(passed))
+        return self._routes is None or self._routes.hops != OpenRoutes(self._transport.paths).hops
 
     def changes(self, rules: list[LinkRule]) -> Iterator[tuple[Nodes, dict[LinkEffect, Nodes]]]:
         """Find the open paths, and yield each sender with its changed links by their effect."""
-        self._hops = self._open_hops()
-        ruled: dict[Edge, LinkEffect] = {}
-        for sources, effects in link_effects(rules, self._sites):
-            for effect, targets in effects.items():
-                ruled |= dict.fromkeys(product(sources, targets), effect)
+        self._routes = OpenRoutes(self._transport.paths)
+        before = self._effects
+        self._effects = self._routes.effects(rules)
         for source in self._nodes:
             changed: defaultdict[LinkEffect, Nodes] = defaultdict(tuple)
             for to in self._nodes:
-                effect = _UNCHANGED if to == source else self._effect(source, to, ruled)
-                if effect != self._effects.get((source, to), _UNCHANGED):
-                    self._effects[source, to] = effect
+                if (effect := self._effects[source, to]) != before.get((source, to), UNCHANGED):
                     changed[effect] += (to,)
             yield (source,), changed
-
-    def _effect(self, source: int, to: int, ruled: dict[Edge, LinkEffect]) -> LinkEffect:
-        """Return how a path differs from the direct link. It is never faster than that."""
-        path = self._path(source, to)
-        effects = [ruled[edge] for edge in path]
-        if not path or any(effect.blocked for effect in effects):
-            return _BLOCKED
-        direct_ns = int(self._transport.tables.median_ns[self._regions[source], self._regions[to]])
-        path_ns = sum(self._overlay.usual_hop_ns(*edge) for edge in path)
-        delay_ns = max(0, path_ns - direct_ns) + sum(effect.extra_delay_ns for effect in effects)
-        passing_ppb = PPB
-        for effect in effects:
-            passing_ppb = passing_ppb * (PPB - effect.extra_loss_ppb) // PPB
-        return LinkEffect(blocked=False, extra_delay_ns=delay_ns, extra_loss_ppb=PPB - passing_ppb)
 
     def count_bytes(self, rows: DrainedTables, now_ns: int) -> None:
         """Assign the bytes of the second that ends now to the edges, by the paths that are open."""
         use = self._overlay.edge_use
-        if not use.bits_per_s or not self._hops:
+        if not use.bits_per_s or self._routes is None:
             return
         from_ns = (now_ns - 1) // SECOND_NS * SECOND_NS
-        lanes = {"gateways": self._message_bytes(rows), "batches": self._batch_bytes()}
+        lanes = {
+            "gateways": self._message_bytes(rows, self._routes),
+            "batches": self._batch_bytes(),
+        }
         for lane, by_edge in lanes.items():
             for edge, size_bytes in by_edge.items():
                 use.count(edge, lane, size_bytes, from_ns, now_ns)
 
-    def _message_bytes(self, rows: DrainedTables) -> Counter[Edge]:
+    def _message_bytes(self, rows: DrainedTables, routes: OpenRoutes) -> Counter[Edge]:
         """Return the bytes of messages and of the directory on each edge."""
         by_edge = Counter[Edge]()
         between = self._bytes_between_gateways(rows)
         for source, to in np.argwhere(between).tolist():
-            for edge in self._path(source, to):
+            for edge in routes.edges(source, to):
                 by_edge[edge] += int(between[source, to])
         return by_edge
 
@@ -149,7 +118,7 @@ class GatewayPaths:
         rates = self._overlay.edge_use.bits_per_s
 
         def seconds_per_bit(a: int, b: int, _: object) -> float | None:
-            if not transport.nodes[b].up or transport.links.severs(a, b, now_ns):
+            if not transport.nodes[b].up or transport.paths.is_cut(a, b, now_ns):
                 return None
             return 1 / rates[a, b] if (a, b) in rates else 0
 

@@ -48,7 +48,7 @@ def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | N
     """Subject the carried traffic of attackers to their rules, if any attack has rules."""
     if not any(isinstance(each, MessageRules) for each in scenario.adversaries):
         return
-    traffic = driver.transport.tampering = CarriedTraffic(driver.transport)
+    traffic = driver.transport.paths.tampering = CarriedTraffic(driver.transport)
     if agent_model is not None and attacks_on_batches(scenario):
         for at_ns in turning_points(scenario):
             driver.env.at(at_ns, traffic.change_links, agent_model)
@@ -70,7 +70,7 @@ class CarriedTraffic:
         acting = attacked.acting_at(self._queue.now_ns)
         return [attack for attack in acting if isinstance(attack, MessageRules)]
 
-    def judge(
+    def verdict(
         self, kind: str, source: int, target: int, bits: int, verdict: LinkVerdict | None
     ) -> LinkVerdict | None:
         """Return the `verdict` of a link on some traffic, with what attackers at its ends add."""

@@ -11,8 +11,8 @@ from sim.engine.attacks.attach import TimedAttack
 from sim.engine.events.loop import Loop
 from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.faults.resolve import attack_key
+from sim.engine.transport.paths import Paths
 from sim.world.agents.kinds import GRID_NS
-from sim.world.network.links import LinkRules
 
 
 def waiting_twins(attacks: Iterable[list[TimedAttack]]) -> list[TimedAttack]:
@@ -36,25 +36,25 @@ class TwinsCut:
     """
 
     def __init__(
-        self, timed: TimedAttack, links: LinkRules, agent_model: AgentModelFaults | None, env: Loop
+        self, timed: TimedAttack, paths: Paths, agent_model: AgentModelFaults | None, env: Loop
     ) -> None:
         self._cause = attack_key(timed.place)
         self._strikes = timed.strikes
-        self._links = links
+        self._paths = paths
         self._agent_model = agent_model
         self._env = env
         self._is_cut = False
 
     def follow(self) -> None:
         """Lift the partition now, and follow the attack's activity from here on."""
-        self._links.suspend(self._cause, on=True)
+        self._paths.suspend(self._cause, on=True)
         self._strikes.listeners.append(self._changed)
 
     def _changed(self, member: int, strikes: bool, time_ns: int) -> None:
         if self._is_cut == bool(self._strikes.members):
             return
         self._is_cut = not self._is_cut
-        self._links.suspend(self._cause, on=not self._is_cut)
+        self._paths.suspend(self._cause, on=not self._is_cut)
         if self._agent_model is not None:
             boundary_ns = (self._env.now // GRID_NS + 1) * GRID_NS
             self._env.at(boundary_ns, self._agent_model.rules_changed, boundary_ns, URGENT)

@@ -31,8 +31,8 @@ class CertificateTable:
         self._store = store
         self._nodes = transport.nodes
         self.weights = weights
-        self._acknowledgements = Outbox(ACKNOWLEDGEMENT, transport, sites, mix(key, 0))
-        self._certificates = Outbox(BATCH_CERTIFICATE, transport, sites, mix(key, 1))
+        self._acknowledgements = Outbox(ACKNOWLEDGEMENT, transport.paths, mix(key, 0))
+        self._certificates = Outbox(BATCH_CERTIFICATE, transport.paths, mix(key, 1))
         self.rows: dict[PayloadRef, int] = {}
         self._by_gateway: list[dict[PayloadRef, int]] = [{} for _ in sites]
         self._uncertified: dict[int, PayloadRef] = {}

@@ -11,10 +11,10 @@ from typing import NamedTuple, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.engine.faults.link_effects import link_effects
-from sim.engine.transport.transport import Transport
+from sim.engine.transport.bulk_paths import BulkLinks
+from sim.engine.transport.paths import Paths
 from sim.world.chance import I64, mix_array
-from sim.world.network.links import PPB, LinkRule
+from sim.world.network.links import PPB
 from sim.world.network.tcp import TIMEOUT_MARGIN_NS
 
 Flags: TypeAlias = NDArray[np.bool_]
@@ -40,36 +40,16 @@ class Notices(NamedTuple):
 class Outbox:
     """The messages of one of the kinds in `message_kinds` that have yet to pass their links."""
 
-    def __init__(self, kind: str, transport: Transport, sites: list[str], key: int) -> None:
-        self._kind = kind
-        self._transport = transport
-        self._sites = sites
+    def __init__(self, kind: str, paths: Paths, key: int) -> None:
+        self._paths = paths
         self._key = key
-        self._regions = np.array([node.region for node in transport.nodes], np.int64)
-        pairs = np.ix_(self._regions, self._regions)
-        median_ns = transport.tables.median_ns[pairs]
-        self._retry_ns = median_ns + median_ns.T + TIMEOUT_MARGIN_NS
-        self._usual_loss_ppb = transport.tables.loss_ppb[pairs]
-        self._rules: list[LinkRule] = []
-        self._loss_ppb = self._usual_loss_ppb.copy()
-        self._extra_ns = np.zeros_like(median_ns)
+        self._source = BulkLinks(paths, kind)
+        self._links = self._source.matrices(0)
         self._waiting = Notices(*np.zeros((len(Notices._fields), 0), np.int64))
 
     def review_links(self, now_ns: int) -> None:
-        """Apply the link rules and the attackers' rules that hold now, until the next call."""
-        rules = self._transport.links.in_force(now_ns)
-        if (tampering := self._transport.tampering) is not None:
-            rules += tampering.link_rules(self._kind)
-        if rules == self._rules:
-            return
-        self._rules = rules
-        for sources, effects in link_effects(rules, self._sites):
-            for effect, targets in effects.items():
-                pairs = np.ix_(sources, targets)
-                usual_ppb = self._usual_loss_ppb[pairs]
-                added_ppb = PPB if effect.blocked else effect.extra_loss_ppb
-                self._loss_ppb[pairs] = usual_ppb + (PPB - usual_ppb) * added_ppb // PPB
-                self._extra_ns[pairs] = effect.extra_delay_ns
+        """Use the links as they are now, until the next call."""
+        self._links = self._source.matrices(now_ns)
 
     def add(self, notices: Notices) -> None:
         """Take new messages, none of which a validator sends to itself."""
@@ -87,12 +67,13 @@ class Outbox:
         pairs = (due.source, due.target)
         bits = mix_array(self._key, due.source << 32 | due.target, due.time_ns)
         drawn_ppb = (bits << _LOSS_BITS >> _LOSS_BITS).astype(np.int64) * PPB >> int(_LOSS_BITS)
-        passes = is_up[due.source] & is_up[due.target] & (drawn_ppb >= self._loss_ppb[pairs])
-        delay_ns = self._transport.tables.delay_array(
-            self._regions[due.source], self._regions[due.target], bits
-        )
-        arrivals_ns = due.time_ns + delay_ns + self._extra_ns[pairs]
+        links = self._links
+        passes = is_up[due.source] & is_up[due.target] & (drawn_ppb >= links.loss_ppb[pairs])
+        ends = (links.regions[due.source], links.regions[due.target])
+        delay_ns = self._paths.tables.delay_array(*ends, bits)
+        arrivals_ns = due.time_ns + delay_ns + links.extra_ns[pairs]
         self._waiting = waiting.where(~is_due)
         if not passes.all():
-            self.add(due._replace(time_ns=due.time_ns + self._retry_ns[pairs]).where(~passes))
+            retries_ns = due.time_ns + links.round_trip_ns[pairs] + TIMEOUT_MARGIN_NS
+            self.add(due._replace(time_ns=retries_ns).where(~passes))
         return due._replace(time_ns=arrivals_ns).where(passes)

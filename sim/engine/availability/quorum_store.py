@@ -34,7 +34,7 @@ class QuorumStore:
         stated = certificates_of(scenario)
         assert stated is not None, "the scenario has no certificates for batches"
         self._env = resolved.env
-        self._links = transport.links
+        self._paths = transport.paths
         self._epoch_of = epoch_of
         self._verify_ns = certificate_costs(scenario, resolved.costs).verify_ns
         validators = with_newcomers(scenario.validators, scenario.adversaries)
@@ -59,7 +59,7 @@ class QuorumStore:
         self._table.review_links(now_ns)
         if now_ns % GRID_NS == 0:
             self._fetches.request(now_ns)
-        next_ns = min((now_ns // GRID_NS + 1) * GRID_NS, self._links.next_change_ns(now_ns))
+        next_ns = min((now_ns // GRID_NS + 1) * GRID_NS, self._paths.next_change_ns(now_ns))
         self._env.at(next_ns, self._step, next_ns, LAST)
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:

@@ -21,15 +21,13 @@ from sim.readers.load.tables import NS_NHZ
 from sim.scenario.sections.chain import Consensus
 from sim.scenario.sections.protocols import Clients
 from sim.world.agents.kinds import GRID_NS, NEVER
-from sim.world.chance import mix
 from sim.world.latency_buckets import bucket_of
-from sim.world.network.links import LinkRules, added_ns, stopped
 from sim.world.payload import next_look_ns
 from sim.world.recent import Recent
 
 if TYPE_CHECKING:
     from sim.engine.transport.node import Node
-    from sim.engine.transport.overlay import Overlay
+    from sim.engine.transport.paths import Paths
     from sim.engine.transport.transport import Transport
 
 _MADE_KEPT = 512
@@ -90,23 +88,21 @@ class ClientPayload:
         """The transactions of the current second, by region and outcome."""
         self._made = Recent(_MADE_KEPT)
         """The payloads that are known to consist of real batches. All voters ask the same."""
-        self._faults: tuple[LinkRules, Callable[[int, int], bool], int] | None = None
+        self._faults: tuple[Paths, Callable[[int, int], bool], int] | None = None
         """The arguments of `obey`; None if every leader hears every gateway."""
         self._paces: dict[int, _Pace] = {}
         """The validators whose transactions wait for the downlink."""
-        self._overlay: Overlay | None = None
 
-    def obey(self, links: LinkRules, is_up: Callable[[int, int], bool], key: int) -> None:
+    def obey(self, paths: Paths, is_up: Callable[[int, int], bool], key: int) -> None:
         """Keep from a leader the transactions that link rules or crashes hold back.
 
         `is_up` says whether a validator runs at a time. `key` seeds the draws of the rules.
         """
-        self._faults = links, is_up, key
+        self._faults = paths, is_up, key
 
     def connect(self, transport: Transport, key: int) -> None:
         """Make the transactions cross a simulated network. `key` seeds their random draws."""
-        self.obey(transport.links, partial(_is_running, transport.nodes), key)
-        self._overlay = transport.overlay
+        self.obey(transport.paths, partial(_is_running, transport.nodes), key)
 
     def crashed(self, node: Node) -> None:
         """Drop the transactions that a validator is sending or receiving when it crashes."""
@@ -120,20 +116,17 @@ class ClientPayload:
         gateways = self._gateways_of(proposer)
         if self._faults is None:
             return [(gateway, now_ns) for gateway in gateways]
-        (links, is_up, key) = self._faults
-        if self._overlay is not None:
-            running = [gateway for gateway in gateways if is_up(gateway, now_ns)]
-            paths_ns = self._overlay.path_delays_ns(running, proposer, key)
-            return [(gateway, max(0, now_ns - path_ns)) for gateway, path_ns in paths_ns.items()]
-        heard = []
-        for gateway in gateways:
-            verdict = None
-            if not links.idle and gateway != proposer:
-                bits = mix(key, gateway << 32 | proposer, now_ns)
-                verdict = links.judge(gateway, proposer, now_ns, bits)
-            if is_up(gateway, now_ns) and not stopped(verdict):
-                heard.append((gateway, max(0, now_ns - added_ns(verdict))))
-        return heard
+        (paths, is_up, key) = self._faults
+        running = [gateway for gateway in gateways if is_up(gateway, now_ns)]
+        if paths.overlay is not None:
+            delays_ns = paths.routes_ns(None, running, proposer, key, now_ns)
+        elif paths.has_rules or paths.tunnels is not None:
+            others = [gateway for gateway in running if gateway != proposer]
+            delays_ns = dict.fromkeys(running, 0)
+            delays_ns |= {by: paths.held_ns(None, by, proposer, key, now_ns) for by in others}
+        else:
+            return [(gateway, now_ns) for gateway in running]
+        return [(by, max(0, now_ns - ns)) for by, ns in delays_ns.items() if ns < NEVER]
 
     def _submitted(self, now_ns: int) -> int:
         return self._profile.integral(now_ns) // NS_NHZ

@@ -24,7 +24,7 @@ from sim.protocol.types import PayloadRef
 from sim.scenario.sections.protocols import Tcp
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import begin, mix, proceed
-from sim.world.network.links import LinkVerdict, added_ns, stopped
+from sim.world.network.links import LinkVerdict, added_ns
 from sim.world.network.tcp import TIMEOUT_MARGIN_NS, Connection
 
 _POLL_NS: Final = 10_000_000
@@ -164,9 +164,7 @@ class BatchCopies:
         self._queue = transport.queue
         self._nodes = transport.nodes
         self._tables = transport.tables
-        self._links = None if transport.links.idle else transport.links
-        self._medians_ns: list[list[int]] = self._tables.median_ns.tolist()
-        self._is_lossy = bool(self._tables.loss_ppb.any())
+        self._paths = transport.paths
         self._first, self._resent, self._pulled = map(
             transport.traffic.batch_flow, ("transaction_batch", "resent_batch", "pulled_batch")
         )
@@ -250,13 +248,9 @@ class BatchCopies:
 
     def _verdict(self, copy: BatchCopy, sent_ns: int) -> LinkVerdict | None:
         """Return what link rules and the rules of attackers do to a copy."""
-        ends = copy.route.source.id, copy.route.target.id
-        links = self._links
-        verdict = None if links is None else links.judge(ends[0], ends[1], sent_ns, copy.bits)
-        if (tampering := self._transport.tampering) is None:
-            return verdict
         kind = PULLED_BATCH if copy.flow is self._pulled else BATCH
-        return tampering.judge(kind, ends[0], ends[1], copy.bits, verdict)
+        route = copy.route
+        return self._paths.verdict(kind, route.source.id, route.target.id, sent_ns, copy.bits)
 
     def _announce(self, copy: BatchCopy) -> None:
         route = copy.route
@@ -293,10 +287,7 @@ class BatchCopies:
         copy.left_ns = left_ns
         copy.span_ns = left_ns - departure.started_ns
         delay_ns = self._delay_ns(route, copy.bits)
-        if self._is_lossy:
-            delay_ns += transport.wire.retransmission(here, there, size, delay_ns, copy.bits)
-        if transport.cross_tunnel is not None:
-            delay_ns += transport.cross_tunnel(here, there, size, left_ns)
+        delay_ns = self._paths.wire_ns(here, there, size, delay_ns, copy.bits, left_ns)
         if left_ns + delay_ns > route.arrives_ns:
             route.arrives_ns = left_ns + delay_ns
         if copy.delivery is not None:
@@ -315,8 +306,8 @@ class BatchCopies:
         return self._tables.delay_ns(route.source.region, route.target.region, bits)
 
     def _usual_ns(self, route: Route) -> int:
-        """Return the median delay of a route."""
-        return self._medians_ns[route.source.region][route.target.region]
+        """Return the usual delay of a route."""
+        return self._paths.usual_ns(route.source.id, route.target.id)
 
     def _expect(self, batch: ClientBatch, to: int, due_ns: int) -> None:
         """Note when a copy for a validator takes its next step."""
@@ -412,24 +403,9 @@ class BatchCopies:
 
     def _signal(self, route: Route, kind: str) -> int:
         """Return when a message without a size that is sent now arrives, or NEVER if it is lost."""
-        source = route.source
-        target = route.target
         now = self._queue.now_ns
-        if not (source.up and target.up):
-            return NEVER
-        arrives_ns = now + self._usual_ns(route)
-        tampering = self._transport.tampering
-        if self._links is not None or tampering is not None:
-            bits = mix(self._key, source.id << 32 | target.id, now)
-            verdict = self._transport.links.judge(source.id, target.id, now, bits)
-            if tampering is not None:
-                verdict = tampering.judge(kind, source.id, target.id, bits, verdict)
-            if stopped(verdict):
-                return NEVER
-            arrives_ns += added_ns(verdict)
-        if (cross := self._transport.cross_tunnel) is not None:
-            arrives_ns += cross(source.region, target.region, 0, now)
-        return arrives_ns
+        taken_ns = self._paths.hop_ns(kind, route.source.id, route.target.id, self._key, now)
+        return min(NEVER, now + taken_ns)
 
     def _retry(self, route: Route, act: Callable[[Route], None]) -> None:
         trip_ns = 2 * self._usual_ns(route)
@@ -485,9 +461,9 @@ class BatchCopies:
     def _pull(self, batch: ClientBatch, asker: Node) -> None:
         """Request a batch from the nearest holder that can be reached in both directions."""
         now = self._queue.now_ns
-        medians_ns = self._medians_ns[asker.region]
+        usual_ns = self._paths.usual_ns
         holders = [node for node in self._nodes if batch.held_ns[node.id] <= now]
-        holders.sort(key=lambda node: (medians_ns[node.region], proceed(batch.key, node.id)))
+        holders.sort(key=lambda node: (usual_ns(asker.id, node.id), proceed(batch.key, node.id)))
         for holder in holders:
             back = self._routes[holder.id][asker.id]
             asked_ns = self._signal(self._routes[asker.id][holder.id], PULL)

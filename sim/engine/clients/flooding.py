@@ -15,8 +15,6 @@ from sim.engine.clients.copies import BatchCopies, BatchCopy, BatchDeparture, Cl
 from sim.engine.transport.transport import Transport
 from sim.scenario.sections.protocols import Tcp
 from sim.world.agents.kinds import NEVER
-from sim.world.chance import mix
-from sim.world.network.links import added_ns, stopped
 
 _LEAST_PAUSE_NS: Final = 1_000_000
 _LOOKS_PER_AGE: Final = 16
@@ -59,12 +57,6 @@ class FloodedCopies(BatchCopies):
         regional_ns = super()._delay_ns(route, bits)
         return self._overlay.delay_ns(route.source.id, route.target.id, regional_ns, bits)
 
-    def _usual_ns(self, route: Route) -> int:
-        """Return the latency of an edge, or the median delay between validators without one."""
-        if route.target.id in self._peers[route.source.id]:
-            return self._overlay.latency_ns(route.source.id, route.target.id)
-        return super()._usual_ns(route)
-
     def _expect(self, batch: ClientBatch, to: int, due_ns: int) -> None:
         """Note the next step of a copy, unless that of another peer's copy comes before."""
         if not self._queue.now_ns < batch.due_ns.get(to, -1) < due_ns:
@@ -104,21 +96,15 @@ class FloodedCopies(BatchCopies):
         target = route.target
         if not (source.up and target.up):
             return NEVER
-        paths_ns = self._overlay.path_delays_ns([source.id], target.id, self._key)
         now = self._queue.now_ns
-        verdict = None
-        if (tampering := self._transport.tampering) is not None:
-            bits = mix(self._key, source.id << 32 | target.id, now)
-            verdict = tampering.judge(ACKNOWLEDGEMENT, source.id, target.id, bits, None)
-        if not paths_ns or stopped(verdict):
-            return NEVER
-        return now + paths_ns[source.id] + added_ns(verdict)
+        found_ns = self._paths.routes_ns(ACKNOWLEDGEMENT, [source.id], target.id, self._key, now)
+        return now + found_ns[source.id] if found_ns else NEVER
 
     def coming_answers_ns(self, batch: ClientBatch) -> dict[int, int]:
         """Return the earliest times of the acknowledgements of all who can reach the gateway."""
         now = self._queue.now_ns
         running = [node.id for node in self._nodes if node.up]
-        paths_ns = self._overlay.path_delays_ns(running, batch.gateway, self._key)
+        paths_ns = self._paths.routes_ns(ACKNOWLEDGEMENT, running, batch.gateway, self._key, now)
         least_ns = self._least_pause_ns(batch)
         return {by: now + max(least_ns, path_ns) for by, path_ns in paths_ns.items()}
 
@@ -129,7 +115,7 @@ class FloodedCopies(BatchCopies):
         """
         now = self._queue.now_ns
         senders = self._overlay.graph.predecessors(validator)
-        hops_ns = [self._overlay.latency_ns(peer, validator) for peer in senders]
+        hops_ns = [self._paths.usual_ns(peer, validator) for peer in senders]
         later_ns = now + max(min(hops_ns, default=0), self._least_pause_ns(batch))
         due_ns = batch.due_ns.get(validator, NEVER)
         if due_ns == NEVER and validator in batch.due_ns:

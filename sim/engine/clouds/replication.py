@@ -114,7 +114,7 @@ class Replication:
         self.pairs = {pair.region: pair for pair in pairs}
         self._transport = transport
         self._tables = transport.tables
-        self._links = transport.links
+        self._paths = transport.paths
         self._key = setting.chance.key("clouds/replication")
         self._rates = stages.recovery.records
         self.bits_per_s = stages.recovery.stream_bits_per_s
@@ -232,7 +232,7 @@ class Replication:
         pair.draws += 1
         now = self._env.now
         bits = proceed(begin(self._key, pair.number), pair.draws)
-        verdict = self._links.judge(sender.id, pair.host, now, bits)
+        verdict = self._paths.ruled(sender.id, pair.host, now, bits)
         if stopped(verdict):
             self._env.at(now + RETRY_NS, self._again, pair)
             return
@@ -264,7 +264,7 @@ class Replication:
             source = piece.sender.region
             target = self._tables.index(pair.site)
             delay = self._tables.delay_ns(source, target, piece.bits)
-            delay += self._transport.wire.retransmission(source, target, size, delay, piece.bits)
+            delay = self._paths.wire_ns(source, target, size, delay, piece.bits, now)
             pair.last_ns = arrives = max(now + delay + piece.extra_ns, pair.last_ns)
             due = (pair, size, pair.stream.left(size))
             self._env.at(arrives, self._came_in, (due, now - piece.begun_ns))

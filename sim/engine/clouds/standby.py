@@ -95,7 +95,7 @@ class Standby:
         self._recovery = stages.recovery
         self._injector = injector
         self._transport = transport
-        self._links = transport.links
+        self._paths = transport.paths
         self._observer = observer
         self._healed = healed
         self._row = sink.append_row
@@ -206,7 +206,7 @@ class Standby:
             if not self._nodes[node].up:
                 continue
             verdicts = [
-                self._links.judge(a, b, now, mix(self._checks_key, now, a << 32 | b))
+                self._paths.ruled(a, b, now, mix(self._checks_key, now, a << 32 | b))
                 for a, b in ((host, node), (node, host))
             ]
             if not any(map(stopped, verdicts)):
@@ -317,7 +317,7 @@ class Standby:
 
     def _move(self, node: int, region: int, like: int) -> None:
         self._transport.relocate(self._nodes[node], region)
-        self._links.stand_in(node, like)
+        self._paths.stand_in(node, like)
 
     def _restored(self, node: int, copy: Copy) -> Validator:
         """Return a new state machine for a validator, with only the blocks of a standby's copy."""

@@ -61,6 +61,15 @@ class TunnelTraffic:
         self._entering[left_ns // GRID_NS][source, target] += size_bytes
         return self._waits_ns[source][target]
 
+    def waits_ns(self) -> list[list[int]]:
+        """Return how long a message between each pair of regions waits for a tunnel now."""
+        return self._waits_ns
+
+    def bits_per_s(self, source: int, target: int) -> int | None:
+        """Return the bandwidth of the tunnel between two regions, or None if they need none."""
+        pair = (source, target)
+        return next((each.bits_per_s for each in self._tunnels if pair in each.pairs), None)
+
     def _boundary(self, now_ns: int) -> None:
         self._carry(now_ns)
         waits_ns = [[0] * len(row) for row in self._waits_ns]

@@ -42,7 +42,7 @@ class ComplianceNetwork:
         self.regions = setting.regions
         """Region of each validator."""
         self._tables = setting.tables
-        self._links = transport.links
+        self._paths = transport.paths
         self._traffic = transport.traffic
         self._transit = transit
         self._key = setting.chance.key("compliance/messages")
@@ -76,7 +76,7 @@ class ComplianceNetwork:
         self._traffic.offer_other("services", "compliance", *ends, size_bytes)
         bits = mix(self._key, self._sent)
         more = mix(self._key, self._sent, 1)
-        verdict = self._links.judge(source.id, target.id, now, bits)
+        verdict = self._paths.ruled(source.id, target.id, now, bits)
         if stopped(verdict):
             return None
         if self._tables.lost(source.region, target.region, more):

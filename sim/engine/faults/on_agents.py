@@ -5,15 +5,15 @@ A gateway is the validator through which an agent sends and receives.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from simpy.events import URGENT
 
-from sim.engine.faults.link_effects import link_effects
+from sim.engine.transport.bulk_paths import direct_effects
+from sim.engine.transport.paths import Paths
 from sim.world.agents.changes import Attack, Change, LinkChange, NodeDown, NodeUp
 from sim.world.agents.kinds import GRID_NS
-from sim.world.network.links import LinkRule, LinkRules
+from sim.world.network.links import LinkRule
 
 if TYPE_CHECKING:
     from sim.engine.agents.over_graph import GatewayPaths
@@ -25,10 +25,9 @@ if TYPE_CHECKING:
 class AgentModelFaults:
     """Applies faults to the agent model. `now_ns` is always the event loop's current time."""
 
-    def __init__(self, agent_model: AgentModel, links: LinkRules, sites: Sequence[str]) -> None:
+    def __init__(self, agent_model: AgentModel, paths: Paths) -> None:
         self._agent_model = agent_model
-        self._links = links
-        self._sites = sites
+        self._network = paths
         self.attackers_rules: list[LinkRule] = []
         """What attackers do to their own links now. It applies to the agent model alone."""
         self.lending: Lending | None = None
@@ -70,9 +69,9 @@ class AgentModelFaults:
         between, the registry would send the copies that a partition holds back.
         """
         self._agent_model.advance(now_ns)
-        rules = [*self._links.in_force(now_ns), *self.attackers_rules]
+        rules = [*self._network.in_force(now_ns), *self.attackers_rules]
         if self.paths is None:
-            changes = link_effects(rules, self._sites)
+            changes = direct_effects(self._network, rules)
         else:
             changes = self.paths.changes(rules)
         for sources, effects in changes:
@@ -84,7 +83,7 @@ class AgentModelFaults:
     def changes(self, duration_ns: int) -> list[int]:
         """Return the times within the run at which a rule comes into force or lapses."""
         times: dict[int, None] = {}
-        for rule in self._links.rules:
+        for rule in self._network.rules:
             now = -1
             while (now := rule.next_change_ns(now)) <= duration_ns:
                 times[now] = None

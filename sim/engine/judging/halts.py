@@ -34,7 +34,6 @@ from sim.world.network.links import (
     PPB,
     LinkRule,
     LinkRules,
-    stopped,
 )
 
 _BLOCKS_IN_FLIGHT = 3
@@ -160,7 +159,7 @@ class _Losses:
     def _best_link_rules(self) -> Iterator[LinkRule]:
         """Yield the permanent partitions, and the rules that might let a message past them."""
         now_ns = self._replicate.now_ns
-        for rule in self._replicate.transport.links.rules:
+        for rule in self._replicate.transport.paths.rules:
             always = replace(
                 rule, start_ns=0, end_ns=FOREVER_NS, probability_ppb=PPB, period_ns=0, active_ns=0
             )
@@ -235,7 +234,7 @@ def _connected(replicate: Replicate, losses: _Losses) -> set[int]:
     def is_open(a: int, b: int) -> bool:
         if a != b and overlay is not None and not overlay.graph.has_edge(a, b):
             return False
-        return a == b or a in movable or b in movable or not stopped(links.judge(a, b, 0, 0))
+        return a == b or a in movable or b in movable or not links.severs(a, b, 0)
 
     reach = {a: sum(1 << b for b in present if is_open(a, b)) for a in present}
     for relay in present:
@@ -288,7 +287,7 @@ def _quorum(replicate: Replicate, epoch: EpochParameters) -> int:
 
 def _ruled_delay_ns(replicate: Replicate, sent_ns: int) -> int:
     """Return the most that link rules add to the delay of a message that was sent by some time."""
-    delaying = (rule for rule in replicate.transport.links.rules if rule.verdict == DELAY)
+    delaying = (rule for rule in replicate.transport.paths.rules if rule.verdict == DELAY)
     delays_ns = ((rule, rule.delay_ns + rule.jitter_ns) for rule in delaying)
     return sum(ns for rule, ns in delays_ns if rule.start_ns <= sent_ns < rule.end_ns + ns)
 

@@ -7,12 +7,12 @@ that it has not received by then is lost.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from sim.engine.events.event_queue import EventQueue
 from sim.engine.links.downlinks import AFTER_ARRIVALS, Downlink
 from sim.engine.links.transfers import Incoming
-from sim.world.network.links import FOREVER_NS, LinkRules
 
 _FEWEST_TO_PRUNE: Final = 64
 
@@ -30,40 +30,27 @@ class _Entry:
 class UnderWay:
     """The long messages and batches whose first bit has left, and that have not been received."""
 
-    def __init__(self, queue: EventQueue, links: LinkRules) -> None:
+    def __init__(self, queue: EventQueue) -> None:
         self._queue = queue
-        self._links = links
         self._entries: list[_Entry] = []
         self._prune_at = _FEWEST_TO_PRUNE
-        self._is_watching = links.idle
-        """Whether the next change of the link rules, if there is any, will be noticed."""
 
     def add(self, incoming: Incoming, sender: int, to: int, downlink: Downlink) -> None:
         """Follow a message whose first bit leaves now."""
         if len(self._entries) >= self._prune_at:
             self._prune()
         self._entries.append(_Entry(incoming, sender, to, downlink))
-        if not self._is_watching:
-            self._watch()
 
     def _prune(self) -> None:
         self._entries = [entry for entry in self._entries if not entry.incoming.is_over()]
         self._prune_at = _FEWEST_TO_PRUNE + 2 * len(self._entries)
 
-    def _watch(self) -> None:
-        self._is_watching = True
-        change_ns = self._links.next_change_ns(self._queue.now_ns)
-        if change_ns < FOREVER_NS:
-            self._queue.at(change_ns, self._rules_changed)
-
-    def _rules_changed(self, _: None) -> None:
+    def cut_where(self, is_cut: Callable[[int, int], bool]) -> None:
+        """Cut the messages whose link is cut now, which `is_cut(sender, receiver)` says."""
         self._prune()
         for entry in self._entries:
-            if self._links.severs(entry.sender, entry.to, self._queue.now_ns):
+            if is_cut(entry.sender, entry.to):
                 self.cut(entry.incoming, entry.downlink, "link_rule")
-        self._is_watching = False
-        if self._entries:
-            self._watch()
 
     def crashed(self, node: int) -> None:
         """Cut the messages of a validator that crashes now."""

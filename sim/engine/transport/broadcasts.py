@@ -24,8 +24,9 @@ from sim.protocol.messages import (
 )
 from sim.protocol.words import BlockWord
 from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh, Star, Tree
-from sim.world.chance import Chance
+from sim.world.chance import I64, Chance
 from sim.world.network.dissemination import gossip_peers, star_order, tree
+from sim.world.network.links import LinkVerdict
 from sim.world.network.mesh import UNREACHED, PeerGraph
 from sim.world.network.stations import serialisation_ns
 
@@ -145,11 +146,7 @@ class Broadcasts:
         flow_ns = serialisation_ns(size, limit)
         hops = mesh.hops_ns(transport.tables, transport.regions, number, copy_ns, flow_ns)
         now = self._queue.now_ns
-        ruled = (
-            mesh.ruled_ns(transport.links, transport.regions, number, now)
-            if transport.has_rules
-            else None
-        )
+        ruled = self._ruled_ns(mesh, number)
         if ruled is not None:
             hops += ruled
         relaying = [node.up and bool(node.relays_to([source.id], now)) for node in self._nodes]
@@ -169,6 +166,18 @@ class Broadcasts:
                 sent.flow.offer(copy.pair, size)
                 transport.lose(copy, "link_rule")
         transport.wire.end_flight()
+
+    def _ruled_ns(self, mesh: PeerGraph, number: int) -> I64 | None:
+        """Return what link rules add to a broadcast on each edge of the mesh, if any hold."""
+        paths = self._transport.paths
+        now = self._queue.now_ns
+        if not paths.has_rules:
+            return None
+
+        def verdict(source: int, to: int, bits: int) -> LinkVerdict | None:
+            return paths.ruled(source, to, now, bits)
+
+        return mesh.ruled_ns(paths.in_force(now), verdict, self._transport.regions, number)
 
     def relay(self, node: Node, sent: Transmission, relay: BroadcastRelay) -> None:
         """Forward a new broadcast along its tree or by gossip."""

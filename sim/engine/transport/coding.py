@@ -191,10 +191,10 @@ class Coding:
         now = self._queue.now_ns
         if not (relay.up and relay.relays_to([leader.id], now)):
             return False
-        links = self._transport.links
+        paths = self._transport.paths
         bits = mix(key, relay.id, 3)
-        inward = links.judge(leader.id, relay.id, now, bits)
-        outward = links.judge(relay.id, leader.id, now, bits)
+        inward = paths.ruled(leader.id, relay.id, now, bits)
+        outward = paths.ruled(relay.id, leader.id, now, bits)
         return not (stopped(inward) or stopped(outward))
 
     def _message(self, sender: int, part: CodedPart, relays: int = 1) -> Transmission:

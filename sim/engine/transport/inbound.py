@@ -245,8 +245,8 @@ class Inbound:
             done = cpu.serve_split(queue.now_ns, work)
         else:
             done = cpu.serve(queue.now_ns, work)
-        if transport.connections.is_strict:
-            done = transport.connections.verified_ns(sent.sender + sent.connection, node.id, done)
+        if transport.order.is_strict:
+            done = transport.order.verified_ns(sent.sender + sent.connection, node.id, done)
         if sent.group is not None and done > queue.now_ns and event.life == node.life:
             buffer = node.buffer
             if buffer is None or buffer.group is not sent.group or not buffer.forms & sent.form:

@@ -13,10 +13,10 @@ from sim.engine.transport.draws import LOSS_BITS
 from sim.engine.transport.node import Node
 from sim.engine.transport.overlay import NO_ROUTE, Overlay, is_under_way
 from sim.engine.transport.pacing import Pacing
+from sim.engine.transport.paths import packets_of
 from sim.engine.transport.traffic import Flow
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.verification_cost import NO_LOAD, ONE_SIGNATURE, load_of
-from sim.engine.transport.wire import packets_of
 from sim.protocol.limits import OVER_SHARE, TOO_LARGE
 from sim.protocol.messages import (
     FRAME_BYTES,
@@ -221,8 +221,8 @@ class Outbound:
         """Pass on another validator's message, within that origin's share of the uplink."""
         transport = self._transport
         now = self._queue.now_ns
-        if transport.tampering is not None:
-            targets = transport.tampering.relayed_now(node, sent, targets)
+        if (tampering := transport.paths.tampering) is not None:
+            targets = tampering.relayed_now(node, sent, targets)
         if targets and self._replies.ready_ns(node.id, sent.sender) <= now:
             self._charge_uplink(node, sent.sender, len(targets) * sent.size_bytes)
             if not transport.fair_queues:

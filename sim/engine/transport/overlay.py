@@ -8,7 +8,6 @@ The traffic of clients and of agents uses the same peers and paths.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
 from sim.engine.transport.edge_use import EdgeUse
@@ -18,7 +17,6 @@ from sim.scenario.sections.dissemination import Dissemination, Mesh
 from sim.world.chance import mix
 from sim.world.network.dissemination import star_order
 from sim.world.network.graphs import LinkGraph
-from sim.world.network.links import added_ns, stopped
 
 if TYPE_CHECKING:
     from sim.engine.transport.transport import Transport
@@ -56,6 +54,7 @@ class Overlay:
         self._key = key
         pauses_ns = (how.poll_ns, how.flush_ns) if isinstance(how, Mesh) else ()
         self._pauses_ns = [each for each in pauses_ns if each]
+        self.mean_pause_ns = sum(self._pauses_ns) // 2
         self.graph = graph
         self.edge_use = EdgeUse(graph)
         self._peers = [list(graph[node]) for node in graph]
@@ -87,16 +86,10 @@ class Overlay:
             delay_ns += mix(self._key + use, source << 32 | to, number) % most_ns
         return delay_ns
 
-    def latency_ns(self, source: int, to: int) -> int:
-        """Return the latency of an edge, or else the median delay between its ends' regions."""
-        if (own := self._delays_ns[source, to]) is not None:
-            return int(own)
-        nodes = self._transport.nodes
-        return int(self._transport.tables.median_ns[nodes[source].region, nodes[to].region])
-
-    def usual_hop_ns(self, source: int, to: int) -> int:
-        """Return the latency of an edge together with the mean of its pauses."""
-        return self.latency_ns(source, to) + sum(self._pauses_ns) // 2
+    def edge_ns(self, source: int, to: int) -> int | None:
+        """Return the latency of an edge, or None if there is no edge or it states none."""
+        own = self._delays_ns.get((source, to))
+        return None if own is None else int(own)
 
     def flood(self, source: Node, sent: Transmission, ready_ns: int) -> None:
         """Send a new broadcast to the peers of its origin."""
@@ -119,46 +112,21 @@ class Overlay:
 
     def next_hop(self, node: Node, to: int) -> int | None:
         """Return the next validator on the fastest open path to `to`, or None if there is none."""
-        hops = self._routes_to(to).get(node.id)
+        hops = self.routes_to(to).get(node.id)
         return hops[0] if hops else None
 
     def next_hops(self, to: int) -> dict[int, int]:
         """Return the result of `next_hop` for each other validator that has a path to `to`."""
-        return {node: hops[0] for node, hops in self._routes_to(to).items() if hops}
+        return {node: hops[0] for node, hops in self.routes_to(to).items() if hops}
 
-    def path_delays_ns(self, sources: Iterable[int], to: int, key: int) -> dict[int, int]:
-        """Return how long a message without a size takes to `to`, from each source that reaches it.
-
-        It takes the fastest open path. `key` seeds the draws of the link rules, which apply to each
-        hop as they are now.
-        """
-        routes = self._routes_to(to)
-        delays_ns = {source: self._path_ns(source, routes, key) for source in sources}
-        return {source: each for source, each in delays_ns.items() if each is not None}
-
-    def _path_ns(self, node: int, routes: dict[int, list[int]], key: int) -> int | None:
-        if node not in routes:
-            return None
-        now = self._transport.queue.now_ns
-        total_ns = 0
-        while routes[node]:
-            hop = routes[node][0]
-            verdict = self._transport.links.judge(node, hop, now, mix(key, node << 32 | hop, now))
-            if stopped(verdict):
-                return None
-            total_ns += self.delay_ns(node, hop, self.latency_ns(node, hop), now)
-            total_ns += added_ns(verdict)
-            node = hop
-        return total_ns
-
-    def _routes_to(self, to: int) -> dict[int, list[int]]:
+    def routes_to(self, to: int) -> dict[int, list[int]]:
         """Return the next hops of each validator that has an open path to `to`, which has none.
 
         Routes avoid, without delay, validators that forward nothing and links that pass nothing.
         """
         transport = self._transport
         now = transport.queue.now_ns
-        conditions = (transport.links.in_force(now), transport.snapshot)
+        conditions = (transport.paths.in_force(now), transport.snapshot)
         if conditions != self._conditions:
             self._conditions = conditions
             self._routes = {}
@@ -172,13 +140,13 @@ class Overlay:
     def _fastest_hops(self, to: int, closed: set[int]) -> dict[int, list[int]]:
         import networkx as nx
 
-        links = self._transport.links
+        paths = self._transport.paths
         now = self._transport.queue.now_ns
 
         def backwards_ns(later: int, earlier: int, _: object) -> int | None:
-            if (later != to and later in closed) or links.severs(earlier, later, now):
+            if (later != to and later in closed) or paths.is_cut(earlier, later, now):
                 return None
-            return 1 + self.latency_ns(earlier, later)
+            return 1 + paths.usual_ns(earlier, later)
 
         backwards = self.graph.reverse(copy=False)
         hops: dict[int, list[int]]

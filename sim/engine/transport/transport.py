@@ -22,7 +22,6 @@ A core is a validator's protocol state machine. A copy is one message on its way
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
 import numpy as np
@@ -32,7 +31,7 @@ from sim.engine.links.under_way import UnderWay
 from sim.engine.transport.broadcasts import Broadcasts
 from sim.engine.transport.bulk_counting import BulkCounting
 from sim.engine.transport.coding import Coding
-from sim.engine.transport.connections import Connections
+from sim.engine.transport.connections.order import MessageOrder
 from sim.engine.transport.copies import Departure, QueuedCopy
 from sim.engine.transport.draws import SenderDraws
 from sim.engine.transport.fair_queues import FairQueues
@@ -42,7 +41,7 @@ from sim.engine.transport.message_trace import MessageTrace
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import Outbound
 from sim.engine.transport.overlay import Overlay
-from sim.engine.transport.tampering import Tampering
+from sim.engine.transport.paths import Paths
 from sim.engine.transport.ties import Ties
 from sim.engine.transport.traffic import ConsensusTraffic, Flow
 from sim.engine.transport.transmission import Transmission
@@ -55,7 +54,6 @@ from sim.protocol.messages import (
 from sim.scenario.sections.dissemination import Dissemination
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel
-from sim.world.network.links import LinkRules
 from sim.world.network.tables import NetworkTables
 
 
@@ -95,8 +93,6 @@ class Transport:
     """If it is set, a broadcast goes first to the validators with the highest of these numbers."""
     tie_key: int | None = None
     """Seeds the order of simultaneous arrivals. With None, they keep the order of sending."""
-    tampering: Tampering | None = None
-    """What the rules of attackers do to batches and relayed messages; None if there are none."""
 
     def __init__(
         self,
@@ -105,7 +101,7 @@ class Transport:
         nodes: list[Node],
         tables: NetworkTables,
         costs: CostModel,
-        links: LinkRules,
+        paths: Paths,
         dissemination: Dissemination,
         chance: Chance,
         traffic: ConsensusTraffic,
@@ -119,8 +115,7 @@ class Transport:
         self.tables = tables
         self.costs = costs
         self.aggregate_ns = aggregate_ns
-        self.links = links
-        self.has_rules = not links.idle
+        self.paths = paths
         self.traffic = traffic
         self.receiver = receiver
         self.limits = limits
@@ -130,8 +125,6 @@ class Transport:
         self.coding: Coding | None = None
         self.trace: MessageTrace | None = None
         """Records single messages; None if nothing does."""
-        self.cross_tunnel: Callable[[int, int, int, int], int] | None = None
-        """`TunnelTraffic.cross`, or None if the scenario has no tunnels."""
         self.multiplied_bytes = 0
         """Bytes of copies that pass no uplink: duplicates, and those that a mesh of peers makes."""
         self.sliced_bytes = 0
@@ -141,8 +134,8 @@ class Transport:
         self.regions = np.array([node.region for node in nodes], dtype=np.int64)
         self.snapshot = NodeSnapshot(nodes)
         self.draws = [SenderDraws(node.id, self.regions, tables, costs, chance) for node in nodes]
-        self.connections = Connections(len(nodes))
-        self.under_way = UnderWay(self.queue, links)
+        self.order = MessageOrder(len(nodes))
+        self.under_way = UnderWay(self.queue)
         self.fair_queues = [
             FairQueues(self, node, limits) for node in nodes if limits.stakeless_ppm
         ]
@@ -152,6 +145,14 @@ class Transport:
         self.ties: Ties = Ties(self)
         self.inbound: Inbound = Inbound(self)
         self.bulk: BulkCounting = BulkCounting(self)
+        paths.listeners.append(self._paths_changed)
+        paths.watch(self.queue)
+
+    def _paths_changed(self) -> None:
+        self.under_way.cut_where(self._is_cut)
+
+    def _is_cut(self, source: int, to: int) -> bool:
+        return self.paths.is_cut(source, to, self.queue.now_ns)
 
     def pair_of(self, source: Node, target: Node) -> int:
         """Return the index under which `traffic` counts the two validators' regions."""
@@ -191,7 +192,7 @@ class Transport:
     def forget(self, node: Node) -> None:
         """Forget what a node that has just crashed has verified, and close its connections."""
         self.inbound.forget(node)
-        self.connections.close(node.id)
+        self.order.close(node.id)
         self.under_way.crashed(node.id)
         self.snapshot = NodeSnapshot(self.nodes)
         self.bulk.crashed(node)

@@ -5,11 +5,11 @@ On the way it is delayed by distance, lost packets and tunnels, and it meets the
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from sim.engine.links.downlinks import AFTER_ARRIVALS
 from sim.engine.transport.copies import ARRIVING, Departure, QueuedCopy, Reception
-from sim.engine.transport.draws import FEW, LOSS_BITS, LOSS_MASK
+from sim.engine.transport.draws import FEW, LOSS_MASK
 from sim.engine.transport.in_flight import CopiesInFlight
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
@@ -17,23 +17,6 @@ from sim.world.network.links import added_ns
 
 if TYPE_CHECKING:
     from sim.engine.transport.transport import Transport
-
-_PACKET_BYTES: Final = 1460
-
-
-def packets_of(size_bytes: int) -> int:
-    """Return the number of packets of a message."""
-    return -(-size_bytes // _PACKET_BYTES)
-
-
-def repair_ns(loss_ppb: int, size_bytes: int, delay_ns: int, bits: int) -> int:
-    """Return the delay of retransmitting lost packets, since the transport is reliable.
-
-    With probability min(1, packets x loss), a message takes one more round trip, as with fast
-    retransmission in TCP and QUIC.
-    """
-    loss = loss_ppb * packets_of(size_bytes)
-    return 2 * delay_ns if (bits & LOSS_MASK) * 1_000_000_000 < loss << LOSS_BITS else 0
 
 
 class Wire:
@@ -44,9 +27,9 @@ class Wire:
         self._queue = transport.queue
         self._nodes = transport.nodes
         tables = transport.tables
-        self._loss = tables.loss_ppb.tolist()
+        self._paths = transport.paths
         is_random = bool(tables.loss_ppb.any() or tables.spread_ns.any())
-        self._by_chance = transport.has_rules or is_random
+        self._by_chance = self._paths.has_rules or is_random
         """Whether the fate of a copy depends on any random draw."""
         self._in_flight: CopiesInFlight | None = None
         """Takes the copies that are leaving now."""
@@ -63,7 +46,7 @@ class Wire:
         number = departure.sequence
         if self._by_chance:
             bits, delay = transport.draws[source.id].copy(
-                to, here, there, number, transport.has_rules
+                to, here, there, number, self._paths.has_rules
             )
         else:
             bits = 0
@@ -81,15 +64,13 @@ class Wire:
         bits, delay = self._drawn(departure, 0)
         departure.bits = [bits]
         departure.delays_ns = [delay]
-        verdict = (
-            transport.links.judge(source.id, target.id, now, bits) if transport.has_rules else None
-        )
+        verdict = self._paths.ruled(source.id, target.id, now, bits)
         departure.reception = reception = Reception(transport, target, departure.sent, source.id)
         if verdict is not None and verdict.dropped:
             reception.abandon("link_rule")
             return
         sender = source.id + departure.sent.connection
-        arrives_ns = transport.connections.first_bit_ns(sender, target.id, now + delay)
+        arrives_ns = transport.order.first_bit_ns(sender, target.id, now + delay)
         arrives_ns += added_ns(verdict)
         reception.follow(departure, source.uplink)
         reception.delay_ns = arrives_ns - now
@@ -142,15 +123,10 @@ class Wire:
             edge = (source.id, to)
             use = transport.overlay.edge_use
             use.count(edge, "consensus", departure.size_bytes, departure.started_ns, now)
-        if sent.risk and bits & LOSS_MASK < sent.risk:
-            delay += self.retransmission(source.region, target.region, size, delay, bits)
-        if transport.cross_tunnel is not None:
-            delay += transport.cross_tunnel(source.region, target.region, size, now)
-        verdict = (
-            transport.links.judge(source.id, to, now, bits)
-            if transport.has_rules and direct
-            else None
-        )
+        paths = self._paths
+        if bits & LOSS_MASK < sent.risk or paths.tunnels is not None:
+            delay = paths.wire_ns(source.region, target.region, size, delay, bits, now)
+        verdict = paths.ruled(source.id, to, now, bits) if paths.has_rules and direct else None
         if verdict is not None and verdict.dropped:
             transport.lose(self.new_copy(departure, sent, target), "link_rule")
             if departure.reception is not None:
@@ -160,7 +136,7 @@ class Wire:
         if direct:
             ruled_ns = 0 if verdict is None else verdict.extra_ns
             sender = source.id + sent.connection
-            arrives = transport.connections.last_bit_ns(sender, to, arrives, ruled_ns)
+            arrives = transport.order.last_bit_ns(sender, to, arrives, ruled_ns)
         if verdict is not None:
             if verdict.corrupted:
                 sent = sent.corrupted()
@@ -197,10 +173,6 @@ class Wire:
                 copy = self.new_copy(departure, departure.sent, self._nodes[to])
                 transport.trace.ended(copy, self._queue.now_ns, "dropped", reason)
             transport.withhold(departure.source, to, departure.sent, reason)
-
-    def retransmission(self, source: int, target: int, size: int, delay: int, bits: int) -> int:
-        """Return the delay of repairing packets lost between two regions."""
-        return repair_ns(self._loss[source][target], size, delay, bits)
 
     def finish_trace(self, now_ns: int) -> None:
         """Record the messages that are still on an uplink or in flight when the run ends."""

@@ -6,16 +6,18 @@ Arrival times are computed as shortest paths. Single hops are not simulated as e
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Callable, Sequence
+from typing import Final, TypeAlias
 
 import numpy as np
 
 from sim.world.chance import I64, begin_array, mix, proceed_array
 from sim.world.network.dissemination import gossip_peers
-from sim.world.network.links import PPB, LinkRule, LinkRules, added_ns, stopped
+from sim.world.network.links import PPB, LinkRule, LinkVerdict, added_ns, stopped
 from sim.world.network.tables import NetworkTables
 
+VerdictOnLink: TypeAlias = Callable[[int, int, int], LinkVerdict | None]
+"""Gives the verdict of the rules for a sender, a receiver and the random bits of a message."""
 UNREACHED = 1 << 61
 _PAUSE_BITS: Final = 16
 
@@ -56,12 +58,13 @@ class PeerGraph:
         """Return the part of `hops_ns` for which one node transmits."""
         return max(int(copy_ns[node] * self._peers[node]), flow_ns)
 
-    def ruled_ns(self, links: LinkRules, regions: I64, message: int, now_ns: int) -> I64 | None:
+    def ruled_ns(
+        self, rules: list[LinkRule], verdict: VerdictOnLink, regions: I64, message: int
+    ) -> I64 | None:
         """Return the delay that link rules add to a message on each edge; None if none is in force.
 
         It is UNREACHED where they drop or corrupt the message, since nobody relays it then.
         """
-        rules = links.in_force(now_ns)
         sites = regions.tolist()
         if not rules:
             return None
@@ -69,7 +72,7 @@ class PeerGraph:
             return self._judged[2]
         draws = proceed_array(self._rule_draws, message).tolist()
         edges = zip(self._from.tolist(), self._to.tolist(), draws, strict=True)
-        verdicts = [links.judge(source, target, now_ns, bits) for source, target, bits in edges]
+        verdicts = [verdict(source, target, bits) for source, target, bits in edges]
         added = np.array([UNREACHED if stopped(v) else added_ns(v) for v in verdicts], np.int64)
         if all(rule.probability_ppb == PPB and not rule.jitter_ns for rule in rules):
             self._judged = rules, sites, added

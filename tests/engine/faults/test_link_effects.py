@@ -11,10 +11,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.engine.faults.link_effects import LinkEffect, link_effects
 from sim.engine.faults.resolve import fault_injections, link_rules
 from sim.engine.resolved import resolve
 from sim.world.chance import Chance, mix
+from sim.world.network.link_effects import LinkEffect, link_effects
 from sim.world.network.links import LinkRules, added_ns, stopped
 from tests.engine.worlds import AGENTS, EAST, MS, SECOND, WEST, ran, scenario, world
 

@@ -32,7 +32,6 @@ from sim.search.explore.programs.trials import (
 )
 from sim.settings.quantities import DURATION
 from sim.world.chance import Chance
-from sim.world.network.links import LinkRules
 
 _US = 1_000
 _MS = 1_000_000
@@ -144,7 +143,7 @@ class Nemesis:
 
     def _watch(self, replicate: Replicate) -> Callable[[ProgramCore, Json, list[Json]], None]:
         self._replicate = replicate
-        self._rules = replicate.transport.links.rules
+        self._rules = replicate.transport.paths.rules
         self._begin_episode(0)
         if self._rng.chance(30):  # The first leader is chosen under faults too.
             self._end_episode(_MS, self._rng.pick(range(self._size)))
@@ -253,7 +252,7 @@ class Nemesis:
         rules = [rule for rule in self._rules if rule.end_ns > now_ns and rule.start_ns <= end_ns]
         if self._cut is not None:
             rules += self._cut.rules
-        self._replicate.transport.links = LinkRules(rules, self._replicate.regions)
+        self._replicate.transport.paths.replace_rules(rules)
 
     def _restart(self, node: int, at_ns: int) -> None:
         most_ms = self._rng.pick((1, self._tested.delay_ms, self._tested.beat_ms))

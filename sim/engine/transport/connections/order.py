@@ -6,7 +6,7 @@ from sim.compiled.arrays import i64, vec
 from sim.engine.links.shares import NEVER
 
 
-class Connections:
+class MessageOrder:
     """When the latest message of each connection arrives, and when it is verified.
 
     A connection is given by its sender and its receiver. A further one between the same two adds

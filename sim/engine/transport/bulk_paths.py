@@ -1,0 +1,122 @@
+"""The answers of `Paths` for traffic that is computed in bulk: a mean delay and a rate of loss."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise, product
+from typing import NamedTuple
+
+import numpy as np
+
+from sim.engine.transport.edge_use import Edge
+from sim.engine.transport.paths import Paths
+from sim.world.chance import I64
+from sim.world.network.link_effects import LinkEffect, Nodes, link_effects
+from sim.world.network.links import PPB, LinkRule
+
+UNCHANGED = LinkEffect(blocked=False, extra_delay_ns=0, extra_loss_ppb=0)
+_BLOCKED = LinkEffect(blocked=True, extra_delay_ns=0, extra_loss_ppb=0)
+
+
+class LinkMatrices(NamedTuple):
+    """The links for one kind of traffic, by [sender, receiver]."""
+
+    regions: I64
+    """The region of each validator."""
+    round_trip_ns: I64
+    loss_ppb: I64
+    extra_ns: I64
+    """The mean delay that rules and tunnels add."""
+
+
+def rules_for(paths: Paths, kind: str, now_ns: int) -> list[LinkRule]:
+    """Return the link rules and the rules of attackers that hold for a kind of traffic now."""
+    of_attackers = [] if paths.tampering is None else paths.tampering.link_rules(kind)
+    return [*paths.in_force(now_ns), *of_attackers]
+
+
+def direct_effects(
+    paths: Paths, rules: list[LinkRule]
+) -> Iterator[tuple[Nodes, dict[LinkEffect, Nodes]]]:
+    """Yield groups of senders, each with its receivers by the effect of some rules."""
+    return link_effects(rules, paths.sites)
+
+
+class BulkLinks:
+    """The direct links for one kind of traffic. They are computed anew only after a change."""
+
+    def __init__(self, paths: Paths, kind: str) -> None:
+        self._paths = paths
+        self._kind = kind
+        self._conditions: object = None
+        self._matrices: LinkMatrices | None = None
+
+    def matrices(self, now_ns: int) -> LinkMatrices:
+        """Return the links as they are now."""
+        paths = self._paths
+        rules = rules_for(paths, self._kind, now_ns)
+        regions = [node.region for node in paths.nodes]
+        if self._matrices is None or (rules, regions) != self._conditions:
+            self._conditions = (rules, regions)
+            self._matrices = self._computed(rules, np.array(regions, np.int64))
+        if paths.tunnels is None:
+            return self._matrices
+        waits_ns = np.array(paths.tunnels.waits_ns(), np.int64)[np.ix_(regions, regions)]
+        return self._matrices._replace(extra_ns=self._matrices.extra_ns + waits_ns)
+
+    def _computed(self, rules: list[LinkRule], regions: I64) -> LinkMatrices:
+        tables = self._paths.tables
+        median_ns = tables.median_ns[np.ix_(regions, regions)]
+        loss_ppb = tables.loss_ppb[np.ix_(regions, regions)]
+        extra_ns = np.zeros_like(median_ns)
+        for sources, effects in direct_effects(self._paths, rules):
+            for effect, targets in effects.items():
+                pairs = np.ix_(sources, targets)
+                added_ppb = PPB if effect.blocked else effect.extra_loss_ppb
+                loss_ppb[pairs] += (PPB - loss_ppb[pairs]) * added_ppb // PPB
+                extra_ns[pairs] = effect.extra_delay_ns
+        return LinkMatrices(regions, median_ns + median_ns.T, loss_ppb, extra_ns)
+
+
+class OpenRoutes:
+    """The fastest open route between each pair of validators in a graph of peers, at one time."""
+
+    def __init__(self, paths: Paths) -> None:
+        assert paths.overlay is not None, "only a graph of peers has routes"
+        self._paths = paths
+        self._overlay = paths.overlay
+        self.hops = [self._overlay.next_hops(node.id) for node in paths.nodes]
+        """For each destination, the next hop of each validator that has a route to it."""
+
+    def edges(self, source: int, to: int) -> list[Edge]:
+        """Return the edges from one validator to another; none if it has no route."""
+        hops = self.hops[to]
+        passed = [source]
+        while passed[-1] in hops:
+            passed.append(hops[passed[-1]])
+        return list(pairwise(passed))
+
+    def effects(self, rules: list[LinkRule]) -> dict[Edge, LinkEffect]:
+        """Return how each route differs from the direct link under some rules."""
+        ruled: dict[Edge, LinkEffect] = {}
+        for sources, effects in direct_effects(self._paths, rules):
+            for effect, targets in effects.items():
+                ruled |= dict.fromkeys(product(sources, targets), effect)
+        pairs = product(range(len(self.hops)), repeat=2)
+        return {(a, b): UNCHANGED if a == b else self._effect(a, b, ruled) for a, b in pairs}
+
+    def _effect(self, source: int, to: int, ruled: dict[Edge, LinkEffect]) -> LinkEffect:
+        """Return how a route differs from the direct link. It is never faster than that."""
+        edges = self.edges(source, to)
+        effects = [ruled[edge] for edge in edges]
+        if not edges or any(effect.blocked for effect in effects):
+            return _BLOCKED
+        tables = self._paths.tables
+        sites = self._paths.sites
+        direct_ns = int(tables.median_ns[tables.index(sites[source]), tables.index(sites[to])])
+        route_ns = sum(self._paths.usual_ns(*edge) + self._overlay.mean_pause_ns for edge in edges)
+        delay_ns = max(0, route_ns - direct_ns) + sum(effect.extra_delay_ns for effect in effects)
+        passing_ppb = PPB
+        for effect in effects:
+            passing_ppb = passing_ppb * (PPB - effect.extra_loss_ppb) // PPB
+        return LinkEffect(blocked=False, extra_delay_ns=delay_ns, extra_loss_ppb=PPB - passing_ppb)

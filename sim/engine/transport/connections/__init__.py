@@ -1,0 +1,1 @@
+"""The connections between validators: their order, their outages and their windows."""

@@ -1,0 +1,259 @@
+"""Say what the network does to traffic between two validators, whatever carries that traffic.
+
+`Paths` alone combines the link rules, the rules of attackers, packet loss, tunnels, the graph of
+peers and the present region of each validator. A carrier keeps its own queues and retries.
+`bulk_paths` gives the same answers for traffic that is computed in bulk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, Protocol
+
+from simpy.events import URGENT
+
+from sim.engine.events.event_queue import EventQueue
+from sim.engine.links.transfers import UNLIMITED
+from sim.engine.transport.draws import LOSS_BITS, LOSS_MASK
+from sim.engine.transport.node import Node
+from sim.engine.transport.transmission import Transmission
+from sim.world.agents.kinds import NEVER
+from sim.world.chance import mix
+from sim.world.network.links import (
+    FOREVER_NS,
+    PPB,
+    LinkRule,
+    LinkRules,
+    LinkVerdict,
+    added_ns,
+    stopped,
+)
+from sim.world.network.tables import NetworkTables
+from sim.world.network.tcp import SEGMENT_BYTES
+
+if TYPE_CHECKING:
+    from sim.engine.transport.overlay import Overlay
+
+
+class Tampering(Protocol):
+    """The rules of all attackers. A run without such rules has no such object."""
+
+    def verdict(
+        self, kind: str, source: int, target: int, bits: int, verdict: LinkVerdict | None
+    ) -> LinkVerdict | None:
+        """Return the `verdict` of a link on some traffic, with what attackers at its ends add."""
+
+    def link_rules(self, kind: str) -> list[LinkRule]:
+        """Return what attackers do to one kind of traffic now, as rules for their links."""
+
+    def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
+        """Return the targets to which a validator relays a message at once, and see to the rest."""
+
+
+class TunnelQueues(Protocol):
+    """The tunnels between providers. Their ends are indices of regions."""
+
+    def cross(self, source: int, target: int, size_bytes: int, left_ns: int) -> int:
+        """Count a message that leaves its uplink at `left_ns`, and return its wait for a tunnel."""
+
+    def waits_ns(self) -> list[list[int]]:
+        """Return how long a message between each pair of regions waits for a tunnel now."""
+
+    def bits_per_s(self, source: int, target: int) -> int | None:
+        """Return the bandwidth of the tunnel between two regions, or None if they need none."""
+
+
+def packets_of(size_bytes: int) -> int:
+    """Return the number of packets of a message."""
+    return -(-size_bytes // SEGMENT_BYTES)
+
+
+class Paths:
+    """The paths between all validators. `sites` are the regions in which they began the run.
+
+    The builder sets `overlay`, `tunnels` and `tampering` if the scenario has them. A `kind` is one
+    of `message_kinds.CARRIED`, or None for traffic that the rules of attackers cannot select.
+    """
+
+    def __init__(
+        self,
+        nodes: list[Node],
+        tables: NetworkTables,
+        rules: Iterable[LinkRule],
+        sites: Sequence[str],
+    ) -> None:
+        self.nodes = nodes
+        self.tables = tables
+        self.sites = sites
+        self._links = LinkRules(rules, sites)
+        self.has_rules = not self._links.idle
+        self.overlay: Overlay | None = None
+        self.tunnels: TunnelQueues | None = None
+        self.tampering: Tampering | None = None
+        self.listeners: list[Callable[[], None]] = []
+        """Each is called whenever a link may have been blocked or opened."""
+        self._queue: EventQueue | None = None
+        self._watched_ns = FOREVER_NS
+        self._medians_ns: list[list[int]] = tables.median_ns.tolist()
+        self._loss_ppb: list[list[int]] = tables.loss_ppb.tolist()
+
+    # -- one message on one link --------------------------------------------------------------
+
+    def ruled(self, source: int, to: int, sent_ns: int, bits: int) -> LinkVerdict | None:
+        """Return what the link rules do to a message; None if no rule concerns it."""
+        return self._links.judge(source, to, sent_ns, bits) if self.has_rules else None
+
+    def verdict(
+        self, kind: str | None, source: int, to: int, sent_ns: int, bits: int
+    ) -> LinkVerdict | None:
+        """Return what link rules and attackers do to a kind of traffic that the engine carries."""
+        verdict = self.ruled(source, to, sent_ns, bits)
+        if self.tampering is None or kind is None:
+            return verdict
+        return self.tampering.verdict(kind, source, to, bits, verdict)
+
+    def wire_ns(
+        self, here: int, there: int, size_bytes: int, delay_ns: int, bits: int, left_ns: int
+    ) -> int:
+        """Return a drawn delay between two regions, with lost packets and the wait for a tunnel.
+
+        With probability min(1, packets x loss), a message takes one more round trip, as with fast
+        retransmission in TCP and QUIC.
+        """
+        loss = self._loss_ppb[here][there] * packets_of(size_bytes)
+        if (bits & LOSS_MASK) * PPB < loss << LOSS_BITS:
+            delay_ns *= 3
+        if self.tunnels is not None:
+            delay_ns += self.tunnels.cross(here, there, size_bytes, left_ns)
+        return delay_ns
+
+    def tunnel_ns(self, here: int, there: int) -> int:
+        """Return how long a message between two regions waits for a tunnel now."""
+        return 0 if self.tunnels is None else self.tunnels.waits_ns()[here][there]
+
+    def tunnel_bits_per_s(self, here: int, there: int) -> int:
+        """Return the bandwidth of the tunnel between two regions, or else UNLIMITED."""
+        found = None if self.tunnels is None else self.tunnels.bits_per_s(here, there)
+        return UNLIMITED if found is None else found
+
+    def usual_ns(self, source: int, to: int) -> int:
+        """Return the latency of an edge of the graph, or else the median delay of two regions."""
+        if self.overlay is not None and (own_ns := self.overlay.edge_ns(source, to)) is not None:
+            return own_ns
+        return self._medians_ns[self.nodes[source].region][self.nodes[to].region]
+
+    def is_cut(self, source: int, to: int, now_ns: int) -> bool:
+        """Return whether no message passes a link now."""
+        return self.has_rules and self._links.severs(source, to, now_ns)
+
+    # -- messages without a size --------------------------------------------------------------
+
+    def held_ns(self, kind: str | None, source: int, to: int, key: int, now_ns: int) -> int:
+        """Return by how much rules and tunnels delay a message on one link, or NEVER if it is lost.
+
+        `key` seeds the draws of the rules.
+        """
+        waited_ns = self.tunnel_ns(self.nodes[source].region, self.nodes[to].region)
+        if not self.has_rules and self.tampering is None:
+            return waited_ns
+        verdict = self.verdict(kind, source, to, now_ns, mix(key, source << 32 | to, now_ns))
+        return NEVER if stopped(verdict) else waited_ns + added_ns(verdict)
+
+    def hop_ns(self, kind: str | None, source: int, to: int, key: int, now_ns: int) -> int:
+        """Return how long a message takes over one link, or NEVER if it is lost."""
+        if not (self.nodes[source].up and self.nodes[to].up):
+            return NEVER
+        return min(NEVER, self.usual_ns(source, to) + self.held_ns(kind, source, to, key, now_ns))
+
+    def routes_ns(
+        self, kind: str | None, sources: Iterable[int], to: int, key: int, now_ns: int
+    ) -> dict[int, int]:
+        """Return how long a message takes over the graph, from each source that reaches `to`."""
+        assert self.overlay is not None, "only a graph of peers has routes"
+        hops = self.overlay.routes_to(to)
+        found = {each: self._route_ns(kind, each, to, hops, key, now_ns) for each in sources}
+        return {source: taken_ns for source, taken_ns in found.items() if taken_ns < NEVER}
+
+    def _route_ns(
+        self,
+        kind: str | None,
+        source: int,
+        to: int,
+        hops: dict[int, list[int]],
+        key: int,
+        now_ns: int,
+    ) -> int:
+        """Add up the hops of one route. The rules of attackers apply at its two ends."""
+        overlay = self.overlay
+        if overlay is None or source not in hops:
+            return NEVER
+        at_ends = None
+        if self.tampering is not None and kind is not None and source != to:
+            bits = mix(key, source << 32 | to, now_ns)
+            at_ends = self.tampering.verdict(kind, source, to, bits, None)
+        if stopped(at_ends):
+            return NEVER
+        total_ns = added_ns(at_ends)
+        node = source
+        while hops[node]:
+            hop = hops[node][0]
+            verdict = self.ruled(node, hop, now_ns, mix(key, node << 32 | hop, now_ns))
+            if stopped(verdict):
+                return NEVER
+            total_ns += overlay.delay_ns(node, hop, self.usual_ns(node, hop), now_ns)
+            total_ns += added_ns(verdict)
+            node = hop
+        return total_ns
+
+    # -- the rules, and their changes ---------------------------------------------------------
+
+    @property
+    def rules(self) -> tuple[LinkRule, ...]:
+        """The link rules of the whole run."""
+        return self._links.rules
+
+    def in_force(self, now_ns: int) -> list[LinkRule]:
+        """Return the link rules that hold now."""
+        return self._links.in_force(now_ns)
+
+    def next_change_ns(self, now_ns: int) -> int:
+        """Return when a link rule next begins or ends, or FOREVER_NS."""
+        return self._links.next_change_ns(now_ns)
+
+    def suspend(self, cause: str, *, on: bool) -> None:
+        """Suspend the rules of a cause regardless of their times, or reinstate them."""
+        self._links.suspend(cause, on=on)
+        self._announce()
+
+    def stand_in(self, node: int, other: int) -> None:
+        """From now on, apply the rules for `other` to `node`. Passing `node` twice undoes this."""
+        self._links.stand_in(node, other)
+        self._announce()
+
+    def replace_rules(self, rules: Iterable[LinkRule]) -> None:
+        """Use other link rules from now on."""
+        self._links = LinkRules(rules, self.sites)
+        self._announce()
+
+    def watch(self, queue: EventQueue) -> None:
+        """Tell the listeners of every change from now on."""
+        self._queue = queue
+        self._announce()
+
+    def _announce(self) -> None:
+        """Tell the listeners in an event of its own, since the caller may be in their midst."""
+        if self._queue is not None and self.has_rules:
+            self._watch_at(self._queue, self._queue.now_ns)
+
+    def _watch_at(self, queue: EventQueue, when_ns: int) -> None:
+        if when_ns < self._watched_ns:
+            self._watched_ns = when_ns
+            queue.at(when_ns, self._changed, queue, URGENT)
+
+    def _changed(self, queue: EventQueue) -> None:
+        if queue.now_ns != self._watched_ns:
+            return
+        self._watched_ns = FOREVER_NS
+        self._watch_at(queue, self.next_change_ns(queue.now_ns))
+        for listener in self.listeners:
+            listener()

@@ -98,7 +98,9 @@ class Coalition:
         transactions: Callable[[PayloadRef], list[tuple[int, int]]] | None = None,
         weights: Sequence[int] = (),
         timer_ns: int = 0,
+        is_relayed: Callable[[Message], bool] | None = None,
     ) -> None:
+        self._is_relayed = is_relayed
         self.weights = weights
         self.timer_ns = timer_ns
         self._transactions = transactions
@@ -114,6 +116,10 @@ class Coalition:
 
     def transactions(self, batch: PayloadRef) -> list[tuple[int, int]]:
         return [] if self._transactions is None else self._transactions(batch)
+
+    def is_relayed(self, message: Message) -> bool:
+        """Return whether peers pass a broadcast on, as in a mesh, a tree or with coded blocks."""
+        return self._is_relayed is not None and self._is_relayed(message)
 
     def copy(self, me: int) -> Validator:
         return self._copy(self._member(me))

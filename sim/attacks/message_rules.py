@@ -166,7 +166,10 @@ class RuleAttack(ValidatorAttack):
         return Send(effect.to, Again(tuple(kept)))
 
     def _broadcast(self, me: int, effect: Broadcast, now_ns: int) -> list[Edited]:
-        """Keep a broadcast whole if all peers fare alike, and otherwise send to each of them."""
+        """Apply the rules to each of the attacker's own hops of a broadcast.
+
+        Where nobody relays the message, those hops are one message for each peer.
+        """
         coalition = self.coalition
         if not (rules := self._rules_of(SENT, effect.message)):
             return [effect]
@@ -177,6 +180,8 @@ class RuleAttack(ValidatorAttack):
                 groups.setdefault(self._first(due, me, to), []).append(to)
         if len(groups) == 1:
             return self._acted(next(iter(groups)), [effect])
+        if coalition.is_relayed(effect.message):
+            return self._with_own_hops(effect, groups)
         out: list[Edited] = []
         for rule, peers in groups.items():
             sends: list[Edited] = [
@@ -184,6 +189,27 @@ class RuleAttack(ValidatorAttack):
             ]
             out += self._acted(rule, sends)
         return out
+
+    def _with_own_hops(
+        self, effect: Broadcast, groups: dict[MessageRule | None, list[int]]
+    ) -> list[Edited]:
+        """Return a broadcast whose first hops the rules drop or delay, and any further copies."""
+        delays_ns = dict(effect.hop_delays_ns)
+        further: list[Edited] = []
+        for rule, peers in groups.items():
+            if rule is None:
+                continue
+            if rule.action in _COPYING:
+                sends: list[Edited] = [Send(to, effect.message) for to in peers]
+                further += self._acted(rule, sends)[len(sends) :]
+                continue
+            for to in peers:
+                before_ns = delays_ns.get(to, 0)
+                if rule.action == "drop" or before_ns is None:
+                    delays_ns[to] = None
+                else:
+                    delays_ns[to] = before_ns + (rule.amount_ns or 0)
+        return [effect._replace(hop_delays_ns=tuple(delays_ns.items())), *further]
 
     def _acted(self, rule: MessageRule | None, effects: list[Edited]) -> list[Edited]:
         """Apply a rule to the effects that send a message, and return the resulting effects."""

@@ -69,7 +69,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.alerts import rules_in_force
 from sim.scenario.sections.checks import LivenessCheck
-from sim.scenario.sections.dissemination import Coded
+from sim.scenario.sections.dissemination import Coded, Mesh
 from sim.scenario.sections.protocols import may_idle
 from sim.scenario.sybils import count_newcomers
 from sim.settings.user_code.own import instance
@@ -188,6 +188,7 @@ def schedule_agents(
     if transport.overlay is not None:
         paths = GatewayPaths(transport, agent_model, resolved.regions)
         faults.follow(paths, resolved.env, is_attacked=bool(resolved.validator_attacks))
+    faults.follow_links(resolved.env)
     for when_ns in faults.changes(resolved.scenario.duration_ns):
         resolved.env.at(when_ns, faults.rules_changed, when_ns, URGENT)
 
@@ -224,8 +225,11 @@ def is_foreseen(resolved: ResolvedScenario, standby: Standby | None) -> bool:
     """Return True if the times at which the agent model is changed are known in advance.
 
     They are not known for a failover, a triggered attack, rules for batches, the backlog of a
-    tunnel, or the paths of a graph of peers.
+    tunnel, the paths of a graph of peers, or connections that back off.
     """
+    connections = resolved.scenario.network.connections
+    if connections is not None and connections.backs_off:
+        return False
     if peer_source(resolved.scenario.consensus.dissemination) is not None:
         return False
     if resolved.scenario.clouds is not None and resolved.scenario.clouds.tunnels is not None:
@@ -311,9 +315,12 @@ def build_driver(
         receiver=driver,
         limits=limits_of(resolved),
         bounds=monitors.peers,
+        connections=scenario.network.connections,
     )
     how = scenario.consensus.dissemination
     transport = driver.transport
+    if (outages := transport.connections.outages) is not None:
+        outages.are_all_busy = _has_bulk_traffic(scenario)
     key = resolved.chance.key("validators/relays")
     if isinstance(how, Coded):
         stakes = resolved.census.stakes
@@ -338,6 +345,13 @@ def build_driver(
     elif isinstance(payload, CertifiedAgentPayload):
         payload.connect(driver.transport)
     return driver
+
+
+def _has_bulk_traffic(scenario: Scenario) -> bool:
+    """Return whether some traffic between validators is computed without single messages."""
+    how = scenario.consensus.dissemination
+    is_random_mesh = isinstance(how, Mesh) and how.fanout is not None
+    return is_random_mesh or scenario.agents is not None or certificates_of(scenario) is not None
 
 
 def build_message_trace(scenario: Scenario, rows: RowStream) -> MessageTrace | None:

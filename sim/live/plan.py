@@ -76,6 +76,7 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
     stated = {key: getattr(scenario, key) for key in _ONLY_SIMULATED.split()}
     stated["validators.candidates"] = scenario.validators.candidates
     stated["validators.changes"] = scenario.validators.changes
+    stated["network.connections"] = scenario.network.connections
     for key in SIMULATED_CLIENTS:
         stated[f"clients.{key}"] = getattr(scenario.clients, key, None)
     for key in filter(stated.get, stated):

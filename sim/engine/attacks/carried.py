@@ -97,15 +97,10 @@ class CarriedTraffic:
                 if rule := attack.rule_for_carried(RELAYED, node.id, to, now, bits, is_sent=True):
                     verdict = _joined(verdict, rule)
             if verdict.extra_ns:
-                self._queue.at(now + verdict.extra_ns, self._relay, (node, node.life, sent, to))
+                self._transport.outbound.fan_out_later(node, sent, to, now + verdict.extra_ns)
             elif not verdict.dropped:
                 at_once.append(to)
         return at_once
-
-    def _relay(self, held: tuple[Node, int, Transmission, int]) -> None:
-        node, life, sent, to = held
-        if node.up and node.life == life:
-            self._transport.outbound.fan_out(node, sent, [to], self._queue.now_ns)
 
     def follow_steps(self, agent_model: AgentModelFaults) -> None:
         """Bring the agents' links up to date after each time step, as roles and phases change."""

@@ -135,4 +135,5 @@ def _coalition(
         transactions=None if agent_model is None else agent_model.transactions,
         weights=census.weights,
         timer_ns=scenario.consensus.timer_base_ns,
+        is_relayed=driver.transport.broadcasts.is_relayed,
     )

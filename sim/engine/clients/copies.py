@@ -103,6 +103,13 @@ class BatchDeparture(Transfer):
         part.queued_ns = self.queued_ns
         return part
 
+    def receivers(self) -> list[int]:
+        return self.targets
+
+    def leave_out(self, reasons: dict[int, str]) -> None:
+        self.copies.take_back(self, reasons)
+        self.targets = self.connections = [to for to in self.targets if to not in reasons]
+
     def begin(self) -> None:
         self.copies.begin(self)
 
@@ -165,6 +172,7 @@ class BatchCopies:
         self._nodes = transport.nodes
         self._tables = transport.tables
         self._paths = transport.paths
+        self._connections = transport.connections
         self._first, self._resent, self._pulled = map(
             transport.traffic.batch_flow, ("transaction_batch", "resent_batch", "pulled_batch")
         )
@@ -187,7 +195,7 @@ class BatchCopies:
         source = self._nodes[me]
         targets: list[int] = []
         for route in routes:
-            if route.is_broken or not (source.up and route.target.up):
+            if route.is_broken or not source.up:
                 route.owed.append((batch, self._first))
                 self._break(route)
             else:
@@ -197,11 +205,16 @@ class BatchCopies:
     def _send(self, source: Node, targets: list[int], batch: ClientBatch, flow: Flow) -> None:
         """Put copies on their sender's uplink. A long one is no faster than its downlink."""
         lane = source.links[0].agents
+        routes = self._routes[source.id]
+        if closed := self._connections.refusals(source.id, targets):
+            targets = [to for to in targets if to not in closed]
+            for to in closed:
+                self._owe_again(routes[to], batch, flow)
         for to in targets:
             self._expect(batch, to, NEVER)
         size = batch.size_bytes
-        routes = self._routes[source.id]
-        if size > BURST_BYTES and any(is_long(size, lane, routes[to].downlink) for to in targets):
+        may_be_long = size > BURST_BYTES
+        if may_be_long and any(is_long(size, lane, routes[to].downlink, to) for to in targets):
             departures: list[Transfer] = []
             for to in targets:
                 departures.append(BatchDeparture(self, source, batch, flow, [to]))
@@ -212,7 +225,7 @@ class BatchCopies:
 
     def begin(self, departure: BatchDeparture) -> None:
         """Cancel a copy that has become needless while it waited, or announce a long one."""
-        if len(departure.targets) > 1:
+        if len(departure.targets) != 1:
             return
         to = departure.targets[0]
         has_waited = departure.started_ns > departure.queued_ns
@@ -277,12 +290,13 @@ class BatchCopies:
         copy.pair = here * transport.traffic.regions + there
         copy.flow.offer(copy.pair, size)
         left_ns = self._queue.now_ns
-        if route.connection is None and (tcp := self._tcp):
-            most = tcp.max_window_bytes
-            route.connection = Connection(tcp.initial_window, nagle=tcp.nagle, max_bytes=most)
+        if route.connection is None:
+            route.connection = self._new_connection(route)
         if route.connection is not None:
             trip_ns = 2 * self._usual_ns(route)
-            let_ns = route.connection.send(departure.started_ns, size, trip_ns, batch.filled_ns)
+            started_ns = departure.started_ns
+            sending_ns = left_ns - started_ns
+            let_ns = route.connection.send(started_ns, size, trip_ns, batch.filled_ns, sending_ns)
             left_ns = max(left_ns, let_ns)
         copy.left_ns = left_ns
         copy.span_ns = left_ns - departure.started_ns
@@ -294,6 +308,23 @@ class BatchCopies:
             copy.delivery.delay_ns = max(copy.delivery.delay_ns, route.arrives_ns - left_ns)
         self._expect(batch, route.target.id, route.arrives_ns)
         self._queue.schedule(route.arrives_ns, copy)
+
+    def _new_connection(self, route: Route) -> Connection | None:
+        """Return the window of a route that opens now, or None if nothing limits it."""
+        tcp = self._tcp
+        if (windows := self._connections.windows) is not None:
+            return windows.new_connection(route.source.id, route.target.id, tcp)
+        if tcp is None:
+            return None
+        return Connection(tcp.initial_window, nagle=tcp.nagle, max_bytes=tcp.max_window_bytes)
+
+    def take_back(self, departure: BatchDeparture, reasons: dict[int, str]) -> None:
+        """Take back the copies for connections that have closed while they were on the uplink."""
+        for to, reason in reasons.items():
+            route = self._routes[departure.source.id][to]
+            if departure.copy is not None and departure.copy.delivery is not None:
+                self._transport.under_way.cut(departure.copy.delivery, route.downlink, reason)
+            self._owe_again(route, departure.batch, departure.flow)
 
     def strand(self, departure: BatchDeparture) -> None:
         """Take back the copies that were on the uplink of a validator when it crashed."""
@@ -408,8 +439,7 @@ class BatchCopies:
         return min(NEVER, now + taken_ns)
 
     def _retry(self, route: Route, act: Callable[[Route], None]) -> None:
-        trip_ns = 2 * self._usual_ns(route)
-        self._queue.at(self._queue.now_ns + trip_ns + TIMEOUT_MARGIN_NS, act, route)
+        self._queue.at(self._connections.retry_ns(route.source.id, route.target.id), act, route)
 
     def _lose(self, copy: BatchCopy, reason: str) -> None:
         """Record a lost copy."""
@@ -431,7 +461,8 @@ class BatchCopies:
 
     def _mend(self, route: Route) -> None:
         """Resume sending on a broken route if its receiver can be reached, or try again later."""
-        if self._signal(route, BATCH) == NEVER:
+        is_closed = self._connections.refusal(route.source.id, route.target.id) is not None
+        if is_closed or self._signal(route, BATCH) == NEVER:
             self._retry(route, self._mend)
             return
         route.is_broken = False

@@ -222,12 +222,18 @@ class Replication:
         members = (self._nodes[node] for node in pair.members)
         return next((node for node in members if node.up), None)
 
+    def _bits_per_s(self, sender: Node, pair: Pair) -> int:
+        """Return the rate of a stream, which cannot exceed that of a tunnel on its way."""
+        site = self._tables.index(pair.site)
+        return min(self.bits_per_s, self._paths.tunnel_bits_per_s(sender.region, site))
+
     def _pump(self, pair: Pair) -> None:
         """Send the next part of a record to the standby site, unless one is being sent."""
         sender = self._sender(pair)
         size = pair.stream.take()
         if pair.busy or pair.away or not size or sender is None:
             return
+        size = min(size, piece_bytes(self._bits_per_s(sender, pair)))
         pair.busy = True
         pair.draws += 1
         now = self._env.now
@@ -246,8 +252,10 @@ class Replication:
         if has_left:
             ends = piece.sender.region, self._tables.index(piece.pair.site)
             self._transport.traffic.offer_other("services", "replication", *ends, piece.size_bytes)
-            paced_ns = piece.begun_ns + serialisation_ns(piece.size_bytes, self.bits_per_s)
-            leaves_ns = max(leaves_ns, paced_ns)
+            bits_per_s = self._bits_per_s(piece.sender, piece.pair)
+            paced_ns = piece.begun_ns + serialisation_ns(piece.size_bytes, bits_per_s)
+            # As with TCP, a backlog in a tunnel slows the stream, which thus starves nobody.
+            leaves_ns = max(leaves_ns, paced_ns + self._paths.tunnel_ns(*ends))
         self._env.at(leaves_ns, self._left, piece)
 
     def _again(self, pair: Pair) -> None:

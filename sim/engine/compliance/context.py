@@ -75,14 +75,13 @@ class ComplianceNetwork:
         ends = source.region, target.region
         self._traffic.offer_other("services", "compliance", *ends, size_bytes)
         bits = mix(self._key, self._sent)
-        more = mix(self._key, self._sent, 1)
         verdict = self._paths.ruled(source.id, target.id, now, bits)
         if stopped(verdict):
             return None
-        if self._tables.lost(source.region, target.region, more):
-            return None
         opened = target.cpu.serve(now, work_ns) - now
-        delay = self._tables.delay_ns(source.region, target.region, bits)
+        delay = self._paths.wire_ns(
+            *ends, size_bytes, self._tables.delay_ns(*ends, bits), bits, now
+        )
         return left - now + delay + added_ns(verdict) + opened
 
     def charge_log_on(self, region: str) -> None:

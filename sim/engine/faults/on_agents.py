@@ -5,6 +5,7 @@ A gateway is the validator through which an agent sends and receives.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from simpy.events import URGENT
@@ -28,12 +29,34 @@ class AgentModelFaults:
     def __init__(self, agent_model: AgentModel, paths: Paths) -> None:
         self._agent_model = agent_model
         self._network = paths
+        self._applied: list[LinkRule] = []
+        self._review_ns = 0
         self.attackers_rules: list[LinkRule] = []
         """What attackers do to their own links now. It applies to the agent model alone."""
         self.lending: Lending | None = None
         """Sets the links' rates if consensus and agents may borrow each other's bandwidth."""
         self.paths: GatewayPaths | None = None
         """The paths that stand for the links between gateways, if there is a graph of peers."""
+
+    def follow_links(self, env: Loop) -> None:
+        """Follow the changes of links that have no planned time, such as the end of a backoff.
+
+        They apply from the next time step, since the model may have computed the current one.
+        """
+        self._network.listeners.append(partial(self._plan_review, env))
+
+    def _plan_review(self, env: Loop) -> None:
+        boundary_ns = (env.now // GRID_NS + 1) * GRID_NS
+        if boundary_ns != self._review_ns:
+            self._review_ns = boundary_ns
+            env.at(boundary_ns, self._review_rules, boundary_ns, URGENT)
+
+    def _review_rules(self, now_ns: int) -> None:
+        if self._rules(now_ns) != self._applied:
+            self.rules_changed(now_ns)
+
+    def _rules(self, now_ns: int) -> list[LinkRule]:
+        return [*self._network.in_force(now_ns), *self.attackers_rules]
 
     def follow(self, paths: GatewayPaths, env: Loop, *, is_attacked: bool) -> None:
         """Let the links follow the paths of a graph of peers from the start of the run.
@@ -69,7 +92,7 @@ class AgentModelFaults:
         between, the registry would send the copies that a partition holds back.
         """
         self._agent_model.advance(now_ns)
-        rules = [*self._network.in_force(now_ns), *self.attackers_rules]
+        rules = self._applied = self._rules(now_ns)
         if self.paths is None:
             changes = direct_effects(self._network, rules)
         else:

@@ -86,6 +86,7 @@ def links_of(
     for lane in sending:
         lane.is_in_turn = network.sending in ("in_turn", "by_stake")
         lane.flow_bits_per_s = network.flow_limit_bits_per_s
+        lane.has_windows = network.connections is not None and network.connections.has_windows
     receiving = (Downlink(queue, bits_per_s), Downlink(queue, bits_per_s))
     return AccessLink(*sending, bits_per_s, network), AccessLink(*receiving, bits_per_s, network)
 

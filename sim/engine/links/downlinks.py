@@ -12,6 +12,7 @@ from typing import Final
 
 from sim.compiled.arrays import i64, vec
 from sim.engine.events.event_queue import EventQueue
+from sim.engine.links.backpressure import Backpressure
 from sim.engine.links.lanes import Lane
 from sim.engine.links.shares import NANOBITS, NEVER
 from sim.engine.links.transfers import Incoming, Transfer
@@ -32,6 +33,7 @@ class Downlink(Lane):
         self._gaps_to_ns = vec[i64]([0] * _GAPS)
         """A ring of the idle periods before `idle_from_ns` that no message has used."""
         self._newest: i64 = 0
+        self._backpressure = Backpressure(self)
 
     def _remember_idle(self, until_ns: int) -> None:
         if self.idle_from_ns < until_ns:
@@ -95,7 +97,32 @@ class Downlink(Lane):
         """Begin to receive a long message, unless it is lost or its last bit has come already."""
         if not incoming.has_entered and incoming.loss is None:
             incoming.has_entered = True
+            self._follow_sender(incoming)
             self.submit(incoming, 0)
+            self._backpressure.entered(incoming)
+
+    def review_limits(self) -> None:
+        for transfer in self.transfers():
+            if isinstance(transfer, Incoming):
+                self._follow_sender(transfer)
+
+    def _follow_sender(self, incoming: Incoming) -> None:
+        """Adapt a copy to a new rate of its sender, once the bits that left at that rate arrive."""
+        uplink = incoming.far_lane
+        if uplink is None or uplink.top_bits_per_s == incoming.sender_bits_per_s:
+            return
+        sending = incoming.sending
+        has_left = sending is None or sending.has_ended
+        if has_left and uplink.top_bits_per_s < incoming.sender_bits_per_s:
+            return
+        due_ns = max(self.queue.now_ns, uplink.top_since_ns + incoming.delay_ns)
+        self.queue.at(due_ns, self._adopt_rate, (incoming, uplink.top_bits_per_s))
+
+    def _adopt_rate(self, change: tuple[Incoming, int]) -> None:
+        (incoming, bits_per_s) = change
+        self.catch_up(self.queue.now_ns)
+        incoming.sender_bits_per_s = bits_per_s
+        super().review_limits()
 
     def complete(self, incoming: Incoming, first_bit_ns: int) -> None:
         """Take the last bit of a message, which is received as soon as it has passed the lane."""

@@ -12,6 +12,7 @@ is held there too. It has the events, the times and the sums that it would have 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from typing import Final
 
 from sim.engine.events.event_queue import EventQueue, QueuedEvent
@@ -43,6 +44,10 @@ class Lane:
         self.bits_per_s = bits_per_s
         self.top_bits_per_s = bits_per_s
         """The rate that it reaches with all that it may borrow."""
+        self.top_since_ns = 0
+        """When `top_bits_per_s` last changed."""
+        self.has_windows = False
+        """Whether congestion windows may delay what has passed the lane."""
         self.is_in_turn = False
         """Whether it carries one copy at a time, in the order of submission."""
         self.flow_bits_per_s = UNLIMITED
@@ -78,6 +83,8 @@ class Lane:
         self._far_users: dict[Lane, int] = {}
         """For each lane at the other end, the running transfers that divide its rate."""
         self._has_stale_limits = False
+        self._has_busy_receivers = False
+        """Whether a running transfer has a `wanted_bits_per_s`."""
         self._awaited = 0
         """The number of awaited copies, apart from those of `_only`."""
         self._wake_ns = NEVER
@@ -145,7 +152,7 @@ class Lane:
 
     def _hold_limited(self, transfer: Transfer) -> None:
         """Let a single copy run alone, at the rate of its connection."""
-        flow_limit = self._flow_limit(transfer.connections[0])
+        flow_limit = self.flow_limit(transfer.connections[0])
         if flow_limit < transfer.most_bits_per_s:
             transfer.most_bits_per_s = flow_limit
         limit = transfer.limit_bits_per_s()
@@ -201,7 +208,8 @@ class Lane:
         else:
             self._wake_at(self._only_end_ns)
 
-    def _next_change_ns(self) -> int:
+    def next_change_ns(self) -> int:
+        """Return when a transfer that shares the lane next starts or ends, or NEVER."""
         end_ns = self._shares.next_end_ns
         if self._waiting and self._waiting[0].ready_ns < end_ns:
             return self._waiting[0].ready_ns
@@ -209,7 +217,7 @@ class Lane:
 
     def _plan_wake_up(self) -> None:
         if self._awaited:
-            self._wake_at(self._next_change_ns())
+            self._wake_at(self.next_change_ns())
         elif self._only is not None and self._only.is_awaited:
             self._wake_for(self._only)
 
@@ -237,7 +245,7 @@ class Lane:
 
     def _change_until(self, until_ns: int) -> None:
         self._is_catching_up = True
-        while (change_ns := self._next_change_ns()) <= until_ns:
+        while (change_ns := self.next_change_ns()) <= until_ns:
             self._change(change_ns)
         self._is_catching_up = False
         if self._awaited:
@@ -257,6 +265,7 @@ class Lane:
         rate = self._only_limit if self._only_limit < self.bits_per_s else self.bits_per_s
         self._busy_ns += (end_ns - only.ready_ns) * rate // self.bits_per_s
         only.started_ns = only.ready_ns
+        only.has_ended = True
         self.sent_bytes += only.size_bytes
         self._is_catching_up = True
         only.end()
@@ -272,7 +281,7 @@ class Lane:
             self._leave(transfer)
         while self._waiting and self._waiting[0].ready_ns <= change_ns:
             self._enter(self._waiting.popleft())
-        if self._has_stale_limits:
+        if self._has_stale_limits or self._has_busy_receivers:
             self._has_stale_limits = False
             running = self._shares.unfinished(change_ns)
             self._shares.clear()
@@ -304,17 +313,18 @@ class Lane:
             return
         if len(transfer.connections) == 1 or not (self._latest or self.flow_limits):
             first = transfer.connections[0]
-            if (limit := self._flow_limit(first)) < transfer.most_bits_per_s:
+            if (limit := self.flow_limit(first)) < transfer.most_bits_per_s:
                 transfer.most_bits_per_s = limit
             self._line_up(transfer, self._latest.get(first, 0))
             return
         alike: dict[tuple[int, int], list[int]] = {}
         for peer in transfer.connections:
-            alike.setdefault((self._latest.get(peer, 0), self._flow_limit(peer)), []).append(peer)
+            alike.setdefault((self._latest.get(peer, 0), self.flow_limit(peer)), []).append(peer)
         for state, peers in alike.items():
             self._line_up(self._part(transfer, peers), state[0])
 
-    def _flow_limit(self, connection: int) -> int:
+    def flow_limit(self, connection: int) -> int:
+        """Return the highest rate of a connection."""
         if connection < 0 or not self.flow_limits:
             return self.flow_bits_per_s
         return self.flow_limits[connection % len(self.flow_limits)]
@@ -323,7 +333,7 @@ class Lane:
         """Return the copies of a transfer for some peers that have the same limit."""
         part = transfer if len(peers) == len(transfer.connections) else transfer.part(peers)
         part.ready_ns = transfer.ready_ns
-        part.most_bits_per_s = min(part.most_bits_per_s, self._flow_limit(peers[0]))
+        part.most_bits_per_s = min(part.most_bits_per_s, self.flow_limit(peers[0]))
         return part
 
     def _line_up(self, transfer: Transfer, ahead: int) -> None:
@@ -346,7 +356,7 @@ class Lane:
     def _limit(self, transfer: Transfer) -> int:
         limit = transfer.most_bits_per_s
         if (far_lane := transfer.far_lane) is not None:
-            far_limit = far_lane.top_bits_per_s // self._far_users[far_lane] or 1
+            far_limit = transfer.far_bits_per_s() // self._far_users[far_lane] or 1
             limit = limit if limit < far_limit else far_limit
         return limit if limit < self.top_bits_per_s else UNLIMITED
 
@@ -359,13 +369,30 @@ class Lane:
                 self._has_stale_limits = True
 
     def _resume(self, running: list[tuple[Transfer, int]]) -> None:
+        if self._has_busy_receivers:
+            self._resume_for_busy_receivers(running)
+            return
         for transfer, nanobits in running:
             self._shares.add(transfer, nanobits, self._limit(transfer))
+
+    def _resume_for_busy_receivers(self, running: list[tuple[Transfer, int]]) -> None:
+        """Resume transfers at the rates that their receivers want, plus what nobody else uses."""
+        slowed = 0
+        spare = self.bits_per_s
+        for transfer, _ in running:
+            slowed += transfer.wanted_bits_per_s < UNLIMITED
+            wanted = min(self._limit(transfer), transfer.wanted_bits_per_s)
+            spare -= wanted * len(transfer.connections)
+        self._has_busy_receivers = slowed > 0
+        more = spare // slowed if slowed and spare > 0 else 0
+        for transfer, nanobits in running:
+            limit = min(self._limit(transfer), transfer.wanted_bits_per_s + more)
+            self._shares.add(transfer, nanobits, limit)
 
     def _leave(self, transfer: Transfer) -> None:
         self._count_far_user(transfer, -1)
         for connection in transfer.connections:
-            if self._latest[connection] == transfer.number:
+            if self._latest.get(connection) == transfer.number:
                 del self._latest[connection]
         if transfer.is_awaited:
             self._awaited -= len(transfer.connections)
@@ -376,6 +403,7 @@ class Lane:
 
     def _end(self, transfer: Transfer, now_ns: int) -> None:
         copies = len(transfer.connections)
+        transfer.has_ended = True
         self.sent_bytes += transfer.size_bytes * copies
         taken_ns = now_ns - transfer.ready_ns
         if copies > 1 or taken_ns > self.service_ns(transfer.size_bytes):
@@ -394,6 +422,8 @@ class Lane:
         running = self._take_running()
         self._free_ns = now + self.backlog_ns(now) * self.bits_per_s // bits_per_s
         self.bits_per_s = bits_per_s
+        if top_bits_per_s != self.top_bits_per_s:
+            self.top_since_ns = now
         self.top_bits_per_s = top_bits_per_s
         self._last_bytes = self._last_ns = 0
         self._resume(running)
@@ -404,6 +434,59 @@ class Lane:
         """Adapt the running transfers to a change of the lanes at their other ends."""
         if self.idle_from_ns == NEVER:
             self.set_rate(self.bits_per_s, self.top_bits_per_s)
+
+    def slow_down(self, transfer: Transfer, wanted_bits_per_s: int) -> None:
+        """Give a running transfer the rate that its receiver wants. UNLIMITED undoes this."""
+        if transfer.wanted_bits_per_s != wanted_bits_per_s:
+            transfer.wanted_bits_per_s = wanted_bits_per_s
+            self._has_busy_receivers = True
+            self.review_limits()
+
+    def close(self, reasons_for: Callable[[list[int]], dict[int, str]]) -> None:
+        """Give up the copies on connections that have closed, so that they take no more time.
+
+        `reasons_for(receivers)` gives a reason for each of those whose connection has closed.
+        """
+        if self.idle_from_ns != NEVER:
+            return
+        if not any(reasons_for(each.receivers()) for each in self.transfers()):
+            return
+        now = self.queue.now_ns
+        running = self._take_running()
+        queued = [(each, each.size_bytes * NANOBITS) for each in self._queued()]
+        kept = [(each, self._leave_out(each, left, reasons_for)) for each, left in running]
+        for transfer, left in queued:
+            self._leave_out(transfer, left, reasons_for)
+        self._resume(kept)
+        self._shares.divide(self.bits_per_s)
+        self.catch_up(now)
+
+    def _leave_out(
+        self, transfer: Transfer, left: int, reasons_for: Callable[[list[int]], dict[int, str]]
+    ) -> int:
+        """Remove the closed copies of a transfer, and return what each other still has to carry.
+
+        A transfer that loses all its copies keeps its place in the queue, but has no size.
+        """
+        receivers = transfer.receivers()
+        reasons = reasons_for(receivers)
+        if not reasons:
+            return left
+        left_bytes = left // NANOBITS
+        self._cut_bytes += (transfer.size_bytes - left_bytes) * len(reasons)
+        freed_ns = self.service_ns(left_bytes * len(reasons))
+        self._free_ns = max(self.queue.now_ns, self._free_ns - freed_ns)
+        connections = transfer.connections
+        transfer.leave_out(reasons)
+        if len(reasons) == len(receivers):
+            transfer.size_bytes = 0
+            transfer.connections = connections
+            return 0
+        for connection, receiver in zip(connections, receivers, strict=True):
+            if receiver in reasons and self._latest.get(connection) == transfer.number:
+                del self._latest[connection]
+        self._awaited -= len(reasons) if transfer.is_awaited else 0
+        return left
 
     def cut_short(self, transfer: Transfer) -> None:
         """End a single copy early, counting only the bytes that it has carried so far."""
@@ -442,6 +525,7 @@ class Lane:
         self._awaited = 0
         self.idle_from_ns = self._free_ns = now
         for transfer in dropped:
+            transfer.has_ended = True
             transfer.abandon(reason)
 
     def _queued(self) -> list[Transfer]:
@@ -455,6 +539,18 @@ class Lane:
         if self._only is not None:
             return [self._only]
         return [each[0] for each in self._shares.unfinished(self._shares.at_ns)] + self._queued()
+
+    def progress_of(self, transfer: Transfer) -> tuple[int, int] | None:
+        """Return what a copy still has to carry and its rate, if it shares the lane now."""
+        return self._shares.progress_of(transfer, self.queue.now_ns)
+
+    def fair_share_bits_per_s(self) -> int:
+        """Return the rate of the connections that this lane limits, or else UNLIMITED."""
+        return self._shares.fair_share_bits_per_s()
+
+    def busy_connections(self) -> int:
+        """Return the number of connections that have a transfer, unless there is only one."""
+        return len(self._latest)
 
     def backlog_ns(self, at_ns: int) -> int:
         """Return how long the lane needs from `at_ns` on for all that it has taken."""

@@ -11,7 +11,7 @@ from __future__ import annotations
 from heapq import heappop, heappush
 from typing import Final
 
-from sim.engine.links.transfers import Transfer
+from sim.engine.links.transfers import UNLIMITED, Transfer
 
 NANOBITS: Final = 8_000_000_000
 """The nanobits of a byte."""
@@ -108,6 +108,23 @@ class Shares:
             progress = group.progress + (now_ns - self.at_ns) * group.bits_per_s // group.sharers
             found += [(entry[2], max(0, entry[0] - progress)) for entry in sorted(group.ends)]
         return found
+
+    def progress_of(self, transfer: Transfer, now_ns: int) -> tuple[int, int] | None:
+        """Return what a copy of a transfer still has to carry and its rate, if it is running."""
+        for group in self._groups:
+            for entry in group.ends:
+                if entry[2] is transfer:
+                    since = (now_ns - self.at_ns) * group.bits_per_s // group.sharers
+                    left = max(0, entry[0] - group.progress - since)
+                    return left, group.bits_per_s // group.sharers or 1
+        return None
+
+    def fair_share_bits_per_s(self) -> int:
+        """Return the rate of the connections that the lane itself limits, or else UNLIMITED."""
+        for group in self._groups:
+            if group.bits_per_s != group.limit_bits_per_s or group.sharers > 1:
+                return group.bits_per_s // group.sharers or 1
+        return UNLIMITED
 
     def clear(self) -> None:
         """Remove all transfers."""

@@ -16,15 +16,15 @@ _BURSTS_PER_S: Final = 4_000
 """On faster links, a burst is what passes in a quarter of a millisecond."""
 
 
-def is_long(size_bytes: int, uplink: Lane, downlink: Lane) -> bool:
-    """Return whether a message between two lanes is more than one burst.
+def is_long(size_bytes: int, uplink: Lane, downlink: Lane, to: int) -> bool:
+    """Return whether a message between two lanes is more than one burst on its connection.
 
-    The receiver knows of such a message from its first bit on, and can slow it down.
+    The receiver `to` knows of such a message from its first bit on, and can slow it down.
     """
     if size_bytes <= BURST_BYTES:
         return False
-    burst_bits_per_s = size_bytes * 8 * _BURSTS_PER_S
-    return burst_bits_per_s > uplink.bits_per_s or burst_bits_per_s > downlink.bits_per_s
+    slowest_bits_per_s = min(uplink.bits_per_s, downlink.bits_per_s, uplink.flow_limit(to))
+    return uplink.has_windows or size_bytes * 8 * _BURSTS_PER_S > slowest_bits_per_s
 
 
 class Transfer:
@@ -37,12 +37,14 @@ class Transfer:
     __slots__ = (
         "connections",
         "far_lane",
+        "has_ended",
         "is_awaited",
         "most_bits_per_s",
         "number",
         "ready_ns",
         "size_bytes",
         "started_ns",
+        "wanted_bits_per_s",
     )
 
     def __init__(self, size_bytes: int, connections: list[int]) -> None:
@@ -55,15 +57,29 @@ class Transfer:
         """The limit of each of its connections."""
         self.far_lane: Lane | None = None
         """The lane at the other end, if the transfer cannot be faster than that."""
+        self.wanted_bits_per_s = UNLIMITED
+        """The rate that a busy receiver asks for. Beyond it, the transfer takes only spare rate."""
+        self.has_ended = False
         self.number = 0
         self.ready_ns = 0
         self.started_ns = 0
 
     def limit_bits_per_s(self) -> int:
         """Return the highest rate of one copy, even on an idle lane."""
-        if self.far_lane is None or self.most_bits_per_s < self.far_lane.top_bits_per_s:
-            return self.most_bits_per_s
-        return self.far_lane.top_bits_per_s
+        far_bits_per_s = self.far_bits_per_s()
+        return self.most_bits_per_s if self.most_bits_per_s < far_bits_per_s else far_bits_per_s
+
+    def far_bits_per_s(self) -> int:
+        """Return the highest rate of the lane at the other end."""
+        return UNLIMITED if self.far_lane is None else self.far_lane.top_bits_per_s
+
+    def receivers(self) -> list[int]:
+        """Return the validator of each copy, or none if the transfer outlasts their connections."""
+        return []
+
+    def leave_out(self, reasons: dict[int, str]) -> None:
+        """Give up the copies for some of its receivers, each for a reason."""
+        raise NotImplementedError
 
     def part(self, connections: list[int]) -> Transfer:
         """Return a new transfer of the same message, on some of the connections."""
@@ -116,7 +132,7 @@ class Sending(Transfer):
     ) -> None:
         super().__init__(size_bytes, [to])
         self.is_awaited = True
-        self.far_lane = lanes[1] if is_long(size_bytes, *lanes) else None
+        self.far_lane = lanes[1] if is_long(size_bytes, *lanes, to) else None
         self._leave = leave
 
     def begin(self) -> None:
@@ -134,7 +150,7 @@ class Incoming(Transfer):
     That last bit makes it awaited.
     """
 
-    __slots__ = ("delay_ns", "has_entered", "has_passed", "loss")
+    __slots__ = ("delay_ns", "has_entered", "has_passed", "loss", "sender_bits_per_s", "sending")
 
     def __init__(self, size_bytes: int, sender: int) -> None:
         super().__init__(size_bytes, [sender])
@@ -144,6 +160,13 @@ class Incoming(Transfer):
         """Why it was lost, if it was."""
         self.delay_ns = 0
         """How long each of its bits travels."""
+        self.sending: Transfer | None = None
+        """Its part on the sender's uplink, for a long copy that has not passed the downlink."""
+        self.sender_bits_per_s = UNLIMITED
+        """The rate of that uplink when the bits left that arrive now."""
+
+    def far_bits_per_s(self) -> int:
+        return UNLIMITED if self.far_lane is None else self.sender_bits_per_s
 
     def is_over(self) -> bool:
         """Return whether the copy has been received or lost."""
@@ -153,9 +176,12 @@ class Incoming(Transfer):
         """Limit the copy to what its connection and its sender's uplink can carry."""
         self.most_bits_per_s = sent.most_bits_per_s
         self.far_lane = uplink
+        self.sending = sent
+        self.sender_bits_per_s = uplink.top_bits_per_s
 
     def end(self) -> None:
         self.has_passed = True
+        self.sending = None
         if self.is_awaited and self.loss is None:
             self.received()
 

@@ -16,6 +16,7 @@ from sim.engine.transport.copies import Departure
 from sim.engine.transport.draws import FEW
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import BroadcastRelay, Transmission
+from sim.protocol.effects import Broadcast
 from sim.protocol.messages import (
     Message,
     Proposal,
@@ -24,9 +25,10 @@ from sim.protocol.messages import (
 )
 from sim.protocol.words import BlockWord
 from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh, Star, Tree
+from sim.world.agents.kinds import NEVER
 from sim.world.chance import I64, Chance
 from sim.world.network.dissemination import gossip_peers, star_order, tree
-from sim.world.network.links import LinkVerdict
+from sim.world.network.links import DROPPED, LinkVerdict
 from sim.world.network.mesh import UNREACHED, PeerGraph
 from sim.world.network.stations import serialisation_ns
 
@@ -61,13 +63,25 @@ class Broadcasts:
         self._order_key = chance.key("validators/broadcast-order")
         self._ballot_groups = BallotGroups(len(self._nodes))
 
-    def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
-        """Send to every other node, as the scenario's dissemination says."""
+    def is_relayed(self, message: Message) -> bool:
+        """Return whether other validators pass a broadcast on, and not only its sender sends it."""
+        how = self._dissemination
+        if isinstance(how, Mesh) or self._transport.overlay is not None:
+            return True
+        return not isinstance(how, Star) and isinstance(message, _SPREAD)
+
+    def broadcast(
+        self, source: Node, effect: Broadcast, message: Message, size_bytes: int, ready_ns: int
+    ) -> None:
+        """Send `message`, which is that of `effect` with its signature, to every other node."""
         transport = self._transport
         source.sequence += 1
         number = source.id << 32 | source.sequence
         how = self._dissemination
         sent = transport.outbound.transmission_of(source.id, message, size_bytes)
+        if effect.hop_delays_ns:
+            held = effect.hop_delays_ns
+            sent.hop_delays_ns = {to: NEVER if ns is None else ns for to, ns in held}
         if transport.coding is not None and isinstance(message, _SPREAD) and sent.refusal is None:
             transport.coding.spread(source, sent, number, ready_ns)
             return
@@ -85,7 +99,7 @@ class Broadcasts:
             sent.relay = BroadcastRelay(number, None, how.fanout)
             source.relayed.add(number)
             targets = gossip_peers(self._members, source.id, how.fanout, self._order_key, number)
-        transport.outbound.fan_out(source, sent, targets, ready_ns)
+        transport.outbound.first_hops(source, sent, targets, ready_ns)
 
     def _send_to_all(self, source: Node, sent: Transmission, number: int, ready_ns: int) -> None:
         """Send a copy to every other node without relays."""
@@ -99,6 +113,9 @@ class Broadcasts:
         if self._mesh is not None:
             flood = CallbackTransfer(0, _MESH, self._flood, (source, sent, number))
             source.uplink.submit(flood, ready_ns)
+        elif sent.hop_delays_ns is not None:
+            # A block that is refused for its size is not coded, and so has no relays after all.
+            transport.outbound.first_hops(source, sent, self._others(source, number), ready_ns)
         elif self._members_first or transport.priorities is not None:
             self._send_by_priority(source, sent, number, ready_ns)
         elif many and IS_PACKED:
@@ -149,6 +166,8 @@ class Broadcasts:
         ruled = self._ruled_ns(mesh, number)
         if ruled is not None:
             hops += ruled
+        if sent.hop_delays_ns is not None:
+            mesh.hold_back(hops, source.id, sent.hop_delays_ns)
         relaying = [node.up and bool(node.relays_to([source.id], now)) for node in self._nodes]
         relaying[source.id] = source.up
         delays = mesh.arrivals_ns(source.id, hops, relaying)
@@ -175,7 +194,9 @@ class Broadcasts:
             return None
 
         def verdict(source: int, to: int, bits: int) -> LinkVerdict | None:
-            return paths.ruled(source, to, now, bits)
+            return (
+                DROPPED if paths.is_backing_off(source, to) else paths.ruled(source, to, now, bits)
+            )
 
         return mesh.ruled_ns(paths.in_force(now), verdict, self._transport.regions, number)
 

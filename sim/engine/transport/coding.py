@@ -148,7 +148,8 @@ class Coding:
 
         for relay, chunks in dealt.items():
             sent = self._message(leader.id, CodedPart(block, chunks, is_for_relay=True))
-            transport.outbound.fan_out(leader, sent, [relay], ready_ns)
+            sent.hop_delays_ns = whole.hop_delays_ns
+            transport.outbound.first_hops(leader, sent, [relay], ready_ns)
 
     def _roots(self, block: CodedBlock) -> int:
         """Return the number of roots that the leader signs for a block."""
@@ -158,7 +159,7 @@ class Coding:
         """Pass on the chunks that a relay has got from the leader."""
         leader = self._nodes[block.whole.sender]
         if not block.plans:
-            for group in self._groups(leader, list(block.dealt), block.key):
+            for group in self._groups(leader, block):
                 everybody = star_order(range(len(self._nodes)), 0, mix(block.key, group[0], 2))
                 everybody.remove(leader.id)
                 block.plans |= plan_group(group, block.dealt, everybody)
@@ -168,18 +169,22 @@ class Coding:
                 node, sent, node.relays_to(receivers, self._queue.now_ns)
             )
 
-    def _groups(self, leader: Node, relays: list[int], key: int) -> list[list[int]]:
+    def _groups(self, leader: Node, block: CodedBlock) -> list[list[int]]:
         """Divide relays into groups whose members fare alike, and can stand in for one another.
 
         Those that work never share a group with those that do not, whose chunks must be missing.
         """
+        relays = list(block.dealt)
+        key = block.key
+        held = block.whole.hop_delays_ns or {}
         size = -(-len(relays) // max(_SINGLE_RELAYS, self._code.chunks))
         if size == 1:
             return [[relay] for relay in relays]
         working: list[int] = []
         failing: list[int] = []
         for relay in sorted(relays, key=lambda each: self._nodes[each].region):
-            (working if self._works(self._nodes[relay], leader, key) else failing).append(relay)
+            works = relay not in held and self._works(self._nodes[relay], leader, key)
+            (working if works else failing).append(relay)
         return [
             alike[start : start + size]
             for alike in (working, failing)
@@ -295,6 +300,9 @@ class Coding:
         block = request.block
         found = block.collected.get(node.id)
         if found is None or found.life != node.life or not found.is_complete:
+            return
+        held = block.whole.hop_delays_ns or {}
+        if node.id == block.whole.sender and block.sent_ns + held.get(peer, 0) > self._queue.now_ns:
             return
         if block.whole.refusal is None and node.relays_to([peer], self._queue.now_ns):
             sent = self._message(node.id, CodedPart(block, self._lacking(block, request.chunks)))

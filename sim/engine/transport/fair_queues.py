@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import UNLIMITED, Transfer
+from sim.engine.transport.connections.connections import BLOCKED, RECEIVER_DOWN
 from sim.engine.transport.copies import Departure, Reception, Slice
 from sim.engine.transport.node import Node, core_of
 from sim.engine.transport.transmission import Transmission
@@ -206,10 +207,16 @@ class FairUplink(FairQueue):
         return _bytes_per_s(self.node.uplink)
 
     def refusal(self, work: PeerWork) -> str | None:
-        return None if work.life == self.node.life and self.node.up else "sender_down"
+        if work.life != self.node.life or not self.node.up:
+            return "sender_down"
+        return self.transport.connections.refusal(self.node.id, work.copy.targets[0])
 
     def drop(self, copy: Any, reason: str) -> None:
         departure: Departure = copy
+        if reason in (RECEIVER_DOWN, BLOCKED):
+            self.transport.connections.refuse(departure, reason)
+            return
+        departure.is_abandoned = True
         self.transport.withhold(self.node, departure.targets[0], departure.sent, reason)
 
     def take(self, peer: int, sent: Transmission, to: int, ready_ns: int) -> None:
@@ -220,7 +227,8 @@ class FairUplink(FairQueue):
         if to not in self.ranks().members_ppm:
             # Slow readers would otherwise gather on the lane, each with the share of a member.
             departure.far_lane = None
-        self.submit(peer, sent, sent.size_bytes, departure)
+        if self.transport.connections.is_open_for_some(departure):
+            self.submit(peer, sent, sent.size_bytes, departure)
 
     def serve(self, copy: Any, amount: int, is_last: bool) -> None:
         departure: Departure = copy

@@ -98,6 +98,8 @@ class Inbound:
             return
         sent = event.transmission
         if self._shut_outs and self.is_shut_out(node, sent):
+            if reception is not None:
+                reception.abandon(SHUT_OUT)
             transport.lose(event, SHUT_OUT)
             return
         first_bit_ns = self._queue.now_ns - event.span_ns

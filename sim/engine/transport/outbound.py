@@ -26,6 +26,7 @@ from sim.protocol.messages import (
 )
 from sim.protocol.packets import Packet
 from sim.protocol.words import Again
+from sim.world.agents.kinds import NEVER
 from sim.world.network.stations import serialisation_ns
 
 if TYPE_CHECKING:
@@ -77,6 +78,7 @@ class Outbound:
             self._statements[type(message)] = (work, flow, risk)
         sent = Transmission(sender, message, size_bytes, load, work, flow, risk)
         sent.refusal = refusal
+        sent.made_ns = self._queue.now_ns
         if isinstance(message, Packet):
             sent.connection = message.value.connection * len(self._nodes)
         return sent
@@ -158,7 +160,7 @@ class Outbound:
             to = hop
         if to != NO_HOP:
             source.sequence += 1
-            source.uplink.submit(self.departure(source, sent, to), ready_ns)
+            self._transport.connections.submit(self.departure(source, sent, to), ready_ns)
 
     def next_hop(self, overlay: Overlay, node: Node, sent: Transmission, to: int) -> int:
         """Return the next validator on the way to `to`. If it is NO_HOP, the message is lost."""
@@ -170,8 +172,9 @@ class Outbound:
     def departure(self, source: Node, sent: Transmission, to: int) -> Departure:
         """Return one copy for the uplink. A long one is no faster than its receiver's downlink."""
         departure = Departure(self._transport, source, sent, [to])
-        if is_long(sent.size_bytes, source.uplink, self._nodes[to].downlink):
+        if is_long(sent.size_bytes, source.uplink, self._nodes[to].downlink, to):
             departure.far_lane = self._nodes[to].downlink
+            self._transport.repeats.follow(departure)
         return departure
 
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
@@ -187,17 +190,41 @@ class Outbound:
         source.sequence += 1
         self._submit_copies(source, sent, targets, ready_ns)
 
+    def first_hops(
+        self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
+    ) -> None:
+        """Do what `fan_out` does for a broadcast of `source`, whose attack may hold some copies."""
+        delays_ns = sent.hop_delays_ns
+        if delays_ns is None:
+            self.fan_out(source, sent, targets, ready_ns)
+            return
+        self.fan_out(source, sent, [to for to in targets if to not in delays_ns], ready_ns)
+        for to in targets:
+            if delays_ns.get(to, NEVER) < NEVER:
+                self.fan_out_later(source, sent, to, ready_ns + delays_ns[to])
+
+    def fan_out_later(self, source: Node, sent: Transmission, to: int, when_ns: int) -> None:
+        """Send one copy at a later time, unless its sender has crashed by then."""
+        self._queue.at(when_ns, self._send_held, (source, source.life, sent, to))
+
+    def _send_held(self, held: tuple[Node, int, Transmission, int]) -> None:
+        (source, life, sent, to) = held
+        if source.up and source.life == life:
+            self.fan_out(source, sent, [to], self._queue.now_ns)
+
     def _submit_copies(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
+        connections = self._transport.connections
         if sent.size_bytes > BURST_BYTES and self._has_long_copy(source, sent, targets):
-            source.uplink.submit_all([self.departure(source, sent, to) for to in targets], ready_ns)
+            copies = [self.departure(source, sent, to) for to in targets]
+            source.uplink.submit_all(list(filter(connections.is_open_for_some, copies)), ready_ns)
         elif targets:
-            source.uplink.submit(Departure(self._transport, source, sent, targets), ready_ns)
+            connections.submit(Departure(self._transport, source, sent, targets), ready_ns)
 
     def _has_long_copy(self, source: Node, sent: Transmission, targets: list[int]) -> bool:
         size = sent.size_bytes
-        return any(is_long(size, source.uplink, self._nodes[to].downlink) for to in targets)
+        return any(is_long(size, source.uplink, self._nodes[to].downlink, to) for to in targets)
 
     def submit_drawn(
         self,
@@ -215,7 +242,7 @@ class Outbound:
         departure = Departure(self._transport, source, sent, targets)
         departure.bits = bits
         departure.delays_ns = delays
-        source.uplink.submit(departure, ready_ns)
+        self._transport.connections.submit(departure, ready_ns)
 
     def forward(self, node: Node, sent: Transmission, targets: list[int]) -> None:
         """Pass on another validator's message, within that origin's share of the uplink."""

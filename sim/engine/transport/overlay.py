@@ -94,7 +94,8 @@ class Overlay:
     def flood(self, source: Node, sent: Transmission, ready_ns: int) -> None:
         """Send a new broadcast to the peers of its origin."""
         sent.way = Flooding(source.id, {source.id})
-        self._transport.outbound.fan_out(source, sent, self._shuffled(source, source.id), ready_ns)
+        peers = self._shuffled(source, source.id)
+        self._transport.outbound.first_hops(source, sent, peers, ready_ns)
 
     def spread(self, node: Node, sent: Transmission) -> None:
         """Forward a new and intact message that has reached a validator, if it is a broadcast."""

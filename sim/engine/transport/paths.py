@@ -26,6 +26,7 @@ from sim.world.network.links import (
     LinkRules,
     LinkVerdict,
     added_ns,
+    blocking,
     stopped,
 )
 from sim.world.network.tables import NetworkTables
@@ -92,6 +93,9 @@ class Paths:
         self.tampering: Tampering | None = None
         self.listeners: list[Callable[[], None]] = []
         """Each is called whenever a link may have been blocked or opened."""
+        self._backing_off: dict[tuple[int, int], None] = {}
+        """The connections that wait for their retransmission timer."""
+        self._rules_of_backoff: list[LinkRule] | None = []
         self._queue: EventQueue | None = None
         self._watched_ns = FOREVER_NS
         self._medians_ns: list[list[int]] = tables.median_ns.tolist()
@@ -142,9 +146,19 @@ class Paths:
             return own_ns
         return self._medians_ns[self.nodes[source].region][self.nodes[to].region]
 
+    def is_blocked(self, source: int, to: int, now_ns: int) -> bool:
+        """Return whether the link rules drop every packet on a link now."""
+        return self.has_rules and self._links.blocks(source, to, now_ns)
+
+    def is_backing_off(self, source: int, to: int) -> bool:
+        """Return whether a connection waits for its timer, whether or not its link has healed."""
+        return bool(self._backing_off) and (source, to) in self._backing_off
+
     def is_cut(self, source: int, to: int, now_ns: int) -> bool:
-        """Return whether no message passes a link now."""
-        return self.has_rules and self._links.severs(source, to, now_ns)
+        """Return whether no intact message passes a link now."""
+        if not self.has_rules:
+            return False
+        return self._links.severs(source, to, now_ns) or self.is_backing_off(source, to)
 
     # -- messages without a size --------------------------------------------------------------
 
@@ -157,7 +171,9 @@ class Paths:
         if not self.has_rules and self.tampering is None:
             return waited_ns
         verdict = self.verdict(kind, source, to, now_ns, mix(key, source << 32 | to, now_ns))
-        return NEVER if stopped(verdict) else waited_ns + added_ns(verdict)
+        if stopped(verdict) or self.is_backing_off(source, to):
+            return NEVER
+        return waited_ns + added_ns(verdict)
 
     def hop_ns(self, kind: str | None, source: int, to: int, key: int, now_ns: int) -> int:
         """Return how long a message takes over one link, or NEVER if it is lost."""
@@ -202,6 +218,7 @@ class Paths:
                 return NEVER
             total_ns += overlay.delay_ns(node, hop, self.usual_ns(node, hop), now_ns)
             total_ns += added_ns(verdict)
+            total_ns += self.tunnel_ns(self.nodes[node].region, self.nodes[hop].region)
             node = hop
         return total_ns
 
@@ -213,8 +230,18 @@ class Paths:
         return self._links.rules
 
     def in_force(self, now_ns: int) -> list[LinkRule]:
-        """Return the link rules that hold now."""
-        return self._links.in_force(now_ns)
+        """Return the link rules that hold now, with rules that block connections in backoff."""
+        if self._rules_of_backoff is None:
+            self._rules_of_backoff = blocking(self._backing_off)
+        return self._links.in_force(now_ns) + self._rules_of_backoff
+
+    def back_off(self, source: int, to: int, *, on: bool) -> None:
+        """Note that a connection begins to wait for its timer, or is open again."""
+        if on:
+            self._backing_off[source, to] = None
+        else:
+            del self._backing_off[source, to]
+        self._rules_of_backoff = None
 
     def next_change_ns(self, now_ns: int) -> int:
         """Return when a link rule next begins or ends, or FOREVER_NS."""
@@ -223,25 +250,25 @@ class Paths:
     def suspend(self, cause: str, *, on: bool) -> None:
         """Suspend the rules of a cause regardless of their times, or reinstate them."""
         self._links.suspend(cause, on=on)
-        self._announce()
+        self.announce()
 
     def stand_in(self, node: int, other: int) -> None:
         """From now on, apply the rules for `other` to `node`. Passing `node` twice undoes this."""
         self._links.stand_in(node, other)
-        self._announce()
+        self.announce()
 
     def replace_rules(self, rules: Iterable[LinkRule]) -> None:
         """Use other link rules from now on."""
         self._links = LinkRules(rules, self.sites)
-        self._announce()
+        self.announce()
 
     def watch(self, queue: EventQueue) -> None:
         """Tell the listeners of every change from now on."""
         self._queue = queue
-        self._announce()
+        self.announce()
 
-    def _announce(self) -> None:
-        """Tell the listeners in an event of its own, since the caller may be in their midst."""
+    def announce(self) -> None:
+        """Tell the listeners of a change, in an event of its own, since one may be the caller."""
         if self._queue is not None and self.has_rules:
             self._watch_at(self._queue, self._queue.now_ns)
 

@@ -59,6 +59,8 @@ class Transmission:
         "flow",
         "form",
         "group",
+        "hop_delays_ns",
+        "made_ns",
         "message",
         "part",
         "proven",
@@ -92,6 +94,10 @@ class Transmission:
         """What is added to a peer's id to name the connection that carries it. A program's further
         connections are numbered after the validators."""
         self.relay: BroadcastRelay | None = None
+        self.hop_delays_ns: dict[int, int] | None = None
+        """How long an attacker holds its own copy of a broadcast for some peers, or NEVER."""
+        self.made_ns = 0
+        """When its sender made it. This is known for any message but a single statement."""
         self.part: Any = None
         """The `CodedPart` of the message that it carries, or None if it carries the whole."""
         self.way: Any = None

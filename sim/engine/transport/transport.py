@@ -5,8 +5,10 @@ only at a message's size and signatures. This module holds what its parts share,
 passes these in order:
 
 1. `broadcasts` chooses the receivers of a broadcast.
-2. `outbound` signs the message, and queues it on the uplink as a `Departure`.
-3. `wire` makes a `QueuedCopy` for each receiver when the last bit has left, and delays or drops it.
+2. `outbound` signs the message, and queues it on the uplink as a `Departure`. `connections` takes
+   out the copies for peers that are down or cut off.
+3. `wire` makes a `QueuedCopy` for each receiver when the last bit has left, and delays or drops it
+   as `paths` says.
 4. `inbound` takes the copy through the downlink and the CPU to the validator.
 
 `sim.engine.links` says how messages share a link. Those from one validator to another keep their
@@ -31,7 +33,9 @@ from sim.engine.links.under_way import UnderWay
 from sim.engine.transport.broadcasts import Broadcasts
 from sim.engine.transport.bulk_counting import BulkCounting
 from sim.engine.transport.coding import Coding
+from sim.engine.transport.connections.connections import Connections
 from sim.engine.transport.connections.order import MessageOrder
+from sim.engine.transport.connections.repeats import Repeats
 from sim.engine.transport.copies import Departure, QueuedCopy
 from sim.engine.transport.draws import SenderDraws
 from sim.engine.transport.fair_queues import FairQueues
@@ -51,6 +55,7 @@ from sim.protocol.limits import OVER_SHARE, Limits
 from sim.protocol.messages import (
     Message,
 )
+from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.dissemination import Dissemination
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel
@@ -109,6 +114,7 @@ class Transport:
         limits: Limits,
         bounds: PeerBounds,
         aggregate_ns: int | None = None,
+        connections: ConnectionSettings | None = None,
     ) -> None:
         self.queue = env.queue
         self.nodes = nodes
@@ -128,7 +134,7 @@ class Transport:
         self.multiplied_bytes = 0
         """Bytes of copies that pass no uplink: duplicates, and those that a mesh of peers makes."""
         self.sliced_bytes = 0
-        """Bytes that uplinks have sent of copies whose last slice has not left."""
+        """Bytes that uplinks have sent of copies whose last bit has not left."""
         self.own_flow = Flow("own", 1)
         """Counts a node's messages to itself. These counts are never recorded."""
         self.regions = np.array([node.region for node in nodes], dtype=np.int64)
@@ -145,14 +151,9 @@ class Transport:
         self.ties: Ties = Ties(self)
         self.inbound: Inbound = Inbound(self)
         self.bulk: BulkCounting = BulkCounting(self)
-        paths.listeners.append(self._paths_changed)
+        self.connections: Connections = Connections(self, connections or ConnectionSettings())
+        self.repeats: Repeats = Repeats(self)
         paths.watch(self.queue)
-
-    def _paths_changed(self) -> None:
-        self.under_way.cut_where(self._is_cut)
-
-    def _is_cut(self, source: int, to: int) -> bool:
-        return self.paths.is_cut(source, to, self.queue.now_ns)
 
     def pair_of(self, source: Node, target: Node) -> int:
         """Return the index under which `traffic` counts the two validators' regions."""
@@ -193,6 +194,7 @@ class Transport:
         """Forget what a node that has just crashed has verified, and close its connections."""
         self.inbound.forget(node)
         self.order.close(node.id)
+        self.connections.crashed(node)
         self.under_way.crashed(node.id)
         self.snapshot = NodeSnapshot(self.nodes)
         self.bulk.crashed(node)

@@ -80,15 +80,22 @@ class Wire:
     def launch(self, departure: Departure) -> None:
         """Put copies on the network, whose last bit leaves the uplink now."""
         self._transport.sliced_bytes -= departure.sent.size_bytes - departure.size_bytes
+        windows = self._transport.connections.windows
         if len(departure.targets) == 1:
-            bits, delay = self._drawn(departure, 0)
-            self.launch_copy(departure, departure.targets[0], delay, bits)
+            if windows is None or not windows.delays(departure, 0):
+                self.launch_single(departure)
             return
         self.begin_flight(departure)
         for place, to in enumerate(departure.targets):
-            bits, delay = self._drawn(departure, place)
-            self.launch_copy(departure, to, delay, bits)
+            if windows is None or not windows.delays(departure, place):
+                bits, delay = self._drawn(departure, place)
+                self.launch_copy(departure, to, delay, bits)
         self.end_flight()
+
+    def launch_single(self, departure: Departure) -> None:
+        """Put the only copy of a departure on the network."""
+        bits, delay = self._drawn(departure, 0)
+        self.launch_copy(departure, departure.targets[0], delay, bits)
 
     def begin_flight(self, departure: Departure) -> None:
         """Let the copies that are launched from now on travel together, if they are many."""
@@ -183,4 +190,6 @@ class Wire:
                 if isinstance(transfer, Departure):
                     for to in transfer.targets:
                         self.new_copy(transfer, transfer.sent, self._nodes[to])
+        for copy in self._transport.connections.waiting():
+            self.new_copy(copy, copy.sent, self._nodes[copy.targets[0]])
         self._transport.trace.finish(now_ns)

@@ -55,7 +55,7 @@ from sim.protocol.messages import (
 )
 from sim.protocol.types import Block
 from sim.protocol.validator import Validator
-from sim.protocol.words import FARTHEST, Again, Certificate, Word, parts
+from sim.protocol.words import FARTHEST, Again, Certificate, Missing, Word, parts
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto.signing import Signatures
 from sim.world.payload import Payload
@@ -175,6 +175,8 @@ class Driver(MessageReceiver):
                 self._monitors.received(node.id, self.queue.now_ns, message)
             else:
                 self.transport.inbound.blame(node, sent)
+        if type(message) is Missing or type(message) is BlocksRequest:
+            self.transport.repeats.asked(node.id, sender, sent.made_ns)
         event: Event
         if type(message) is BlocksResponse:
             event = BlocksReceived(sender, message, verified)
@@ -296,6 +298,11 @@ class Driver(MessageReceiver):
             return
         size = self._sizes.get(type(message))
         if size is None or not is_statement(message):
+            if isinstance(message, (Again, BlocksResponse)):
+                reply = self.transport.repeats.without_repeats(node, to, message)
+                if reply is None:
+                    return
+                message = reply
             if self.transport.outbound.repeat(node, to, message):
                 return
             size = self._size(message)
@@ -310,7 +317,7 @@ class Driver(MessageReceiver):
             message, ready = self._signed(node, message)
         size = self._size(message)
         self._proposed(node, message, size)
-        self.transport.broadcasts.broadcast(node, message, size, ready)
+        self.transport.broadcasts.broadcast(node, effect, message, size, ready)
         if not is_statement(message):
             self._pauses.waited(node.id, "uplink", node.uplink.backlog_ns(ready))
 

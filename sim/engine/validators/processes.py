@@ -22,6 +22,7 @@ from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.transport import Transport
 from sim.engine.transport.verification_cost import NO_LOAD
 from sim.monitor.base import remember
+from sim.protocol.effects import Broadcast
 from sim.protocol.messages import Message, proposed_block, signed_statements
 from sim.scenario.sections.dissemination import Dissemination
 from sim.scenario.sections.validators import ProcessCosts
@@ -107,11 +108,13 @@ class _ProcessBroadcasts(Broadcasts):
         super().__init__(transport, how, chance)
         self._processes = processes
 
-    def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
+    def broadcast(
+        self, source: Node, effect: Broadcast, message: Message, size_bytes: int, ready_ns: int
+    ) -> None:
         if proposed_block(message):
             self._processes.work(source, self._processes.costs.propose_ns)
             ready_ns += self._processes.costs.propose_ns
-        super().broadcast(source, message, size_bytes, ready_ns)
+        super().broadcast(source, effect, message, size_bytes, ready_ns)
 
 
 class _ProcessOutbound(Outbound):
@@ -155,7 +158,7 @@ class _ProcessOutbound(Outbound):
             departure = self.departure(source, sent, to)
             departure.bits = [drawn]
             departure.delays_ns = [delay_ns]
-            source.uplink.submit(departure, ready_ns)
+            self._transport.connections.submit(departure, ready_ns)
 
     def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
         sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._transport.own_flow)

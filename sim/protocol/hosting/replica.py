@@ -305,7 +305,7 @@ class Replica:
         word = self.mine[slot] = new_tuple(phase, (view, height, value, self.me, along, b""))
         if to is None:
             self._out.append(new_tuple(Send, (self.me, word)))
-            self._out.append(new_tuple(Broadcast, (word,)))
+            self._out.append(new_tuple(Broadcast, (word, ())))
         elif 0 <= to < self.electorate.size:
             self._private[slot] = to
             self._out.append(new_tuple(Send, (to, word)))

@@ -19,6 +19,7 @@ from sim.scenario.sections.chain import (
     Consensus,
     LeaderReputation,
     LedgerSettings,
+    NetworkSettings,
     Quorum,
     Validators,
     Weights,
@@ -118,6 +119,12 @@ def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
         yield ("consensus", "leader_reputation", "blocks"), message
     for name in _asked_for(consensus, Consensus, has):
         yield ("consensus", yaml_key(name)), _only(protocol.kind, has[name])
+
+
+@needs("network", "lockstep")
+def _connections_in_rounds(network: NetworkSettings, lockstep: Any) -> Iterator[Finding]:
+    if lockstep is not None and network.connections is not None:
+        yield ("network", "connections"), "a script decides in which round a message arrives"
 
 
 @needs("protocol", "consensus", "lockstep")

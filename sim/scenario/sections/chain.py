@@ -14,6 +14,7 @@ from typing import Annotated, Literal, TypeAlias
 
 from sim.faults.kinds import Rule
 from sim.protocol.pacemaker import LONGEST_TIMER, ConsensusParameters
+from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.dissemination import Dissemination, Star
 from sim.scenario.sections.protocols import REGIONAL, Delays
 from sim.scenario.sections.state_sync import StateSyncSettings
@@ -89,6 +90,9 @@ class NetworkSettings:
     """Probability that a packet of 1,460 bytes is lost (assumption: 1e-5 on cloud backbones). A
     consensus message that loses a packet arrives one round trip later. An agent's message between
     gateways counts as one packet, and is lost with it."""
+    connections: ConnectionSettings | None = None
+    """What TCP or QUIC does in trouble: retransmission, reconnecting, slow start and congestion
+    control. Default: none of these."""
     rules: tuple[Rule, ...] = ()
     """Rules that delay, drop or change messages on some links. Of these rules, the first that
     matches decides; faults act on top of it."""

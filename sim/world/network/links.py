@@ -12,7 +12,7 @@ the state of the run.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import combinations, groupby
 from typing import Final, NamedTuple
 from zlib import crc32
@@ -176,6 +176,20 @@ def partition(
     )
 
 
+def blocking(links: Iterable[tuple[int, int]]) -> list[LinkRule]:
+    """Return few rules that drop everything on some links, each given as (sender, receiver)."""
+    receivers: dict[int, list[int]] = {}
+    for sender, receiver in sorted(links):
+        receivers.setdefault(sender, []).append(receiver)
+    senders: dict[tuple[int, ...], list[int]] = {}
+    for sender, alike in receivers.items():
+        senders.setdefault(tuple(alike), []).append(sender)
+    return [
+        LinkRule(DROP, NodeGroup(tuple(group)), NodeGroup(to), both_ways=False, cause="backoff")
+        for to, group in senders.items()
+    ]
+
+
 class LinkVerdict(NamedTuple):
     """The combined effect of all rules on a message.
 
@@ -252,7 +266,16 @@ class LinkRules:
     its draws do not depend on the rules of other causes.
     """
 
-    __slots__ = ("_from_ns", "_in_force", "_like", "_prepared", "_suspended", "_until_ns", "rules")
+    __slots__ = (
+        "_from_ns",
+        "_in_force",
+        "_like",
+        "_prepared",
+        "_sites",
+        "_suspended",
+        "_until_ns",
+        "rules",
+    )
 
     def __init__(self, rules: Iterable[LinkRule], sites: Sequence[str]) -> None:
         self.rules = tuple(sorted(rules, key=_cause_of))
@@ -266,6 +289,7 @@ class LinkRules:
         self._from_ns = self._until_ns = 0
         self._in_force: list[_PreparedRule] = []
         self._suspended: dict[str, bool] = {}
+        self._sites = sites
         self._like = list(range(len(sites)))
 
     @property
@@ -299,17 +323,46 @@ class LinkRules:
         return found
 
     def severs(self, src: int, dst: int, now_ns: int) -> bool:
-        """Return whether the rules stop every message from `src` to `dst` now."""
-        return stopped(self.judge(src, dst, now_ns, 0)) and any(
-            each.rule.verdict in (DROP, CORRUPT) and each.rule.probability_ppb == PPB
-            for each in self._in_force
-            if each.matches[self._like[src]][self._like[dst]]
-        )
+        """Return whether the rules drop or corrupt every message from `src` to `dst` now."""
+        return self._is_certain(src, dst, now_ns, (DROP, CORRUPT))
+
+    def blocks(self, src: int, dst: int, now_ns: int) -> bool:
+        """Return whether the rules drop every message from `src` to `dst` now."""
+        return self._is_certain(src, dst, now_ns, (DROP,))
+
+    def _is_certain(self, src: int, dst: int, now_ns: int, verdicts: tuple[str, ...]) -> bool:
+        """Return whether every message on a link meets a rule with one of some verdicts."""
+        if not self._from_ns <= now_ns < self._until_ns:
+            self._enter(now_ns)
+        like = self._like
+        resume = 0
+        for each in self._in_force:
+            if not each.matches[like[src]][like[dst]] or each.place < resume:
+                continue
+            if each.rule.verdict not in verdicts:
+                # Some messages may be shielded from the later rules of this cause.
+                resume = each.resume
+            elif each.rule.probability_ppb == PPB:
+                return True
+        return False
 
     def in_force(self, now_ns: int) -> list[LinkRule]:
-        """Return the rules that hold at a time, those of one cause together and in their order."""
+        """Return the rules that hold at a time, those of one cause together and in their order.
+
+        While a node stands in for another, their ends name the nodes to which they then apply.
+        """
         self._enter(now_ns)
-        return [each.rule for each in self._in_force]
+        rules = [each.rule for each in self._in_force]
+        if all(node == other for node, other in enumerate(self._like)):
+            return rules
+        ends = [(rule, self._moved(rule.sources), self._moved(rule.destinations)) for rule in rules]
+        return [replace(rule, sources=a, destinations=b) for rule, a, b in ends]
+
+    def _moved(self, group: NodeGroup) -> NodeGroup:
+        """Return the nodes that are in a group, or stand in for one that is."""
+        is_member = group.members(self._sites)
+        nodes = tuple([node for node, other in enumerate(self._like) if is_member[other]])
+        return NodeGroup(nodes, outside=not nodes)
 
     def next_change_ns(self, now_ns: int) -> int:
         """Return when a rule next begins or ends, or FOREVER_NS."""

@@ -6,7 +6,7 @@ Arrival times are computed as shortest paths. Single hops are not simulated as e
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, TypeAlias
 
 import numpy as np
@@ -77,6 +77,12 @@ class PeerGraph:
         if all(rule.probability_ppb == PPB and not rule.jitter_ns for rule in rules):
             self._judged = rules, sites, added
         return added
+
+    def hold_back(self, hops_ns: I64, node: int, delays_ns: Mapping[int, int]) -> None:
+        """Add a delay to the edges from one node to some of its peers, up to UNREACHED."""
+        for edge in np.flatnonzero(self._from == node).tolist():
+            delay_ns = delays_ns.get(int(self._to[edge]), 0)
+            hops_ns[edge] = min(UNREACHED, int(hops_ns[edge]) + delay_ns)
 
     def arrivals_ns(self, origin: int, hops_ns: I64, relaying: Sequence[bool]) -> list[int]:
         """Return the time of the fastest path to each node through relaying ones, or UNREACHED."""

@@ -102,13 +102,6 @@ class NetworkTables:
         jitter = (self.spread_ns[src, dst] * drawn) >> FIXED_POINT_BITS
         return np.asarray(np.maximum(self.median_ns[src, dst] + jitter, 1), np.int64)
 
-    def lost(self, src: int, dst: int, bits: int) -> bool:
-        """Return whether a message is lost, given 64 uniform bits independent of its delay.
-
-        The probability is loss_ppb / 10**9, rounded up to a multiple of 2**-32.
-        """
-        return (bits >> 32) * PPB >> 32 < int(self.loss_ppb[src, dst])
-
 
 def build_tables(
     region_names: Sequence[str],

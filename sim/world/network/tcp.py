@@ -1,44 +1,98 @@
-"""Delays at the sender of a TCP connection, caused by slow start and Nagle's algorithm.
+"""What TCP does at its sender: slow start, Nagle's algorithm, loss, and the retransmission timer.
 
 The rules follow Linux (net/ipv4/tcp_output.c). The congestion window grows by the bytes
 acknowledged, up to twice what is in use, and is halved for each retransmission timeout of idle
-time. A partial segment waits while another partial segment is unacknowledged.
+time. A partial segment waits while another partial segment is unacknowledged. Loss caps the window
+at its long-run mean.
 
-Not modelled are a window that shrinks on loss or leaves slow start early, and delayed
-acknowledgements. Each of these omissions makes latency too low.
+Not modelled are a window that leaves slow start early, pacing and delayed acknowledgements. Each of
+these omissions makes latency too low.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from math import sqrt
 from typing import Final
 
 SEGMENT_BYTES: Final = 1460
 TIMEOUT_MARGIN_NS: Final = 200_000_000
 """The retransmission timeout is the round-trip time plus this margin."""
+_TICK_NS: Final = 4_000_000
+"""The tick of Linux's timers with HZ=250, which Debian uses."""
+_SLOTS_PER_LEVEL: Final = 63
+_COARSER_PER_LEVEL: Final = 8
+"""Each level of Linux's timer wheel spans 63 slots, and the next has slots 8 times as long."""
+_CUBIC_FACTOR: Final = 1.054
+"""The factor of CUBIC's mean window with C = 0.4 and beta = 0.7 (RFC 9438, section 5.1)."""
+
+
+def first_timeout_ns(round_trip_ns: int, margin_ns: int) -> int:
+    """Return the retransmission timeout of a connection whose round trips hardly vary."""
+    return round_trip_ns + margin_ns + _TICK_NS
+
+
+def expiry_ns(timeout_ns: int) -> int:
+    """Return after how long a timer expires on average, since it waits for the end of its slot.
+
+    Long timers have coarse slots (kernel/time/timer.c), so they are up to an eighth late.
+    """
+    slot_ns = _TICK_NS
+    while timeout_ns >= _SLOTS_PER_LEVEL * slot_ns:
+        slot_ns *= _COARSER_PER_LEVEL
+    return timeout_ns + slot_ns // 2
+
+
+def lossy_window_bytes(loss_ppb: int, round_trip_ns: int, *, is_cubic: bool) -> int | None:
+    """Return the mean congestion window under random loss, or None if nothing is lost.
+
+    That of Reno is from Mathis et al. 1997. CUBIC has a larger one on long paths with little loss.
+    """
+    if not loss_ppb:
+        return None
+    segments = sqrt(1.5e9 / loss_ppb)
+    if is_cubic:
+        root = sqrt(round_trip_ns / loss_ppb)
+        segments = max(segments, _CUBIC_FACTOR * root * sqrt(root))
+    return int(segments * SEGMENT_BYTES)
 
 
 class Connection:
-    """One direction of an open connection. `initial_window` is in segments."""
+    """One direction of an open connection. `initial_window` is in segments.
 
-    def __init__(self, initial_window: int, *, nagle: bool, max_bytes: int | None = None) -> None:
+    With `after_idle`, it starts slowly again after it has been idle.
+    """
+
+    def __init__(
+        self,
+        initial_window: int,
+        *,
+        nagle: bool,
+        max_bytes: int | None = None,
+        after_idle: bool = True,
+    ) -> None:
         self._most = max_bytes or 1 << 62
         self._least = self._window = min(initial_window * SEGMENT_BYTES, self._most)
+        self._after_idle = after_idle
         self._nagle = nagle
         self._flights: deque[tuple[int, int]] = deque()
         """The unacknowledged data, as (time of acknowledgement, bytes)."""
         self._flying = self._used = self._sent_ns = self._small_acked_ns = 0
 
-    def send(self, now_ns: int, size_bytes: int, round_trip_ns: int, filled_ns: int) -> int:
+    def send(
+        self, now_ns: int, size_bytes: int, round_trip_ns: int, filled_ns: int, sending_ns: int = 0
+    ) -> int:
         """Return when the last byte of a message that is written now leaves the sender.
 
         `filled_ns` is the time by which later messages will have filled its last segment.
+        `sending_ns` is how long the uplink alone would take for the message.
         """
         # Every copy of a batch passes here, so conditions stand in for the slower `min` and `max`.
         at = now_ns if now_ns > self._sent_ns else self._sent_ns
         flights = self._flights
         self._acknowledge(at)
-        if halvings := (at - self._sent_ns) // (round_trip_ns + TIMEOUT_MARGIN_NS):
+        halvings = (at - self._sent_ns) // (round_trip_ns + TIMEOUT_MARGIN_NS)
+        if halvings and self._after_idle:
             self._window = max(self._least, self._window >> halvings)
             self._used = 0
         left = size_bytes
@@ -51,8 +105,9 @@ class Connection:
                 if self._flying > self._used:
                     self._used = self._flying
                 left -= part
+                at += sending_ns * part // size_bytes
             else:
-                at = flights[0][0]
+                at = flights[0][0] if flights[0][0] > at else at
                 self._acknowledge(at)
         self._sent_ns = at
         return self._tail_ns(at, round_trip_ns, filled_ns) if self._nagle else at

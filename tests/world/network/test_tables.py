@@ -99,19 +99,6 @@ def test_drawn_delays_have_the_tables_median_and_p99(tables: NetworkTables) -> N
         assert abs(below - count * probability) < 5 * sigma
 
 
-def test_loss_frequency_is_the_stated_probability(tables: NetworkTables) -> None:
-    count = 200_000
-    drawn = mix_array(KEY, np.arange(count), 1).tolist()
-    lost = sum(tables.lost(0, 1, bits) for bits in drawn)
-    expected = count * 0.02
-    assert abs(lost - expected) < 5 * math.sqrt(expected * 0.98)
-    certain = build_tables(MATRIX_REGIONS[:2], loss_ppb=10**9)
-    never = build_tables(MATRIX_REGIONS[:2])
-    for bits in (0, WORD, 2**63):
-        assert certain.lost(0, 1, bits)
-        assert not never.lost(0, 1, bits)
-
-
 def test_no_packet_outruns_light_in_fibre(tables: NetworkTables) -> None:
     for i, a in enumerate(tables.regions):
         for j, b in enumerate(tables.regions):

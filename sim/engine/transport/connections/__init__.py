@@ -1,1 +1,1 @@
-"""The connections between validators: their order, their outages and their windows."""
+"""The connections between validators: whether they are open, their order and their windows."""

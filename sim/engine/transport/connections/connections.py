@@ -1,0 +1,119 @@
+"""Decide whether a connection between two validators carries anything, for every carrier.
+
+A connection is closed while its receiver is down or its link is blocked. It then takes no share of
+the uplink: what is handed to it is lost at once, and so is what it had not yet sent. With
+retransmission, `outages` keeps the messages of a blocked link instead. `windows` delays what the
+congestion window does not let out yet.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from sim.engine.transport.connections.outages import Outages
+from sim.engine.transport.connections.windows import Windows
+from sim.engine.transport.copies import Departure
+from sim.engine.transport.node import Node
+from sim.scenario.sections.connections import ConnectionSettings
+from sim.world.network.tcp import TIMEOUT_MARGIN_NS
+
+if TYPE_CHECKING:
+    from sim.engine.transport.transport import Transport
+
+RECEIVER_DOWN: Final = "receiver_down"
+BLOCKED: Final = "link_rule"
+
+
+class Connections:
+    """The connections between all validators."""
+
+    def __init__(self, transport: Transport, stated: ConnectionSettings) -> None:
+        self._transport = transport
+        self._queue = transport.queue
+        self._nodes = transport.nodes
+        self._paths = transport.paths
+        self.outages = Outages(transport, stated) if stated.backs_off else None
+        self.windows = Windows(transport, stated) if stated.has_windows else None
+        self._paths.listeners.append(self._links_changed)
+
+    def refusal(self, source: int, to: int) -> str | None:
+        """Return why a connection carries nothing now, or None if it is open."""
+        if not self._nodes[to].up:
+            return RECEIVER_DOWN
+        if not self._paths.has_rules:
+            return None
+        if self.outages is not None:
+            return BLOCKED if self.outages.stalls(source, to) else None
+        return BLOCKED if self._paths.is_blocked(source, to, self._queue.now_ns) else None
+
+    def refusals(self, source: int, targets: list[int]) -> dict[int, str]:
+        """Return the `refusal` of each of some connections that is closed."""
+        found: dict[int, str] = {}
+        has_rules = self._paths.has_rules
+        nodes = self._nodes
+        for to in targets:
+            if (has_rules or not nodes[to].up) and (reason := self.refusal(source, to)):
+                found[to] = reason
+        return found
+
+    def is_open_for_some(self, departure: Departure) -> bool:
+        """Take the copies for closed connections out of a departure, and return if any remain."""
+        if reasons := self.refusals(departure.source.id, departure.targets):
+            departure.leave_out(reasons)
+        return bool(departure.targets)
+
+    def submit(self, departure: Departure, ready_ns: int) -> None:
+        """Put those copies of a message on the uplink whose connections are open."""
+        if self.is_open_for_some(departure):
+            departure.source.uplink.submit(departure, ready_ns)
+
+    def refuse(self, copy: Departure, reason: str) -> None:
+        """Keep a single copy until its connection resumes, or else lose it."""
+        transport = self._transport
+        to = copy.targets[0]
+        if copy.reception is not None:
+            transport.under_way.cut(copy.reception, self._nodes[to].downlink, reason)
+        if reason != BLOCKED or self.outages is None or not self.outages.keep(copy):
+            copy.abandon(reason)
+
+    def retry_ns(self, source: int, to: int) -> int:
+        """Return when a carrier with a queue of its own tries a connection again."""
+        now = self._queue.now_ns
+        if self.outages is not None and self.refusal(source, to) == BLOCKED:
+            return max(now + 1, self.outages.next_attempt_ns(source, to))
+        return now + 2 * self._paths.usual_ns(source, to) + TIMEOUT_MARGIN_NS
+
+    def crashed(self, node: Node) -> None:
+        """Close the connections of a validator that crashes now."""
+        if self.outages is not None:
+            self.outages.crashed(node.id)
+        if self.windows is not None:
+            self.windows.crashed(node.id)
+        self._empty_closed()
+
+    def _links_changed(self) -> None:
+        if self.outages is None:
+            self._transport.under_way.cut_where(self._is_cut)
+        else:
+            # What has wholly left arrives, since the sender would repeat any part that is missing.
+            self.outages.links_changed()
+        self._empty_closed()
+
+    def _is_cut(self, source: int, to: int) -> bool:
+        return self._paths.is_cut(source, to, self._queue.now_ns)
+
+    def _empty_closed(self) -> None:
+        """Take what waits for a closed connection out of the windows and the uplinks."""
+        if self.windows is not None:
+            self.windows.close()
+        for node in self._nodes:
+            if node.up:
+                reasons_for = partial(self.refusals, node.id)
+                node.uplink.close(reasons_for)
+                node.links[0].agents.close(reasons_for)
+
+    def waiting(self) -> list[Departure]:
+        """Return the copies that wait for a window, or for the end of an outage."""
+        kept = [] if self.outages is None else self.outages.all_kept()
+        return kept + ([] if self.windows is None else self.windows.all_waiting())

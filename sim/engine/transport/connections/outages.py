@@ -1,0 +1,192 @@
+"""What a connection does while its link is blocked: it keeps its messages, and backs off.
+
+An outage begins with the first message that gets no acknowledgement. The sender probes once, and
+then retransmits on a timer that doubles. The first attempt after the link has healed carries the
+oldest message, and the others follow one round trip later. An application that has given up dials
+at even intervals instead.
+"""
+
+from __future__ import annotations
+
+from itertools import permutations
+from typing import TYPE_CHECKING, Final
+
+from sim.engine.transport.copies import Departure
+from sim.scenario.sections.connections import ConnectionSettings, Retransmission
+from sim.world.network.tcp import expiry_ns, first_timeout_ns
+
+if TYPE_CHECKING:
+    from sim.engine.transport.transport import Transport
+
+_PROBING: Final = 0
+_BACKING_OFF: Final = 1
+_DIALLING: Final = 2
+_RESUMING: Final = 3
+"""An attempt has got through, and its answer is on the way."""
+
+
+class Outage:
+    """A connection that has got no answer since `since_ns`."""
+
+    __slots__ = ("due_ns", "ends", "kept", "kept_bytes", "since_ns", "state", "timeout_ns")
+
+    def __init__(self, ends: tuple[int, int], since_ns: int, timeout_ns: int) -> None:
+        self.ends = ends
+        self.since_ns = since_ns
+        self.timeout_ns = timeout_ns
+        self.state = _PROBING
+        self.due_ns = 0
+        """The time of its next step."""
+        self.kept: list[Departure] = []
+        self.kept_bytes = 0
+
+
+def _oldest_first(copy: Departure) -> tuple[int, int]:
+    return copy.queued_ns, copy.sequence
+
+
+class Outages:
+    """The outages of all connections."""
+
+    def __init__(self, transport: Transport, stated: ConnectionSettings) -> None:
+        self._transport = transport
+        self._queue = transport.queue
+        self._nodes = transport.nodes
+        self._paths = transport.paths
+        self._timer = stated.retransmission or Retransmission()
+        self._reconnect = stated.reconnect
+        self._outages: dict[tuple[int, int], Outage] = {}
+        self.are_all_busy = False
+        """Whether traffic in bulk uses every connection, so that each notices a cut at once."""
+
+    def stalls(self, source: int, to: int) -> bool:
+        """Return whether a connection is in an outage, or would be if it had anything to send."""
+        return (source, to) in self._outages or self._is_blocked(source, to)
+
+    def _is_blocked(self, source: int, to: int) -> bool:
+        """Return whether data or its acknowledgements cannot pass."""
+        now = self._queue.now_ns
+        return self._paths.is_blocked(source, to, now) or self._paths.is_blocked(to, source, now)
+
+    def keep(self, copy: Departure) -> bool:
+        """Keep a single copy for a connection that stalls, or return False if it is lost."""
+        outage = self._outage(copy.source.id, copy.targets[0])
+        if outage.state == _DIALLING or outage.kept_bytes >= self._timer.buffer_bytes:
+            return False
+        copy.is_abandoned = True
+        outage.kept.append(copy)
+        outage.kept_bytes += copy.sent.size_bytes
+        if outage.state == _PROBING and len(outage.kept) > 1:
+            # With several segments in flight, the probe follows the last after two round trips.
+            probe_ns = self._queue.now_ns + 2 * self._round_trip_ns(outage.ends)
+            self._schedule(outage, min(probe_ns, outage.since_ns + outage.timeout_ns))
+        return True
+
+    def next_attempt_ns(self, source: int, to: int) -> int:
+        """Return when a connection that stalls takes its next step."""
+        return self._outage(source, to).due_ns
+
+    def links_changed(self) -> None:
+        """Begin the outages of the busy connections whose links are blocked now."""
+        if not self.are_all_busy:
+            return
+        running = [node.id for node in self._nodes if node.up]
+        for source, to in permutations(running, 2):
+            if self._is_blocked(source, to):
+                self._outage(source, to)
+
+    def _outage(self, source: int, to: int) -> Outage:
+        """Return the outage of a connection, which begins now if it had none."""
+        ends = (source, to)
+        outage = self._outages.get(ends)
+        if outage is None:
+            now = self._queue.now_ns
+            timeout_ns = first_timeout_ns(self._round_trip_ns(ends), self._timer.min_timeout_ns)
+            timeout_ns = min(timeout_ns, self._timer.max_timeout_ns)
+            outage = self._outages[ends] = Outage(ends, now, timeout_ns)
+            self._paths.back_off(source, to, on=True)
+            self._schedule(outage, now + timeout_ns)
+        return outage
+
+    def _round_trip_ns(self, ends: tuple[int, int]) -> int:
+        return self._paths.usual_ns(ends[0], ends[1]) + self._paths.usual_ns(ends[1], ends[0])
+
+    def _schedule(self, outage: Outage, due_ns: int) -> None:
+        """Plan the next step of an outage, which is earlier if the application gives up."""
+        if self._reconnect is not None and outage.state in (_PROBING, _BACKING_OFF):
+            due_ns = min(due_ns, outage.since_ns + self._reconnect.give_up_after_ns)
+        if due_ns != outage.due_ns:
+            outage.due_ns = due_ns
+            self._queue.at(due_ns, self._step, outage)
+
+    def _step(self, outage: Outage) -> None:
+        now = self._queue.now_ns
+        if outage.due_ns != now or self._outages.get(outage.ends) is not outage:
+            return
+        if outage.state == _RESUMING:
+            self._resume(outage)
+            return
+        reconnect = self._reconnect
+        if reconnect is not None and now >= outage.since_ns + reconnect.give_up_after_ns:
+            outage.state = _DIALLING
+            self._lose_kept(outage, "link_rule")
+        if not self._is_blocked(outage.ends[0], outage.ends[1]):
+            self._get_through(outage)
+        elif reconnect is not None and outage.state == _DIALLING:
+            self._schedule(outage, now + reconnect.every_ns)
+        else:
+            outage.state = _BACKING_OFF
+            self._schedule(outage, now + expiry_ns(outage.timeout_ns))
+            outage.timeout_ns = min(2 * outage.timeout_ns, self._timer.max_timeout_ns)
+
+    def _get_through(self, outage: Outage) -> None:
+        """Send the oldest message, and wait one round trip for the answer."""
+        outage.state = _RESUMING
+        self._schedule(outage, self._queue.now_ns + max(1, self._round_trip_ns(outage.ends)))
+        if (windows := self._transport.connections.windows) is not None:
+            windows.restart(outage.ends[0], outage.ends[1])
+        if outage.kept:
+            outage.kept.sort(key=_oldest_first)
+            oldest = outage.kept.pop(0)
+            outage.kept_bytes -= oldest.sent.size_bytes
+            oldest.source.uplink.submit(self._again(oldest), 0)
+
+    def _resume(self, outage: Outage) -> None:
+        self._end(outage)
+        for copy in sorted(outage.kept, key=_oldest_first):
+            self._transport.connections.submit(self._again(copy), 0)
+
+    def _again(self, copy: Departure) -> Departure:
+        """Return a copy that was kept, for its next attempt."""
+        again = self._transport.outbound.departure(copy.source, copy.sent, copy.targets[0])
+        again.queued_ns = copy.queued_ns
+        again.sequence = copy.sequence
+        return again
+
+    def _end(self, outage: Outage) -> None:
+        (source, to) = outage.ends
+        del self._outages[source, to]
+        self._paths.back_off(source, to, on=False)
+        if self.are_all_busy:
+            self._paths.announce()
+
+    def _lose_kept(self, outage: Outage, reason: str) -> None:
+        for copy in outage.kept:
+            copy.abandon(reason)
+        outage.kept = []
+        outage.kept_bytes = 0
+
+    def crashed(self, node: int) -> None:
+        """End the outages of a validator that crashes now. It dials anew when it restarts."""
+        for outage in [each for each in self._outages.values() if node in each.ends]:
+            self._lose_kept(outage, "sender_down" if outage.ends[0] == node else "receiver_down")
+            self._end(outage)
+
+    def kept(self, source: int, to: int) -> list[Departure]:
+        """Return the copies that one connection keeps."""
+        outage = self._outages.get((source, to))
+        return [] if outage is None else outage.kept
+
+    def all_kept(self) -> list[Departure]:
+        """Return the copies that all connections keep."""
+        return [copy for outage in self._outages.values() for copy in outage.kept]

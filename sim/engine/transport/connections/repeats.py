@@ -1,0 +1,96 @@
+"""Keep a validator from sending again what is still on its way to the peer that asks for it.
+
+A sender knows what its own connection has not delivered. The repairs of `Rules` protocols stand for
+reliable channels, so they also leave out what an honest third validator is sending. A message
+counts as on its way if it had not arrived when the request was made. Only long ones are followed.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING, Any, Final
+
+from sim.engine.transport.copies import Departure
+from sim.engine.transport.node import Node, core_of
+from sim.protocol.hosting.replica import Replica
+from sim.protocol.messages import BlocksResponse, Message
+from sim.protocol.types import Block
+from sim.protocol.words import Again, Certificate, Word, parts
+
+if TYPE_CHECKING:
+    from sim.engine.transport.transport import Transport
+
+_KEPT_PER_VALIDATOR: Final = 2
+_KEPT_BESIDES: Final = 32
+"""So many of the latest long messages for each receiver are followed. In a DAG, every validator
+may have one on its way."""
+
+
+def _name_of(part: Any) -> object:
+    """Return what identifies a block, a certificate or a signed message; None for anything else."""
+    if isinstance(part, Block):
+        return part.id
+    if isinstance(part, Certificate):
+        return part.signed_bytes()
+    return (part.by, part.signed_bytes()) if isinstance(part, Word) else None
+
+
+def _contents(message: Message) -> list[Any]:
+    return list(message.blocks if isinstance(message, BlocksResponse) else parts(message))
+
+
+class Repeats:
+    """The long messages that are on their way to each validator."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._nodes = transport.nodes
+        kept = _KEPT_BESIDES + _KEPT_PER_VALIDATOR * len(self._nodes)
+        self._latest: list[deque[Departure]] = [deque(maxlen=kept) for _ in self._nodes]
+        self._asked_ns: dict[tuple[int, int], int] = {}
+        """By the validator that answers and the one that asks: when the last request was made."""
+
+    def follow(self, copy: Departure) -> None:
+        """Follow a single long copy that is about to leave."""
+        sent = copy.sent
+        if sent.part is None and isinstance(sent.message, (Word, Again, BlocksResponse)):
+            to = sent.way if isinstance(sent.way, int) else copy.targets[0]
+            self._latest[to].append(copy)
+
+    def asked(self, node: int, peer: int, made_ns: int) -> None:
+        """Note that a request reaches validator `node`, which `peer` made at `made_ns`."""
+        self._asked_ns[node, peer] = made_ns
+
+    def without_repeats(self, source: Node, to: int, reply: Message) -> Message | None:
+        """Return a reply without what is on its way to its receiver, or None if nothing is left.
+
+        An attacker could vary its requests, so nothing is spared where it asks or answers.
+        """
+        if source.attacked is not None or self._nodes[to].attacked is not None:
+            return reply
+        coming = self._coming(source, to)
+        names = {_name_of(part) for copy in coming for part in _contents(copy.sent.message)}
+        names.discard(None)
+        if not names:
+            return reply
+        if isinstance(reply, Again):
+            kept = tuple([part for part in reply.proof if _name_of(part) not in names])
+            return Again(kept) if kept else None
+        blocks = _contents(reply)
+        return None if blocks and all(_name_of(block) in names for block in blocks) else reply
+
+    def _coming(self, source: Node, to: int) -> list[Departure]:
+        """Return the copies for a receiver that a sender need not repeat."""
+        asked_ns = self._asked_ns.get((source.id, to), self._transport.queue.now_ns)
+        trusts_others = isinstance(core_of(source), Replica)
+        coming = [
+            copy
+            for copy in self._latest[to]
+            if (copy.source is source or (trusts_others and copy.source.attacked is None))
+            and copy.arrives_after(asked_ns)
+        ]
+        outages = self._transport.connections.outages
+        kept = [] if outages is None else outages.kept(source.id, to)
+        known = (Word, Again, BlocksResponse)
+        whole = [copy for copy in kept if copy.sent.part is None]
+        return coming + [copy for copy in whole if isinstance(copy.sent.message, known)]

@@ -1,0 +1,77 @@
+"""The settings of `network.connections`: what TCP and QUIC do in an outage and under loss."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from sim.protocol.units import SECOND_NS
+from sim.settings.fields import Count, Flag, duration, settings, size
+from sim.world.network.tcp import TIMEOUT_MARGIN_NS
+
+
+@settings
+class Retransmission:
+    """A connection keeps its messages while its link is blocked in either direction. It tries again
+    on a timer that doubles, so it resumes some time after the link has healed."""
+
+    min_timeout_ns: Annotated[int, duration("1 ms", "1 min")] = TIMEOUT_MARGIN_NS
+    """The first timeout is the round-trip time plus this. The default is that of Linux's TCP. For
+    QUIC, use its `max_ack_delay`, which is 25 ms by default."""
+    max_timeout_ns: Annotated[int, duration("1 ms", "1 h")] = 120 * SECOND_NS
+    """The longest timeout. The default is that of Linux's `tcp_rto_max_ms`."""
+    buffer_bytes: Annotated[int, size("1 B", "1 GiB")] = 4 << 20
+    """A connection that keeps this much loses further messages. The default is the largest send
+    buffer of Linux's `tcp_wmem`."""
+
+
+@settings
+class Reconnect:
+    """The application gives up a connection that gets no answer, loses the messages that it kept,
+    and dials again."""
+
+    give_up_after_ns: Annotated[int, duration("1 ms", "1 h")]
+    """How long a message may go unacknowledged, as with `TCP_USER_TIMEOUT` or QUIC's idle
+    timeout."""
+    every_ns: Annotated[int, duration("1 ms", "1 h")] = SECOND_NS
+    """The time between two attempts to connect. An attempt that succeeds takes one round trip."""
+
+
+@settings
+class SlowStart:
+    """A new connection sends only a small window of data in its first round trip, and doubles that
+    window with each round trip."""
+
+    initial_window: Annotated[int, Count(1, 10**6)] = 10
+    """The first window, in segments of 1,460 bytes. The default is that of Linux."""
+    after_idle: Annotated[bool, Flag()] = True
+    """Whether the window shrinks again while the connection is idle, as it does by default in Linux
+    (`tcp_slow_start_after_idle`)."""
+
+
+@settings
+class ConnectionSettings:
+    """What the connections between validators do in trouble. Each part is off unless it is set."""
+
+    retransmission: Retransmission | None = None
+    """Keep messages during a partition, and send them again on a timer that doubles. `{}` selects
+    the values of Linux's TCP. Default: the messages are lost, and the link is usable as soon as it
+    heals."""
+    reconnect: Reconnect | None = None
+    """Give up a connection and dial again. This also switches `retransmission` on. Default: a
+    connection never gives up."""
+    slow_start: SlowStart | None = None
+    """Start new and idle connections slowly. `{}` selects the values of Linux's TCP. Default: a
+    connection has its full rate at once."""
+    congestion_control: Literal["cubic", "reno"] | None = None
+    """The algorithm by which `network.loss` limits the rate of a connection. Linux's default is
+    `cubic`, and QUIC specifies `reno`. Default: loss limits no rate, much as with BBR."""
+
+    @property
+    def backs_off(self) -> bool:
+        """Whether a connection waits for its timer after an outage."""
+        return self.retransmission is not None or self.reconnect is not None
+
+    @property
+    def has_windows(self) -> bool:
+        """Whether a congestion window may delay a message."""
+        return self.slow_start is not None or self.congestion_control is not None

@@ -98,6 +98,11 @@ def test_a_chain_without_load_is_idle_and_not_stalled(tmp_path):
     assert table(done, "idle").rows() == [(0, 9 * SECOND)]
 
 
+def test_a_run_without_load_does_not_warn_that_it_has_no_block(tmp_path, caplog):
+    assert sim.run(scenario_of(tmp_path, duration="2 s"), tmp_path).verdict.outcome == "met"
+    assert "no block" not in caplog.text
+
+
 def test_a_transaction_is_proposed_when_it_arrives_and_final_three_delays_later(tmp_path):
     done = ran(tmp_path, clients=RARE)
     assert_calm(done)

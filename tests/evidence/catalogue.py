@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
-from tests.evidence import bug_searches, deployments, findings, real_systems, speed, theory
+from tests.evidence import (
+    bft_smart,
+    bug_searches,
+    deployments,
+    findings,
+    real_systems,
+    speed,
+    theory,
+)
 
-_MODULES = (findings, speed, theory, real_systems, deployments, bug_searches)
+_MODULES = (findings, speed, theory, real_systems, bft_smart, deployments, bug_searches)
 MEASUREMENTS = {each.name: each for module in _MODULES for each in module.MEASUREMENTS}

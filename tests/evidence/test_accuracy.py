@@ -66,6 +66,24 @@ def test_systems_that_a_scenario_describes_completely_are_close() -> None:
     assert stored("etcd")["error"].abs().max() < 0.2
 
 
+def test_pbft_is_close_to_bft_smart_in_calm_and_after_partitions() -> None:
+    cases = stored("bft_smart").with_columns(pl.col("error").abs())
+    assert cases.filter(measure="latency_ms")["error"].median() < 0.1
+    recoveries = cases.filter(pl.col("tcp_rto_max_ms").is_null(), measure="resume_ms")
+    assert recoveries.height == 2
+    assert recoveries["error"].max() < 0.4
+
+
+def test_the_misses_against_bft_smart_are_those_that_the_page_explains() -> None:
+    misses = stored("bft_smart").filter(pl.col("error").abs() > 0.25)
+    assert set(misses.select("case", "tcp_rto_max_ms").rows()) == {
+        ("split_12s", 1_000),
+        ("leader_frozen", None),
+        ("restart", None),
+        ("overloaded", 1_000),
+    }
+
+
 def test_only_the_truncated_tail_disagrees_with_theory() -> None:
     theory = stored("theory")
     assert theory["cases"].sum() - theory["agree"].sum() == 1

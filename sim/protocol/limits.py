@@ -86,6 +86,12 @@ _ENCODED_ITEM_BYTES = 96
 """Upper bounds on the canonical encoding of a payload reference, and of a block's other items."""
 
 
+def _payload_bytes(parameters: ConsensusParameters, transaction_bytes: int) -> int:
+    """Return the most bytes of transactions that a block may contain."""
+    full_bytes = parameters.max_block_transactions * transaction_bytes
+    return min(full_bytes, parameters.max_block_size_bytes or full_bytes)
+
+
 class Limits:
     """The size limits of one network of `identities` validators, in bytes on the wire.
 
@@ -137,8 +143,7 @@ class Limits:
         self.block = self._size(Block(0, 0, 0, 0, nothing, QC(0, 0, nothing, 0)))
         self.block += self._others * ID_BYTES
         if sizes.inline:
-            full_bytes = parameters.max_block_transactions * transaction_bytes
-            self.block += min(full_bytes, parameters.max_block_size_bytes or full_bytes)
+            self.block += _payload_bytes(parameters, transaction_bytes)
         else:
             self.block += parameters.max_block_refs * 4 * FIELD_BYTES
         tail = self._size(Block(0, 0, 0, 0, nothing, qc, tc))

@@ -5,7 +5,7 @@ No fault is needed for either. The times here are rough, and only choose what is
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 import numpy as np
 from scipy.sparse.csgraph import shortest_path
@@ -32,24 +32,25 @@ _STEPS_PER_VIEW = 4
 """A path is slow if this many crossings outlast the view timer. A view needs two or three."""
 
 
-def network_suspects(
-    course: RunCourse, block_bytes: int, proposers: Sequence[int]
-) -> dict[Cause, str]:
-    """Return what in the network may stop blocks of a size, the likeliest first, with a clause."""
+def network_suspects(course: RunCourse, block_bytes: int, proposer: int) -> dict[Cause, str]:
+    """Return what in the network may stop blocks of a size, the likeliest first, with a clause.
+
+    `proposer` sent the first block that was held up, and is -1 if that is unknown.
+    """
     found: dict[Cause, str] = {}
     if course.graph is not None and len(parts := parts_of(course.graph)) > 1:
         found[GRAPH] = parts_text(course.graph, parts)
     size = SIZE.approximate(block_bytes, DIGITS)
     block = f"the largest block, of {size}," if block_bytes else "a message"
     timer_ns = course.recorded.timer_ns
-    for time_ns, cause, way in sorted(_crossings(course, block_bytes, proposers), reverse=True):
+    for time_ns, cause, way in sorted(_crossings(course, block_bytes, proposer), reverse=True):
         if _STEPS_PER_VIEW * time_ns > timer_ns:
             found.setdefault(cause, f"{block} needed {time_text(time_ns)} {way}")
     return found
 
 
 def _crossings(
-    course: RunCourse, size_bytes: int, proposers: Sequence[int]
+    course: RunCourse, size_bytes: int, proposer: int
 ) -> Iterator[tuple[int, Cause, str]]:
     """Yield the time that a block takes at each limit of the network, and words for that way."""
     scenario = course.scenario
@@ -61,7 +62,7 @@ def _crossings(
     yield at(scenario.network.flow_limit_bits_per_s, FLOW_LIMIT, "on a flow of {}")
     servers = Servers(scenario)
     lanes = [servers.bits_per_s("uplink", "consensus", n) for n in range(len(servers.hardware))]
-    sending = min((lane for n, lane in enumerate(lanes) if n in proposers), default=max(lanes))
+    sending = lanes[proposer] if 0 <= proposer < len(lanes) else max(lanes)
     peers = int(course.edges.sum(axis=1).max()) - 1
     yield at(sending, UPLINK, "to reach all peers over an uplink with {} for consensus", peers)
     yield at(min(lanes), DOWNLINK, "on a downlink with {} for consensus")

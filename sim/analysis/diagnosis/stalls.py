@@ -17,8 +17,10 @@ from sim.analysis.diagnosis.network_limits import network_suspects
 from sim.analysis.diagnosis.situation import ROUNDING, Observation, Situation
 from sim.analysis.diagnosis.wording import (
     ADAPTIVE_QUORUM,
+    DOWNLINK,
     FIREWALL,
     GRAPH,
+    UPLINK,
     VIEW_TIMER,
     Cause,
     entries_of,
@@ -152,6 +154,8 @@ class StallEvidence:
         if rise is not None and part.reach >= rise.first - ROUNDING:
             found.append(ADAPTIVE_QUORUM)
         what = (part.longest_wait() or ("",))[0]
+        if what == "uplink" and DOWNLINK in self._of_network and UPLINK not in self._of_network:
+            what = "downlink"  # A message stays in a fast uplink until its slow receiver takes it.
         if what in ("cpu", "uplink", "downlink"):
             found.append(Cause("resource", -1, what))
         elif what == "transactions":
@@ -174,9 +178,9 @@ class StallEvidence:
         # The batches to which a block refers come from several gateways at once.
         gateways = pl.col("batches").clip(1, self._course.size)
         size = pl.max_horizontal("size_bytes", pl.col("payload_bytes") // gateways)
-        blocks = few(waiting.select("proposer", size=size))
-        proposers = blocks["proposer"].unique().to_list()
-        return network_suspects(self._course, max(blocks["size"], default=0), proposers)
+        blocks = few(waiting.sort("proposed_ns", "proposer").select("proposer", size=size))
+        first_proposer = next(iter(blocks["proposer"]), -1)
+        return network_suspects(self._course, max(blocks["size"], default=0), first_proposer)
 
     @property
     def _round_trip_ns(self) -> int:
@@ -196,7 +200,7 @@ class StallEvidence:
             if 2 * self._round_trip_ns > timer_ns:
                 clause += f" for views with round trips of up to {time_text(self._round_trip_ns)}"
             return [Observation(clause, 0)]
-        is_measured = cause.section == "resource" and part.longest_wait() is not None
+        is_measured = cause.kind == (part.longest_wait() or ("",))[0]
         if cause in self._of_network and not is_measured:
             return [Observation(self._of_network[cause], 0)]
         if found := part.observations(cause):

@@ -50,7 +50,8 @@ agents:
 
 expect:
   - safety: held
-  - {metric: lookup_success, at_least: 99 %}
+  # The registry has one replica, so a lookup has to reach the very closest node.
+  - {metric: lookup_success, at_least: 96 %}
   - {metric: lookup_timeouts, at_least: 1000}
   - {metric: directory_latency_p99, at_most: 10 s}
   - {metric: lost_messages, at_most: 0}

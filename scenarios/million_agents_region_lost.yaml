@@ -25,7 +25,7 @@ expect:
   - liveness: {commit_within: 15 s}
   - {metric: agents_failed_over, at_least: 130000}
   - {metric: agent_recovery_time, region: aws:us-gov-west-1, at_most: 10 s}
-  # All agents count as unserved while a pause of the chain exceeds their deadline of 5 s.
+  # Messages to the region's agents fail too, until these have moved.
   - {metric: agent_availability, at_least: 94 %}
   - {metric: lost_messages, at_most: 0}
   - {metric: registrations_lost, at_most: 0}

@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: A fifth of the DHT nodes ignore queries
 question: >-
-  A fifth of the DHT nodes never answer. What does that cost iterative lookups? Expected: time, but
-  not results. Each silent contact costs a timeout of 500 ms, and at least 99.9 % of the lookups
-  succeed.
+  A fifth of the DHT nodes never answer. What does that cost iterative lookups? Expected: time, and the
+  records that those nodes hold. Each silent contact costs a timeout of 500 ms. The registry has one
+  replica, so a fifth of the lookups fail. With `agents.directory.replicas: 3`, about 1 % do.
 seed: 1
 duration: 5 s
 
@@ -30,5 +30,5 @@ adversaries:
 expect:
   - safety: held
   - {metric: lookup_timeouts, at_least: 30000}
-  - {metric: lookup_success, at_least: 99.9 %}
+  - {metric: lookup_success, at_least: 77 %, at_most: 83 %}
   - {metric: directory_latency_p99, at_least: 600 ms, at_most: 1500 ms}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from functools import partial
 from itertools import pairwise
 from statistics import median
 from typing import Any, TypeAlias
@@ -14,6 +15,7 @@ from sim.analysis.diagnosis.recorded import shortest_pause_ns
 from sim.analysis.events import active_spans
 from sim.analysis.results import stored_scenario
 from sim.record.folder.runs import Run, RunError
+from sim.record.metrics.recovery import served_again_ns, user_outages
 from sim.scenario.model import Scenario
 from sim.settings.user_code.own import is_own
 
@@ -49,8 +51,8 @@ class ThreatTimeline:
         usual_gap_ns: The longest time between two commits before any attack or fault. None if
             there were too few commits.
         longest_gap_ns: The longest time without a commit after it began.
-        recovered_ns: The end of the last stall, or 0 if there was none. None if the run ended in a
-            stall.
+        recovered_ns: The end of the last stall of the chain or outage for the users, or 0 if there
+            was neither. None if one of them lasted until the run ended.
         source: `adversary` or `fault`. `index` is its position in that list of the scenario.
         validators: The numbers of its attackers, or of the validators that it struck.
         shared_ns: From when another attack or fault was under way too, and may have caused the
@@ -118,12 +120,16 @@ def _timelines(run: Run, scenario: Scenario, point: int, replicate: int) -> list
     median_ns = median(b - a for a, b in pairwise(commits)) if commits[BASELINE_COMMITS:] else 0
     pause_ns = shortest_pause_ns(scenario.consensus.timer_base_ns, median_ns)
     calm_until_ns = parties[0].begin_ns
+    outages = user_outages(
+        partial(run.table, point=point, replicate=replicate), scenario.deadline_ns
+    )
     found = []
     for party, evidence in zip(parties, _evidence_of(parties, table("evidence")), strict=True):
         later = (each.begin_ns for each in parties if each.begin_ns > party.begin_ns)
         until_ns = min((at_ns for at_ns in later if at_ns >= party.end_ns), default=end_ns + 1)
         gaps = _recovery(commits, idle, party.begin_ns, end_ns, calm_until_ns, until_ns, pause_ns)
         own = _timeline(party, evidence, rows, of_offences, until_ns, gaps)
+        own = _with_users(own, served_again_ns(outages, party.begin_ns, until_ns))
         beside = (
             max(0, each.begin_ns - party.begin_ns)
             for each in parties
@@ -131,6 +137,15 @@ def _timelines(run: Run, scenario: Scenario, point: int, replicate: int) -> list
         )
         found.append(replace(own, shared_ns=min(beside, default=None)))
     return found
+
+
+def _with_users(timeline: ThreatTimeline, served_ns: int | None) -> ThreatTimeline:
+    """Put off the recovery until the users are served again; None says that they never are."""
+    if timeline.recovered_ns is None or served_ns is None:
+        return replace(timeline, recovered_ns=None)
+    return replace(
+        timeline, recovered_ns=max(timeline.recovered_ns, served_ns - timeline.attack_ns)
+    )
 
 
 def _parties(faults: pl.DataFrame, scenario: Scenario, end_ns: int) -> list[_Party]:

@@ -43,7 +43,7 @@ _LEGEND = (
     "attack: the second of the run at which it began; worst gap: the longest time without a commit",
     "The other columns count the seconds from then until the first alert, the first proof of an",
     "offence, a higher quorum level, a punishment, the loss of the offenders' votes (out), and the",
-    "end of the last stall (0 if there was none). A dash means never.",
+    "end of the last stall or outage for the users (0 if there was none). A dash means never.",
 )
 _SHARED = "*: another attack or fault was under way too, and may have caused it"
 _OF_THE_NETWORK = ("alerted_s", "level_s", "longest_gap_s", "recovered_s")

@@ -465,7 +465,7 @@ def compare(
 
 
 def timeline(*results: ResultLike) -> pl.DataFrame:
-    """Return when each attack or fault was noticed and punished, and when the chain recovered.
+    """Return when each attack or fault was noticed and punished, and when service was back.
 
     The frame has one row for each attack and fault that began in a replicate, the earliest first.
     `source`, `index`, `kind` and `validators` say which it is. `attack_s` counts from the start of
@@ -473,9 +473,10 @@ def timeline(*results: ResultLike) -> pl.DataFrame:
 
     `detected_s` (the first accusation with proof), `punished_s` and `excluded_s` (the offenders
     lost their votes) are about the row's own validators. `alerted_s` (the first alert), `level_s`
-    (the quorum level rose) and `recovered_s` (the last stall ended) are about the whole network, so
-    from `shared_s` on another attack or fault may have caused them. `usual_gap_s` and
-    `longest_gap_s` are the longest times between two commits before any attack, and after this one.
+    (the quorum level rose) and `recovered_s` (the chain committed and the users were served
+    again) are about the whole network, so from `shared_s` on another attack or fault may have
+    caused them. `usual_gap_s` and `longest_gap_s` are the longest times between two commits before
+    any attack, and after this one.
 
     Args:
         results: Results of runs or studies, or their folders.

@@ -199,11 +199,12 @@ class LookupDrop(AgentAttack):
 class LookupMisroute(AgentAttack):
     """Malicious DHT nodes answer queries by referring to other malicious nodes.
 
-    A recursive lookup is lost at the first malicious node. If a share f of the nodes is malicious,
-    (1 - f)^h of the lookups with h hops succeed. An iterative lookup ranks all contacts that it
-    learns of, so it survives until malicious nodes fill its shortlist. Disjoint paths improve its
-    chances further. Records are signed, so a false result is detected, counted with the outcome
-    `poisoned`, and retried.
+    A recursive lookup is lost at the first malicious node on its way. If a share f of the nodes is
+    malicious, (1 - f)^h of the lookups with h hops succeed. An iterative lookup ranks all contacts
+    that it learns of, so it survives until malicious nodes fill its shortlist. Disjoint paths
+    improve the chances of both. Either needs an honest node among those that hold the record, whose
+    number is `agents.directory.replicas`. Records are signed, so a false result is detected,
+    counted with the outcome `poisoned`, and retried.
     """
 
     kind: Literal["lookup_misroute"]
@@ -221,11 +222,11 @@ class LookupMisroute(AgentAttack):
 class Eclipse(AgentAttack):
     """Malicious DHT nodes take the ids next to their victims' keys and lie only about those keys.
 
-    Nodes choose their own ids. If the nodes are gateways or routers, as many identities as a bucket
-    has contacts (k) hold every copy of a victim's record, and nothing helps. If the nodes are
+    Nodes choose their own ids. If the nodes are gateways or routers, as many identities as the
+    registry has replicas hold every copy of a victim's record, and nothing helps. If the nodes are
     agents, the victim holds its own record, and a lookup succeeds if an honest node names the
-    victim first. In that case k identities poison only a part of the lookups. The attackers
-    answer all other lookups honestly, so other agents notice nothing.
+    victim first. In that case even a bucket full of identities poisons only a part of the lookups.
+    The attackers answer all other lookups honestly, so other agents notice nothing.
 
     Source: Singh et al., "Eclipse Attacks on Overlay Networks: Threats and Defenses", INFOCOM 2006.
     """

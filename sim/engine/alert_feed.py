@@ -127,6 +127,7 @@ class AlertFeed:
             rows.on_row[table].append(on_row)
         for table, on_columns in {
             "traffic": self._agent_traffic,
+            "blame": self._blame,
             "latency": self._agent_latency,
             "stations": self._agent_stations,
             "lookups": self._lookups,
@@ -430,6 +431,11 @@ class AlertFeed:
             self.count("agent_drops", count, reason)
             if reason not in _AGENTS_OWN:
                 self.count("agent_dropped", count)
+
+    def _blame(self, columns: Mapping[str, Any]) -> None:
+        """Count the drops that the network caused, although their reason points to an agent."""
+        if refused := int(columns["wrongly_refused"].sum()):
+            self.count("agent_dropped", refused)
 
     def _agent_latency(self, columns: Mapping[str, Any]) -> None:
         kinds = columns["kind"]

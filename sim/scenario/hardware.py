@@ -30,6 +30,10 @@ class Hardware:
     cores: int | None = None
     """The cores that all its workers and servers share, if the scenario states them."""
 
+    def at_once(self, servers: int) -> int:
+        """Return how many of a queue's servers can work at the same time: one on each core."""
+        return min(servers, self.cores or servers)
+
 
 def hardware_of(network: NetworkSettings, validators: Validators) -> tuple[Hardware, ...]:
     """Return the hardware of every identity: genesis validators first, then candidates."""

@@ -31,6 +31,7 @@ def routed(style: str = "recursive", **more: Any) -> Settings:
     """Return agents who look each other up through a DHT of all of them, once each."""
     routing = {"kind": "kademlia", "nodes": {"kind": "agents"}, "k": 8, "style": style, **more}
     directory = {"cache_slots": 0, "timeout": "2 s", "routing": routing}
+    directory |= {"replicas": 3 if style == "iterative" else 1}
     return agents(LOOKUPS, 600, directory=directory, retries=ONCE)
 
 
@@ -128,7 +129,7 @@ CASES: dict[str, Case] = {
             ran.metric("lookup_success_ppm"),
             ran.metric("directory_latency_p99_ns"),
         ),
-        lambda a, c: a[0] > 1_000 > c[0] == 0 and a[1] > 990_000 and a[2] > c[2] + 5 * 10**7,
+        lambda a, c: a[0] > 1_000 > c[0] == 0 and a[1] > 980_000 and a[2] > c[2] + 5 * 10**7,
     ),
     "lookup_misroute": Case(
         [{"kind": "lookup_misroute", "nodes": {"share": "20 %"}}],

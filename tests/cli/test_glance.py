@@ -231,9 +231,11 @@ def test_spam_does_not_read_as_service() -> None:
     assert rate < 100, "honest agents offer 200 per second"
     theirs = metrics["transactions_offered"] - metrics["honest_transactions_offered"]
     assert f"attackers sent {theirs:,} transactions" in text
-    assert metrics["agent_availability_ppm"] < 800_000
+    assert metrics["agent_availability_ppm"] < 850_000
     shown = flowing(printed("show", run.path))
-    assert "% (had a gateway that served them; single requests may still have failed)" in shown
+    assert (
+        "% (were served, averaged over time; `served_in_time` averages over the requests)" in shown
+    )
     assert "including the attackers' own requests" in shown
 
 

@@ -53,15 +53,18 @@ def _metrics(case: Case, placement: dict[str, int], fault: dict[str, Any]) -> An
 
 @law(15)
 def a_cut_off_region_scores_no_better_than_one_that_is_down(case: Case, rng: Rng) -> Claims:
-    """The region has a minority of the validators. With failover, the agents' luck may differ."""
+    """The region has a minority of the validators. With failover, the agents' luck may differ.
+
+    Agents that are cut off still reach each other, so the law counts those without a gateway.
+    """
     if case.scenario.agents is None:
         return
     placement = {region: rng.whole(1, 2) for region in _REGIONS}
     outage = {"kind": "region_outage", "regions": [rng.pick(_REGIONS)]}
-    down = _metrics(case, placement, outage)["agent_availability_ppm"]
-    cut_off = _metrics(case, placement, outage | {"cut_off": True})["agent_availability_ppm"]
-    luck_ppm = 0 if case.scenario.agents.failover is None else 10_000
-    yield cut_off <= down + luck_ppm, f"{cut_off} ppm if cut off, and {down} ppm if down"
+    down = _metrics(case, placement, outage)["agents_cut_off"]
+    cut_off = _metrics(case, placement, outage | {"cut_off": True})["agents_cut_off"]
+    luck = 0 if case.scenario.agents.failover is None else case.scenario.agents.count // 100 + 1
+    yield cut_off + luck >= down, f"{cut_off} agents have no gateway if cut off, and {down} if down"
 
 
 @law(15)

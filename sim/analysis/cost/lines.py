@@ -54,7 +54,7 @@ TRAFFIC = {
     "consensus": "consensus",
     "gateways": "messages and directory",
     "services": "services",
-    TO_AGENTS: "messages to agents",
+    TO_AGENTS: "messages and answers to agents",
 }
 """The lanes of the table `traffic` in words."""
 

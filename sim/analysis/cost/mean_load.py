@@ -9,7 +9,10 @@ from sim.protocol.units import PPM
 from sim.scenario import demand, spikes
 from sim.scenario.model import Scenario
 
+ANSWERED = ("lookup_id", "lookup_capability", "registration", "renewal")
+"""The kinds of request that the directory answers."""
 _CAUSES = {
+    **{kind: (kind,) for kind in ANSWERED},
     "batches": ("transaction",),
     "message": ("message",),
     "message_batch": ("message",),

@@ -9,7 +9,7 @@ from typing import Any, TypeAlias, TypeVar
 
 import polars as pl
 
-from sim.analysis.cost.mean_load import MeanLoad
+from sim.analysis.cost.mean_load import ANSWERED, MeanLoad
 from sim.analysis.replicate import RunData
 from sim.analysis.results import results_of
 from sim.engine.judging.machine_use import MachineAccount
@@ -26,7 +26,7 @@ K = TypeVar("K")
 Flows: TypeAlias = Mapping[tuple[str, str, str], float]
 """Bytes per second by lane, source region and destination region."""
 TO_AGENTS = "agents"
-"""The lane of the messages that gateways deliver to agents. Both regions are the receiver's."""
+"""The lane of the messages and answers that agents get. Both regions are the receiver's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,6 +184,8 @@ def _flows(
     outcome = pl.col("outcome")
     delivered = to_agents & (pl.col("kind") == "message") & (outcome == "delivered")
     rows = traffic.filter(delivered | (~to_agents & (outcome == "offered")))
+    if scenario.agents is not None:
+        rows = pl.concat([rows, _answers(traffic, scenario.agents.directory.answer_bytes)])
     sums = _sums(rows, "bytes", seconds, "lane", "kind", "source_region", "destination_region")
     has_relays = scenario.agents is not None and scenario.agents.transaction_relays is not None
     flows = defaultdict[tuple[str, str, str], float](float)
@@ -193,6 +195,14 @@ def _flows(
         factor = load.factor(lane if lane == "batches" else kind, origin)
         flows[lane, target if lane == TO_AGENTS else source, target] += rate * factor
     return dict(flows)
+
+
+def _answers(traffic: pl.LazyFrame, answer_bytes: int) -> pl.LazyFrame:
+    """Return the directory's answers to agents, as rows of `traffic` to the askers' regions."""
+    served = traffic.filter(pl.col("kind").is_in(ANSWERED), lane=TO_AGENTS, outcome="delivered")
+    return served.with_columns(
+        bytes=pl.col("messages") * answer_bytes, destination_region="source_region"
+    )
 
 
 def _committed(data: RunData, first_ns: int) -> list[float]:

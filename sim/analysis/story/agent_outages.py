@@ -54,7 +54,9 @@ def availability_text(run: Run, result: ReplicateResult) -> str:
         return ""
     lost = plural(minutes, "agent-minute")
     recovery_ns = metrics["agent_recovery_time_ns"]
-    outage = f"99 % of those affected were served again after {time_text(recovery_ns)}"
+    outage = f"99 % of the requests were served again after {time_text(recovery_ns)}"
+    if not recovery_ns:
+        outage = "too few requests failed for that to be an outage"
     if isinstance(recovery_ns, AtLeast):
         outage = "service had not recovered when the run ended"
     if cut_off := metrics["agents_cut_off"]:

@@ -16,14 +16,14 @@ from sim.monitor.verdict import VerdictLine
 from sim.record.folder.runs import Run, RunError
 from sim.scenario.sections.checks import HONEST
 
-_HAD_A_GATEWAY = "had a gateway that served them; single requests may still have failed"
+_OVER_TIME = "were served, averaged over time; `served_in_time` averages over the requests"
 _REMARKS = {
     "lookup_success": "of the gateways' own directory queries, not of the agents' lookups",
     "lost_messages": "vanished without an outcome; this checks the simulator, and counts no "
     "message that failed",
     "registrations_lost": "vanished after they were confirmed; this counts none that failed",
-    "agent_availability": _HAD_A_GATEWAY,
-    "worst_region_availability": _HAD_A_GATEWAY,
+    "agent_availability": _OVER_TIME,
+    "worst_region_availability": _OVER_TIME,
     "commit_share": "are in committed blocks, whether or not a quorum has confirmed them",
 }
 _COUNTED_AS = {

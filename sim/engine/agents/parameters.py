@@ -10,6 +10,7 @@ from typing import Any
 
 from sim.engine.availability.stated import certificate_costs
 from sim.engine.genesis import Census, census_of, validator_regions
+from sim.engine.validators.servers import GATEWAY_STATIONS, Servers
 from sim.protocol.units import PPM
 from sim.scenario import geography
 from sim.scenario.hardware import Hardware, hardware_of, lane_bits_per_s
@@ -89,6 +90,7 @@ def agent_parameters(
         access=agents.access,
         ingress=agents.ingress,
         egress=agents.egress,
+        working_servers=_working_servers(scenario, len(census.regions)),
         uplink=model.Link(bits_per_s=straight),
         downlink=model.Link(bits_per_s=straight),
         relay=relay,
@@ -125,6 +127,14 @@ def agent_parameters(
         sample_ppm=_sample_ppm(scenario.record),
         attacks=attacks,
         longitudes_udeg=tuple(longitude_udeg(scenario, region) for region in tables.regions),
+    )
+
+
+def _working_servers(scenario: Scenario, nodes: int) -> tuple[tuple[str, model.PerNode], ...]:
+    servers = Servers(scenario)
+    return tuple(
+        (station, _shared(tuple(servers.at(station, "agents", node) for node in range(nodes))))
+        for station in GATEWAY_STATIONS
     )
 
 

@@ -55,7 +55,8 @@ class QueuedPayload(ClientPayload):
         """The workers that receive and check transactions."""
         self._intakes = [Intake(cpu, own_ns, clients.mempool) for cpu in cpus]
         workers = clients.costs.execution_workers if clients.costs else 1
-        executors = [Stage(node, workers) for node in nodes if costs.execute_ns]
+        executing = nodes if costs.execute_ns else []
+        executors = [Stage(node, hardware[node.id].at_once(workers)) for node in executing]
         delay_ns = clients.costs.delay_ns if clients.costs else 0
         self.execution = Execution(self._env, nodes, executors, delay_ns, self._finish)
         sums = [

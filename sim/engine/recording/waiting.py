@@ -38,6 +38,9 @@ def record_waiting_agents(rows: RowStream, agent_model: AgentModel, regions: Seq
     """Write the agents' waiting requests. `regions` are the names of the network's regions."""
     found = agent_model.waiting()
     _write(rows, found, np.ones(len(found), np.int64), regions)
+    setbacks = agent_model.last_setbacks()
+    if len(setbacks["count"]):
+        rows.append("setbacks", setbacks)
 
 
 def _write(rows: RowStream, found: I64, counts: I64, regions: Sequence[str]) -> None:

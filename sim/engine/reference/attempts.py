@@ -39,7 +39,7 @@ class AttemptsReference:
 
     def begin(self, m: Message) -> None:
         """Count a new request, and send its first attempt."""
-        self.model.ledgers.offer(m, self.env.now)
+        self.model.service.offer(m)
         if self.rules.budget is not None:
             self.earned_ppm[m.source] += self.rules.budget.ratio_ppm
         self.env.process(self.run(m))
@@ -47,6 +47,7 @@ class AttemptsReference:
     def run(self, m: Message) -> Steps:
         """Send an attempt, and follow it to its end."""
         m.sent_ns = self.env.now
+        m.answer_bytes = None
         m.lease_ns = int(self.model.population.lease_until_ns[m.source])
         self.under_way[m] = None
         try:
@@ -74,12 +75,19 @@ class AttemptsReference:
         lost = self.lost
         self.lost = []
         for m, reason in sorted(lost, key=lambda each: (each[0].ident, each[0].attempt)):
+            self._blame(m, reason)
             is_final = reason in kinds.FINAL_REASONS or m.refuge >= 0
             if not (is_final or m.is_abandoned) and self._awaits_answer(m) and self._pay(m):
                 due_ns = 0 if m.is_acknowledged else self._due_ns(m)
                 self._retry(m, reason, max(due_ns, self.env.now + GRID_NS))
             m.request.reason = reason
             self.release(m.request)
+
+    def _blame(self, m: Message, reason: int) -> None:
+        """Note that an honest agent is wronged if the network loses its registration or renewal."""
+        is_needed = m.kind in kinds.WRITING and not self._is_answered(m.request)
+        if is_needed and reason not in kinds.FINAL_REASONS and not m.is_flooded:
+            self.model.registry.wronged_ns.setdefault(m.source, self.env.now)
 
     # -- timers -------------------------------------------------------------------------------
 

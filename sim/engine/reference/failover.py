@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Generator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -45,7 +44,7 @@ class FailuresReference(NamedTuple):
 
 
 class FailoverReference:
-    """Counts the agents whom their gateways fail at each step boundary, and runs their searches."""
+    """Judges the gateways at each step boundary, and runs the searches of the agents they fail."""
 
     def __init__(self, model: Reference) -> None:
         self.model = model
@@ -53,16 +52,8 @@ class FailoverReference:
         self.population = model.population
         self.neighbours = model.registry.neighbours
         self.searches: dict[int, GatewaySearch] = {}
-        self.counts: dict[str, list[tuple[int, int, int]]] = {}
-        """For each table, the (region, online, failed) of the last time step."""
-        self.waiting_since_ns: dict[int, int] = {}
-        """When each agent lost service, if its gateways have failed it ever since."""
-        self.unserved: set[int] = set()
-        """Those of them that were online in the last time step."""
-        self.served_ns = Counter[int]()
-        """With failover, when an agent of each region was last served again."""
-        self.waits = Counter[tuple[int, int]]()
-        """The agents that counted as waiting in the last time step, by (region, since when)."""
+        self.counts: list[tuple[int, int, int]] = []
+        """The (region, online, cut off) of the last time step."""
         self.nodes = range(len(self.p.node_region))
         self.commit_waits_ns = [0 for _ in self.nodes]
         self.unbearable = FailuresReference(set(), set(), falls_back=True)
@@ -101,11 +92,13 @@ class FailoverReference:
             since_ns += [each.since_ns for each in self.model.gates.waiting.get((gate, node), ())]
         return self.model.env.now - min(since_ns, default=self.model.env.now)
 
-    def _judge(self, patience_ns: int, commit_ns: int, *, minds_lies: bool) -> FailuresReference:
-        """Return the gateways that do not answer within `patience_ns`, and the useless ones."""
-        slow = {node for node in self.nodes if self._longest_wait_ns(node) > patience_ns}
+    def _judge(self) -> FailuresReference:
+        """Return the gateways that do not answer before a retry is due, and the useless ones."""
+        retries = self.p.retries
+        commit_ns = retries.commit_timeout_ns or kinds.NEVER
+        slow = {node for node in self.nodes if self._longest_wait_ns(node) > retries.timeout_ns}
         stalled = {node for node in self.nodes if self.commit_waits_ns[node] >= commit_ns}
-        lying = {node for node in self.nodes if minds_lies and self.model.registry.lies[node]}
+        lying = {node for node in self.nodes if self.model.registry.lies[node]}
         unreachable = self._unreachable()
         for cause, nodes in (("slow", slow), ("stalled", stalled), ("lying", lying)):
             if nodes:
@@ -121,36 +114,23 @@ class FailoverReference:
 
     def _is_failed(self, agent: int, failures: FailuresReference) -> bool:
         """Return whether an agent is online, and the gateway that it relies on fails it."""
-        return self._would_be_failed(agent, failures) and self.model.online(agent)
-
-    def _would_be_failed(self, agent: int, failures: FailuresReference) -> bool:
         gateway = int(self.population.home[agent])
         if gateway in failures.silent and failures.falls_back:
             gateway = int(self.population.secondary[agent])
-        return gateway in failures.silent | failures.useless
+        return gateway in failures.silent | failures.useless and self.model.online(agent)
 
     def count(self, boundary_ns: int) -> None:
         """Judge the gateways and count the agents for the step that ends now, before any moves."""
-        retries = self.p.retries
-        ledgers = self.model.ledgers
-        liars = sum(map(bool, self.model.registry.lies))
-        is_outvoted = self.p.directory.reads == "quorum" and 2 * liars < len(self.p.gateways)
-        deadline_ns = max(self.p.deadline_ns, GRID_NS)
-        too_late = self._judge(deadline_ns, deadline_ns, minds_lies=not is_outvoted)
-        ledgers.availability += self._rows("availability", self._unreachable(), boundary_ns)
-        ledgers.service += self._rows("service", too_late, boundary_ns)
-        ledgers.service_waits += self._wait_rows(too_late, boundary_ns - GRID_NS)
-        commit_ns = retries.commit_timeout_ns or kinds.NEVER
-        self.unbearable = self._judge(retries.timeout_ns, commit_ns, minds_lies=True)
+        self.model.ledgers.availability += self._cut_off_rows(boundary_ns)
+        self.unbearable = self._judge()
         for node in self.unbearable.silent | self.unbearable.useless:
             self.failed_ns[node] = boundary_ns
 
-    def _rows(
-        self, table: str, failures: FailuresReference, boundary_ns: int
-    ) -> list[tuple[int, ...]]:
-        """Return a table's rows for the step that ends now, if the counts of an outage change."""
-        before = self.counts.get(table, [])
-        counts = self.counts[table] = []
+    def _cut_off_rows(self, boundary_ns: int) -> list[tuple[int, ...]]:
+        """Return the rows for the step that ends now, if the counts of an outage change."""
+        failures = self._unreachable()
+        before = self.counts
+        counts = self.counts = []
         first = 0
         for region, size in enumerate(self.p.placement):
             agents = range(first, first + size)
@@ -161,26 +141,6 @@ class FailoverReference:
         if counts != before and any(failed for *_, failed in (*before, *counts)):
             return [(boundary_ns - GRID_NS, *row) for row in counts]
         return []
-
-    def _wait_rows(self, failures: FailuresReference, time_ns: int) -> list[tuple[int, ...]]:
-        """Return the rows of `service_waits` for the time step that began at `time_ns`."""
-        region = self.population.region.tolist()
-        for agent in list(self.waiting_since_ns):
-            if not self._would_be_failed(agent, failures):
-                del self.waiting_since_ns[agent]
-                if self.p.failover is not None and agent in self.unserved:
-                    self.served_ns[region[agent]] = time_ns
-        self.unserved = {a for a in range(self.p.agents) if self._is_failed(a, failures)}
-        for agent in self.unserved:
-            self.waiting_since_ns.setdefault(agent, time_ns)
-        before = self.waits
-        self.waits = Counter(
-            (region[agent], since_ns)
-            for agent, since_ns in self.waiting_since_ns.items()
-            if agent in self.unserved or since_ns >= self.served_ns[region[agent]]
-        )
-        changes = {group: self.waits[group] - before[group] for group in self.waits | before}
-        return [(time_ns, *group, change) for group, change in sorted(changes.items()) if change]
 
     # -- moving -------------------------------------------------------------------------------
 
@@ -264,7 +224,7 @@ class FailoverReference:
             model.attempts.release(request)
             return
         if request.first is None:
-            model.ledgers.offer(m, model.env.now)
+            model.service.offer(m)
             request.first = replace(m, ident=first_ident)
         else:
             m.created_ns = request.first.created_ns

@@ -58,7 +58,8 @@ class GatesReference:
             for waiter in (each for each in queue if each.work is None):
                 job = waiter.job
                 is_link = gate in (kinds.UPLINK_GATE, kinds.DOWNLINK_GATE)
-                waiter.work = job.owner.size if is_link else job.work_ns * factor_ppm // PPM
+                work_ns = job.work_ns * factor_ppm // PPM
+                waiter.work = job.owner.carried_bytes if is_link else work_ns
 
     def release(self, change: MachineBacklogs) -> None:
         """Give a time to the jobs whose turn comes in the next time step, and set the gates."""

@@ -32,6 +32,7 @@ from sim.engine.reference.parts import (
 )
 from sim.engine.reference.payload import PayloadReference
 from sim.engine.reference.registry import RegistryReference
+from sim.engine.reference.service import ServiceReference
 from sim.engine.reference.sessions import SessionsReference
 from sim.engine.reference.stations import (
     BATCH,
@@ -80,8 +81,8 @@ Steps = Generator[simpy.Event, Any, None]
 
 
 def job(m: Message, station: Workers) -> QueuedJob:
-    """Return a message as a unit of work for a queue with servers."""
-    return QueuedJob(m.ident, m.attempt, work_ns(station, m.size), m)
+    """Return a message, or the answer to it, as a unit of work for a queue with servers."""
+    return QueuedJob(m.ident, m.attempt, work_ns(station, m.carried_bytes), m)
 
 
 def _asks_secondary(m: Message) -> bool:
@@ -120,6 +121,7 @@ class Reference:
         self.caches = [Cache(self.env, CACHE, self._resolve_instant) for _ in nodes]
         self.storing: list[tuple[Message, int | None, simpy.Event]] = []
         self.stored: dict[int, list[tuple[Message, int, int, simpy.Event]]] = {}
+        self.service = ServiceReference(self)
         self.attempts = AttemptsReference(self)
         self.registry = RegistryReference(self, DESK)
         self.failover = FailoverReference(self)
@@ -138,6 +140,8 @@ class Reference:
             start_ns = self.next_cell * GRID_NS
             self._run_to(start_ns)
             self._end_step(start_ns)
+            if start_ns % SECOND_NS == 0:
+                self.service.end_second()
             self.payload.request_wanted()
             at_priority(self.env, 0, 1).callbacks.append(self._begin_step)
             cell = self.workload.cell(self.next_cell)
@@ -212,6 +216,9 @@ class Reference:
     def drain(self, final: bool = False) -> DrainedTables:
         if final and self.env.now % SECOND_NS:
             self._count_connected()
+        if final:
+            self.service.end_step()
+            self.service.end_second()
         return self.ledgers.drain(None if final else (self.env.now - 1) // SECOND_NS)
 
     def counters(self) -> Counters:
@@ -236,6 +243,7 @@ class Reference:
     def _end_step(self, now_ns: int) -> None:
         """Do what is due at a step boundary. Calling this again at that boundary is harmless."""
         self._expire(now_ns)
+        self.service.end_step()
         self.registry.publish(now_ns)
         if now_ns % SECOND_NS == 0 and now_ns > self.counted_ns:
             self.counted_ns = now_ns
@@ -317,21 +325,22 @@ class Reference:
 
     def finish(self, m: Message, outcome: int) -> None:
         self.ledgers.finish(m, self.env.now, outcome)
-        if outcome != kinds.DELIVERED and not m.is_flooded:
-            self._blame(m, outcome)
+        if not m.is_flooded:
+            is_wrong = self._is_wrongly_refused(m, outcome)
+            if is_wrong:
+                self.ledgers.count_blame(m, self.env.now, tables.WRONGLY_REFUSED)
+            self.service.finish(m, outcome, is_wrongly_refused=is_wrong)
         if m.over is not None:
             m.over.succeed()
 
-    def _blame(self, m: Message, reason: int) -> None:
-        """Judge whether the network is at fault for an honest request that is dropped."""
-        if reason in (kinds.NOT_REGISTERED, kinds.UNKNOWN_TARGET):
-            agent = m.source if reason == kinds.NOT_REGISTERED else m.target
-            is_denied = reason == kinds.UNKNOWN_TARGET and self._registered(agent)
-            step_began_ns = (self.env.now - 1) // GRID_NS * GRID_NS
-            if is_denied or self.registry.wronged_ns.get(agent, kinds.NEVER) <= step_began_ns:
-                self.ledgers.count_blame(m, self.env.now, tables.WRONGLY_REFUSED)
-        elif m.kind in kinds.WRITING and reason not in kinds.FINAL_REASONS:
-            self.registry.wronged_ns.setdefault(m.source, self.env.now)
+    def _is_wrongly_refused(self, m: Message, reason: int) -> bool:
+        """Return whether a request is dropped for lack of a record that the network owes."""
+        if reason not in (kinds.NOT_REGISTERED, kinds.UNKNOWN_TARGET):
+            return False
+        agent = m.source if reason == kinds.NOT_REGISTERED else m.target
+        is_denied = reason == kinds.UNKNOWN_TARGET and self._registered(agent)
+        step_began_ns = (self.env.now - 1) // GRID_NS * GRID_NS
+        return is_denied or self.registry.wronged_ns.get(agent, kinds.NEVER) <= step_began_ns
 
     def attempt(self, m: Message) -> Steps:
         """Take an attempt through all stages. Raises Lost."""
@@ -364,6 +373,7 @@ class Reference:
             yield from self._deliver(m, host)
         else:
             yield from self._locate(gateway, m)
+            m.answer_bytes = self.p.directory.answer_bytes
             yield self.stations.egress[gateway].serve(job(m, self.p.egress))
             if self.online(m.source) and (turn := self.gates.wait_for_uplink(m, gateway)):
                 yield turn
@@ -394,7 +404,7 @@ class Reference:
 
     def _access(self, m: Message, way: str, agent: int, gateway: int) -> Steps:
         if way == "last":
-            self.ledgers.machine(self.env.now, gateway, tables.TO_USERS_BYTES, m.size)
+            self.ledgers.machine(self.env.now, gateway, tables.TO_USERS_BYTES, m.carried_bytes)
         last_mile = self.p.access[int(self.population.access[agent])]
         if below(mix(self.keys[f"{way}_loss"], m.ident, m.attempt), last_mile.loss_ppb):
             raise Lost(kinds.ACCESS_LOSS)

@@ -101,6 +101,13 @@ class Message:
     """Whether the sender's timer has run out."""
     over: Any = None
     """The event on which a closed-loop agent waits for this message to finish."""
+    answer_bytes: int | None = None
+    """The size of the directory's answer, once that travels in place of the request."""
+
+    @property
+    def carried_bytes(self) -> int:
+        """The size of what is under way now."""
+        return self.size if self.answer_bytes is None else self.answer_bytes
 
 
 @dataclass(eq=False, slots=True)
@@ -446,8 +453,8 @@ class Ledgers:
     copies: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     copy_stations: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
     availability: list[tuple[int, ...]] = field(default_factory=list)
-    service: list[tuple[int, ...]] = field(default_factory=list)
-    service_waits: list[tuple[int, ...]] = field(default_factory=list)
+    demand: list[tuple[int, ...]] = field(default_factory=list)
+    setbacks: Counter[tuple[int, ...]] = field(default_factory=Counter)
     duplicates: Counter[tuple[int, int, int]] = field(default_factory=Counter)
     machines: dict[tuple[int, int], list[int]] = field(default_factory=_machine_sums)
     copy_links: dict[tuple[int, int], list[int]] = field(default_factory=_machine_sums)
@@ -520,7 +527,7 @@ class Ledgers:
             self._moved(now_ns, source, target)[0] += count
 
     def answer_sent(self, now_ns: int, source: int, target: int) -> None:
-        """Count an answer of a one-hop directory that one node sends to another."""
+        """Count an answer of the directory that one node sends to another."""
         self._moved(now_ns, source, target)[1] += 1
 
     def _moved(self, now_ns: int, source: int, target: int) -> list[int]:
@@ -640,7 +647,7 @@ class Ledgers:
         rows += [taken(self.moved), taken(self.copies), queues, timed(self.availability)]
         rows += [taken(self.machines), taken(self.copy_links)]
         rows += [taken(self.attack_traffic), counted(self.attack_latency), taken(self.blame)]
-        rows += [timed(self.service), counted(self.duplicates), timed(self.service_waits)]
+        rows += [timed(self.demand), counted(self.duplicates), counted(self.setbacks)]
         return DrainedTables(*map(_columns, tables.COLUMNS, rows))
 
 

@@ -195,12 +195,11 @@ class RegistryReference:
             yield self.env.timeout(self.model.crossing_ns(gateway, host, *place))
 
     def _count_answer(self, query: Query, host: int) -> None:
-        """Count the bytes of an answer to another node. Those of a DHT are part of its lookups."""
-        if self.dht is None:
-            bits = mix(self.model.keys["answer_loss"], query.ident, query.attempt)
-            passes = self.model.links.verdict(host, query.gateway, bits) is None
-            self.model.count_unqueued(host, query.gateway, self.d.answer_bytes, passes=passes)
-            self.model.ledgers.answer_sent(self.env.now, host, query.gateway)
+        """Count the bytes of an answer to another node."""
+        bits = mix(self.model.keys["answer_loss"], query.ident, query.attempt)
+        passes = self.model.links.verdict(host, query.gateway, bits) is None
+        self.model.count_unqueued(host, query.gateway, self.d.answer_bytes, passes=passes)
+        self.model.ledgers.answer_sent(self.env.now, host, query.gateway)
 
     def _work_ns(self) -> int:
         return work_ns(self.d, self.d.query_bytes)

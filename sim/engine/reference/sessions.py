@@ -59,6 +59,7 @@ class SessionsReference:
     def _returned(self, agent: int) -> None:
         """Release what is stored for an agent that came back, and renew its lease."""
         now = self.env.now
+        self.model.service.returned_ns[agent] = now
         ttl = self.p.store.ttl_ns
         for stored, _, stored_ns, event in self.model.stored.pop(agent, []):
             if ttl and now - stored_ns > ttl:

@@ -30,6 +30,7 @@ class StationsReference:
         down: list[bool],
         meter: MeterReference | None,
     ) -> None:
+        self._p = p
         self._built = (env, ledgers, down)
         self._nodes = range(len(p.node_region))
         make = self._class
@@ -74,7 +75,7 @@ class StationsReference:
                 place=kinds.STATION_CLASSES.index(name),
                 node=node,
                 priority=priority,
-                servers=1 if isinstance(what, Link) else what.servers,
+                servers=1 if isinstance(what, Link) else self._p.servers_at(name, what)[node],
                 limit=what.queue,
                 full=full,
                 down=down,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sim.engine.recording.stations import servers_of
+from sim.engine.recording.stations import EXECUTION, servers_of
 from sim.scenario.hardware import hardware_of, lane_bits_per_s
 from sim.scenario.model import Scenario
 from sim.scenario.sybils import with_newcomers
@@ -11,6 +11,9 @@ WHOLE = "whole"
 """The lane under which the whole parts of a machine are listed."""
 LEADER = "leader"
 """The lane under which the work of leaders is listed."""
+GATEWAY_STATIONS = ("ingress", "egress", "shard", "relay")
+"""The queues of a gateway whose servers each need a core."""
+_ON_EDGE_GATEWAYS = ("ingress", "egress")
 
 
 class Servers:
@@ -21,15 +24,25 @@ class Servers:
         self._common = servers_of(scenario)
         validators = with_newcomers(scenario.validators, scenario.adversaries)
         self.hardware = hardware_of(scenario.network, validators)
+        self._regions = validators.regions()
 
     def at(self, station: str, lane: str, node: int) -> int:
         """Return the servers of a validator's station; 0 for cores that are not stated."""
         if station != "cpu":
-            return self._common.get((station, lane), 1)
+            stated = self._common.get((station, lane), 1)
+            is_own = self._runs_on_own_cores(station, node)
+            return self.hardware[node].at_once(stated) if is_own else stated
         own = self.hardware[node]
         if lane == WHOLE:
             return own.cores or 0
         return own.agent_workers if lane == "agents" else own.consensus_workers
+
+    def _runs_on_own_cores(self, station: str, node: int) -> bool:
+        """Return whether a station's servers take the cores of the validator's own machine."""
+        agents = self._scenario.agents
+        if station in _ON_EDGE_GATEWAYS and agents is not None:
+            return not agents.edges_in(self._regions[node])
+        return station in (*GATEWAY_STATIONS, EXECUTION)
 
     def bits_per_s(self, station: str, lane: str, node: int) -> int:
         """Return the bandwidth that is reserved for a lane of a validator's link."""

@@ -1,13 +1,15 @@
 """Measure how many agents were not served, or had no gateway at all, and for how long.
 
-The table `service` counts the first, and `availability` the second. Both have rows only if that
-happened. `service_waits` says how long the agents waited.
-`sim/docs/model/agents.md` defines them.
+Service is measured from the outcomes of requests, which `service.py` reads. The table
+`availability` counts the agents without a gateway. Runs of earlier releases lack those outcomes,
+and are measured by their tables `service` and `service_waits`. `sim/docs/model/agents.md` defines
+the metrics.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import partial
@@ -15,7 +17,9 @@ from functools import partial
 import polars as pl
 
 from sim.protocol.units import PPM, SECOND_NS
+from sim.record.folder.runs import NotRecorded
 from sim.record.metrics.outcomes import Tables, ended_ns, few
+from sim.record.metrics.service import RegionService, service_by_region
 from sim.settings.quantities import AtLeast
 
 LEFT_BEHIND = Fraction(1, 100)
@@ -44,20 +48,57 @@ class Availability:
 
 def overall(tables: Tables, table: str = "service") -> Availability:
     """Return the availability of all agents together, by `service` or by `availability`."""
+    if table == "service" and (regions := _by_outcomes(tables)) is not None:
+        return _of_requests(regions.values())
     rows = _rows(tables, table).group_by("time_ns").agg(pl.col("online", "cut_off").sum())
     return _availability(rows, _waits(tables, table), tables)
 
 
 def by_region(tables: Tables, table: str = "service") -> dict[str, Availability]:
     """Return the availability of each region that had an outage, the lowest first."""
+    if table == "service" and (regions := _by_outcomes(tables)) is not None:
+        found = [(name, _of_requests([service])) for name, service in regions.items()]
+    else:
+        found = _counted_by_region(tables, table)
+    found.sort(key=lambda each: (each[1].share_ppm, each[0]))
+    return {name: each for name, each in found if each.cut_off}
+
+
+def _by_outcomes(tables: Tables) -> dict[str, RegionService] | None:
+    """Return the service of each region, or None for a run of a release that lacks the outcomes."""
+    try:
+        return service_by_region(tables)
+    except NotRecorded:
+        return None
+
+
+def _of_requests(regions: Collection[RegionService]) -> Availability:
+    """Summarise the service of some regions. Its numbers of agents are estimates."""
+    lost_ns = sum(float(each.unserved_agents @ each.spans_ns) for each in regions)
+    if not lost_ns:
+        return Availability()
+    online_ns = sum(float(each.online.astype(float) @ each.spans_ns) for each in regions)
+    outages = [outage for each in regions for outage in each.outages]
+    longest_ns = max((outage.end_ns - outage.begin_ns for outage in outages), default=0)
+    open_since_ns = min((outage.begin_ns for outage in outages if outage.is_open), default=None)
+    return Availability(
+        share_ppm=min(PPM - 1, round(PPM * (1 - lost_ns / online_ns))),
+        minutes_lost=math.ceil(lost_ns / _MINUTE_NS),
+        cut_off=math.ceil(sum(each.unserved_agents.max() for each in regions)),
+        stranded=round(sum(each.unserved_agents[-1] for each in regions)),
+        recovery_ns=longest_ns if open_since_ns is None else AtLeast(longest_ns),
+        open_since_ns=open_since_ns,
+    )
+
+
+def _counted_by_region(tables: Tables, table: str) -> list[tuple[str, Availability]]:
     regions = _rows(tables, table).partition_by("source_region", as_dict=True)
     waits = _waits(tables, table)
     found = []
     for (name,), rows in regions.items():
         own_waits = None if waits is None else waits.filter(source_region=name)
         found.append((str(name), _availability(rows, own_waits, tables)))
-    found.sort(key=lambda each: (each[1].share_ppm, each[0]))
-    return {name: each for name, each in found if each.cut_off}
+    return found
 
 
 def _rows(tables: Tables, table: str) -> pl.DataFrame:
@@ -135,21 +176,32 @@ def _availability(rows: pl.DataFrame, waits: pl.DataFrame | None, tables: Tables
     )
 
 
-def _of_all(table: str, field: str, tables: Tables) -> int:
-    value: int = getattr(overall(tables, table), field)
+def _of_gateways(field: str, tables: Tables) -> int:
+    value: int = getattr(overall(tables, "availability"), field)
     return value
 
 
-def _worst_region_ppm(tables: Tables) -> int:
-    return min((each.share_ppm for each in by_region(tables).values()), default=PPM)
+def _of_service(field: str, tables: Tables) -> int | None:
+    """Return a figure of all agents' service, or None if they sent no request to judge it by."""
+    regions = _by_outcomes(tables)
+    if regions == {}:
+        return None
+    found = overall(tables) if regions is None else _of_requests(regions.values())
+    value: int = getattr(found, field)
+    return value
 
 
-MEASURES: dict[str, tuple[str, str, Callable[[Tables], int]]] = {
+def _worst_region_ppm(tables: Tables) -> int | None:
+    shares_ppm = [each.share_ppm for each in by_region(tables).values()]
+    return min(shares_ppm) if shares_ppm else _of_service("share_ppm", tables)
+
+
+MEASURES: dict[str, tuple[str, str, Callable[[Tables], int | None]]] = {
     "agent_availability_ppm": (
         "availability for agents",
-        "share of the online agents that were served, averaged over the run; an agent is not "
-        "served while its gateways are down, cut off, lying or slower than `request_deadline`",
-        partial(_of_all, "service", "share_ppm"),
+        "share of the online agents that were served, averaged over the run; at each time, that is "
+        "the share of the honest requests offered then that were served within `request_deadline`",
+        partial(_of_service, "share_ppm"),
     ),
     "worst_region_availability_ppm": (
         "availability for agents in the worst region",
@@ -159,23 +211,23 @@ MEASURES: dict[str, tuple[str, str, Callable[[Tables], int]]] = {
     "agent_minutes_lost": (
         "agent-minutes without service",
         "minutes for which online agents were not served, summed and rounded up",
-        partial(_of_all, "service", "minutes_lost"),
+        partial(_of_service, "minutes_lost"),
     ),
     "agents_cut_off": (
         "most agents without a gateway",
         "most online agents whose gateways were down or cut off at the same time",
-        partial(_of_all, "availability", "cut_off"),
+        partial(_of_gateways, "cut_off"),
     ),
     "agents_stranded": (
         "agents left without a gateway",
         "online agents whose gateways were down or cut off when the run ended",
-        partial(_of_all, "availability", "stranded"),
+        partial(_of_gateways, "stranded"),
     ),
     "agent_recovery_time_ns": (
         "time for agents to be served again",
-        "longest time until 99 % of the agents that lost service were served again; if they never "
-        "were, the time until the run ended",
-        partial(_of_all, "service", "recovery_ns"),
+        "longest time for which more than 1 % of a region's requests were not served; if that "
+        "never ended, the time until the run did",
+        partial(_of_service, "recovery_ns"),
     ),
 }
 """The title, the meaning and the measure of each metric of availability."""

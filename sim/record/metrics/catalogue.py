@@ -32,7 +32,6 @@ from sim.record.metrics.measures import (
     pending,
     quantile,
     ratio,
-    recovery_time,
     rejoin_time,
     row_count,
     share_of,
@@ -41,6 +40,7 @@ from sim.record.metrics.measures import (
     transactions_committed,
 )
 from sim.record.metrics.outcomes import GROUPS, RequestCounts
+from sim.record.metrics.recovery import recovery_time
 from sim.scenario.sections.checks import HONEST
 
 Stated: TypeAlias = tuple[str, str, Measure | None]
@@ -811,9 +811,10 @@ METRICS: tuple[RunMetric, ...] = (
         "replication",
         recovery_time_ns=(
             "recovery time (RTO)",
-            "longest time from the loss of a region with a standby to the first commit of a block "
-            "proposed after it (RTO); without such a commit, the time until the run ended",
-            recovery_time,
+            "longest time from the loss of a region with a standby until a block proposed after it "
+            "is committed and the clients are served again (RTO); if that never happens, "
+            "the time until the run ended",
+            SharedFigure(lambda shared: recovery_time(shared.tables, shared.deadline_ns)),
         ),
         recovery_point_ns=(
             "recovery point (RPO)",

@@ -19,7 +19,14 @@ from sim.protocol.units import SECOND_NS
 from sim.record.metrics import unfinished
 from sim.record.metrics.histogram import bucket_edges, open_quantile_ns, quantile_ns
 from sim.record.metrics.in_time import BlameSums, Timeliness, Waits, in_time_ppm
-from sim.record.metrics.outcomes import GROUPS, Outcomes, RequestCounts, Tables, few, honest_tables
+from sim.record.metrics.outcomes import (
+    GROUPS,
+    Outcomes,
+    RequestCounts,
+    Tables,
+    few,
+    honest_tables,
+)
 from sim.scenario.sections.checks import DEADLINE_NS, HONEST
 from sim.settings.quantities import AtLeast
 
@@ -257,17 +264,6 @@ def lookup_success(tables: Tables) -> int | None:
     told = total("traffic", "messages", lane="agents", **lost)(tables)
     settled = answered + max(asked - found, min(asked - answered, told or 0))
     return answered * 1_000_000 // settled if settled else None
-
-
-def recovery_time(tables: Tables) -> int | None:
-    """Return the longest time that the chain took to recover from the loss of a region."""
-    steps = tables("recovery").filter(pl.col("step").is_in(["back", "not_back"]))
-    longest, gone = (
-        steps.select(pl.col("value_ns").max(), (pl.col("step") == "not_back").any())
-        .collect()
-        .row(0)
-    )
-    return AtLeast(longest) if gone else longest
 
 
 def rejoin_time(tables: Tables) -> int | None:

@@ -414,7 +414,7 @@
   runbook: read the reasons in the table traffic
 
 - name: agents_rate_limited
-  metric: agent_drops
+  metric: agent_tries_lost
   series: [rate_limited]
   per: agent_messages
   over: increase

@@ -17,7 +17,8 @@ from sim.protocol.units import SECOND_NS
 from sim.world.agents.kernels.outcomes import free_committed
 from sim.world.agents.kernels.payload import COUNT, commit_batches
 from sim.world.agents.kinds import KINDS, TRANSACTION
-from sim.world.agents.room import with_samples
+from sim.world.agents.room import with_samples, with_setbacks
+from sim.world.agents.service.setbacks import SetbackJudge
 from sim.world.agents.state import (
     DELIVERED_COLUMN,
     I32,
@@ -54,7 +55,8 @@ class CommitState(NamedTuple):
 class Commits:
     """Table rows and totals of committed transactions, and the slots that remain to be freed."""
 
-    def __init__(self, state: AgentModelState) -> None:
+    def __init__(self, state: AgentModelState, judge: SetbackJudge) -> None:
+        self._judge = judge
         regions = state.counts.lookups.shape[1]
         floods = len(state.first_flooded) > 0
         counts = empty_counts(0, regions, DELIVERED_COLUMN + 1, floods=floods)
@@ -78,10 +80,12 @@ class Commits:
 
     def count(self, state: AgentModelState, batches: I64, now_ns: int) -> None:
         """Count the transactions of `batches` as committed. Calls must come in time order."""
-        self.close((now_ns - 1) // SECOND_NS)
+        self.close(state, (now_ns - 1) // SECOND_NS)
         slots = np.empty(int(batches[:, COUNT].sum()), dtype=np.int64)
-        most = self._state.counts.sampled.item() + len(slots)
-        if (counts := with_samples(self._state.counts, most)) is not self._state.counts:
+        counts = self._state.counts
+        counts = with_samples(counts, counts.sampled.item() + len(slots))
+        counts = with_setbacks(counts, counts.noted.item() + len(slots))
+        if counts is not self._state.counts:
             self._state = self._state._replace(counts=counts)
         if state.first_flooded is not self._state.first_flooded:
             self._state = self._state._replace(first_flooded=state.first_flooded)
@@ -101,11 +105,13 @@ class Commits:
             free_committed(state, slots, counted, committed_ns)
             self.freed += counted
 
-    def close(self, before: int) -> None:
+    def close(self, state: AgentModelState, before: int) -> None:
         """Turn the running sums into table rows if they belong to a second earlier than
         `before`."""
         if self.second < before:
-            self._closed.append(message_rows(self._state.counts, self.second, self._totals))
+            rows = message_rows(self._state.counts, self.second, self._totals)
+            rows["setbacks"] = self._judge.take_ended(state, self._state.counts, self.second)
+            self._closed.append(rows)
             self.second = before
 
     def take(self) -> list[Rows]:

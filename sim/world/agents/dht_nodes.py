@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -54,7 +55,7 @@ class DhtNodes:
         region = population.region if self.agents else site[members.host]
         self._byzantine = ByzantineNodes(parameters, dht, members, region, population, chance)
         self.bundle: Bundle = nodes.build(
-            dht.routing,
+            replace(dht.routing, holders=parameters.directory.replicas),
             members,
             parameters.node_region,
             network,

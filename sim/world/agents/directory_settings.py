@@ -139,10 +139,11 @@ class Directory:
     query_bytes: Annotated[int, size("0 B", "64 KiB")] = 64
     """Size of a query that a gateway sends to the directory."""
     answer_size_bytes: Annotated[int, size("0 B", "1 MiB")] | None = None
-    """Size of an answer of a `one_hop` directory. Default: 333 B, the entry of a record without
-    its key and signature. A DHT has its own sizes."""
+    """Size of the directory's answer, on its way from the host to the gateway and from there to
+    the agent. Default: 333 B, the entry of a record without its key and signature."""
     replicas: Annotated[int, Count(1, 16)] = 1
-    """Number of replicas of each record. Each replica is in a different region."""
+    """Number of replicas of each record. Each replica is in a different region. In a DHT, so many
+    of the nodes closest to a key can answer a lookup for it."""
     reads: Literal["nearest", "quorum"] = "nearest"
     """How reads are answered. `nearest`: by the nearest replica alone. `quorum`: with the newest
     version among a majority of the replicas."""

@@ -6,6 +6,8 @@ is behind. `sim/engine/reference/README.md` states the rules under "Whole machin
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
 
 from sim.protocol.units import PPM
@@ -18,6 +20,7 @@ from sim.world.agents.kinds import (
     GRID_NS,
     INGRESS_GATE,
     MACHINE_PARTS,
+    MESSAGE,
     UPLINK_GATE,
 )
 from sim.world.agents.parameters import AgentParameters
@@ -41,6 +44,7 @@ class HeldMessages:
 
     def __init__(self, parameters: AgentParameters) -> None:
         self._stations = {INGRESS_GATE: parameters.ingress, EGRESS_GATE: parameters.egress}
+        self._answer_bytes = parameters.directory.answer_bytes
         self._queues: dict[tuple[int, int], I64] = {}
         """The queues that are not empty, by gate and node."""
 
@@ -55,14 +59,17 @@ class HeldMessages:
         order = np.lexsort((rows["attempt"], rows["ident"], events["time_ns"], places))
         for chosen in np.split(order, np.flatnonzero(np.diff(places[order])) + 1):
             node, gate = divmod(int(places[chosen[0]]), len(_NEXT))
-            work = self._work(world, gate, node, rows["size_bytes"][chosen].astype(np.int64))
+            work = self._work(world, gate, node, rows[chosen])
             queue = np.column_stack((events["slot"][chosen], work, events["time_ns"][chosen]))
             if (gate, node) in self._queues:
                 queue = np.concatenate((self._queues[gate, node], queue))
             self._queues[gate, node] = queue
 
-    def _work(self, world: AgentModelState, gate: int, node: int, size_bytes: I64) -> I64:
-        """Return what messages of some sizes need of the part for which a gate holds them."""
+    def _work(self, world: AgentModelState, gate: int, node: int, rows: Any) -> I64:
+        """Return what the messages of some rows need of the part for which a gate holds them."""
+        size_bytes: I64 = rows["size_bytes"].astype(np.int64)
+        if gate in (EGRESS_GATE, UPLINK_GATE):
+            size_bytes[rows["kind"] != MESSAGE] = self._answer_bytes
         if (station := self._stations.get(gate)) is None:
             return size_bytes
         work_ns = station.service_ns + station.service_per_kib_ns * size_bytes // 1024

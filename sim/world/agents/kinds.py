@@ -91,6 +91,9 @@ FINAL_REASONS = frozenset(
     }
 )
 """The reasons for loss after which a message is not retried."""
+AGENTS_OWN_REASONS = FINAL_REASONS - {FALSE_ANSWER, SENDER_OFFLINE}
+"""The reasons that do not show a failure of the network. A sender that is offline when its retry is
+due has had a failed attempt before."""
 
 STATIONS = (
     *("ingress", "shard", "uplink", "downlink", "egress"),

@@ -56,6 +56,7 @@ from sim.world.agents.parameters import AgentParameters, DhtAttack
 from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import UNSURE, affine, draw_population
 from sim.world.agents.room import fitted, slice_adds, with_shared, with_step
+from sim.world.agents.service.setbacks import SetbackJudge
 from sim.world.agents.settings import ClosedLoop
 from sim.world.agents.state import (
     CELLS,
@@ -66,7 +67,7 @@ from sim.world.agents.state import (
     build_state,
     bytes_of,
 )
-from sim.world.agents.tables import Counters, DrainedTables
+from sim.world.agents.tables import SETBACKS, Counters, DrainedTables
 from sim.world.agents.traffic_rows import TrafficRows, drained
 from sim.world.agents.workload import Arrivals, WorkloadDraws, room_for
 from sim.world.chance import I64, Chance, mix_array
@@ -126,7 +127,8 @@ class AgentModel:
         )
         self._copies = self._payload.network
         self._payload.fit(len(self._world.keys))
-        self._ledger = TrafficRows(self._world)
+        self._judge = SetbackJudge(parameters)
+        self._ledger = TrafficRows(self._world, self._judge)
         self._use = LinkUse()
         self._held = HeldMessages(parameters)
         self._meter: GatewayMeter | None = None
@@ -157,7 +159,7 @@ class AgentModel:
         """The time up to which the second thread simulates. `_ahead` returns its results step by
         step."""
         self._ahead = WorkAhead(self._workload.cell)
-        self._commits = Commits(self._world)
+        self._commits = Commits(self._world, self._judge)
         self._totals_ahead: dict[int, Totals] = {}
         """The totals at the end of each second that the thread has passed and the caller has
         not."""
@@ -271,26 +273,23 @@ class AgentModel:
     def _commits_due_ns(self) -> int:
         """Return a time before which no agent can have waited too long for a commit."""
         p = self.parameters
-        if all(traffic.kind != TRANSACTION for traffic in p.traffic):
+        has_transactions = any(traffic.kind == TRANSACTION for traffic in p.traffic)
+        if p.retries.commit_timeout_ns is None or not has_transactions:
             return NEVER
         batches = self._payload.waiting()
-        if p.retries.commit_timeout_ns is None:
-            # A gateway that is down fails its agents whether or not its batches commit.
-            batches = batches[self._world.down[batches[:, GATEWAY]] == 0]
-        oldest_ns = int(batches[:, CLOSED].min(initial=self._now_ns))
-        return oldest_ns + min(p.deadline_ns, p.retries.commit_timeout_ns or NEVER)
+        return int(batches[:, CLOSED].min(initial=self._now_ns)) + p.retries.commit_timeout_ns
 
     def _watch_commits(self) -> None:
         """At a step boundary, find how long the gateways' batches have waited for their commits."""
         waits_ns = self._outages.commit_waits_ns
         waits_ns[:] = 0
-        if not self._payload.awaiting:
+        timeout_ns = self.parameters.retries.commit_timeout_ns
+        if timeout_ns is None or not self._payload.awaiting:
             return
         batches = self._payload.waiting()
         ages_ns = self._now_ns - batches[:, CLOSED]
         np.maximum.at(waits_ns, batches[:, GATEWAY], ages_ns)
-        if timeout_ns := self.parameters.retries.commit_timeout_ns:
-            self._uncommitted = batches[(timeout_ns <= ages_ns) & (ages_ns < timeout_ns + GRID_NS)]
+        self._uncommitted = batches[(timeout_ns <= ages_ns) & (ages_ns < timeout_ns + GRID_NS)]
 
     def __getstate__(self) -> dict[str, Any]:
         self._join()
@@ -367,6 +366,7 @@ class AgentModel:
         if self.parameters.expires_at(t1):
             self._expire(t1)
         if t1 % GRID_NS == 0:
+            self._ledger.demand.end_step(self._world, t1)
             # An agent whose move takes effect at this boundary was cut off until now.
             self._outages.count(self._world, self._held, t1)
             publish_pass(self._world, t1)
@@ -726,10 +726,12 @@ class AgentModel:
             self._join()
             if final and self._now_ns % SECOND_NS:
                 count_connected(self._world)
+            if final and self._now_ns % GRID_NS:
+                self._ledger.demand.end_step(self._world, self._now_ns)
             if final:
                 self._close_second(present)
                 self._drained_ns = self._now_ns
-        self._commits.close(present + final)
+        self._commits.close(self._world, present + final)
         if final:
             self._copies.close_second(present)
         seconds = self._ledger.take(present + final) + self._commits.take()
@@ -761,6 +763,18 @@ class AgentModel:
 
     def waiting(self) -> I64:
         """Return the kind, source region, flood flag and age of each waiting request, as rows."""
+        rows, is_flooded = self._waiting_rows()
+        ages_ns = self._now_ns - rows["created_ns"]
+        return np.array([rows["kind"], rows["source_region"], is_flooded, ages_ns], np.int64).T
+
+    def last_setbacks(self) -> dict[str, I64]:
+        """Return the columns of `tables.SETBACKS` for the requests that wait as the run ends."""
+        rows, is_flooded = self._waiting_rows()
+        judged = self._judge.unfinished(self._world, rows[~is_flooded], self._now_ns)
+        return dict(zip(SETBACKS, judged, strict=True))
+
+    def _waiting_rows(self) -> tuple[Any, Any]:
+        """Return the row of each waiting request, and whether it belongs to a flood."""
         self._join()
         state = self._world
         first = self._world.first_flooded
@@ -772,8 +786,7 @@ class AgentModel:
         rows = state.messages.row[np.flatnonzero(used)]
         step, index = np.divmod(rows["ident"], 1 << ID_INDEX_BITS)
         is_flooded = index >= np.append(first, 1 << ID_INDEX_BITS)[np.minimum(step, len(first))]
-        ages_ns = self._now_ns - rows["created_ns"]
-        return np.array([rows["kind"], rows["source_region"], is_flooded, ages_ns], np.int64).T
+        return np.asarray(rows), is_flooded
 
     def expiring(self) -> int:
         """Return how many stored messages will expire before their receivers come back.

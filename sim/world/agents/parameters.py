@@ -259,6 +259,9 @@ class AgentParameters:
     access: tuple[AccessClass, ...]
     ingress: Station
     egress: Station
+    working_servers: tuple[tuple[str, PerNode], ...] = ()
+    """By the name of a station, how many of its servers each node's cores let work at once. At a
+    station that is not listed, all do."""
     uplink: Link
     downlink: Link
     directory: Directory
@@ -298,6 +301,11 @@ class AgentParameters:
     """The attacks of the scenario. `changes.Attack` starts and stops each of them."""
     longitudes_udeg: tuple[int, ...] = ()
     """The longitude of each region in microdegrees, for arrival rates that follow local time."""
+
+    def servers_at(self, name: str, station: Workers) -> tuple[int, ...]:
+        """Return for each node how many servers work at the station with this name and settings."""
+        working = dict(self.working_servers).get(name, station.servers)
+        return per_node(working, len(self.node_region))
 
     def expires_at(self, now_ns: int) -> bool:
         """Return whether expired stored messages are swept now, which happens every `ttl` / 16."""
@@ -381,7 +389,8 @@ class AgentParameters:
         stations: list[Workers] = [self.ingress, self.egress, self.directory]
         if self.relay is not None:
             stations.append(self.relay.station)
-        largest = max((t.size_bytes + t.size_spread_bytes for t in self.traffic), default=0)
+        sizes = [t.size_bytes + t.size_spread_bytes for t in self.traffic]
+        largest = max((self.directory.answer_bytes, *sizes))
         demands = {
             "it needs a gateway": bool(self.gateways),
             "every gateway must be a validator": all(

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from sim.world.agents.state import SHARED_ROW, SOON, AgentModelState, TrafficCounts
+from sim.world.agents.state import SETBACK_ROW, SHARED_ROW, SOON, AgentModelState, TrafficCounts
 from sim.world.kernels.events import orders, widened
 from sim.world.kernels.shared import holds_gil, inlined, records, sparse_zeros
 from sim.world.kernels.slots import USED, WORD, grown
@@ -22,6 +22,7 @@ class RequiredRows(NamedTuple):
     events: int
     """The capacity of every list of events or keys."""
     samples: int
+    setbacks: int
 
 
 @inlined
@@ -46,6 +47,7 @@ def needs(model: Any, fresh: int, idle: int, released: int) -> RequiredRows:
         batches,
         max(queries, batches, flight + released, model.thinkers.size[0]) + WORD,
         model.counts.sampled[0] + messages if constants["sample_ppm"] else 0,
+        model.counts.noted[0] + messages,
     )
 
 
@@ -67,6 +69,7 @@ def slice_adds(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int
         and need.batches < len(model.batches.row)
         and need.events <= min(model.pending.due.shape[1], len(model.keys))
         and need.samples <= len(model.counts.samples)
+        and need.setbacks <= len(model.counts.setbacks)
     )
     return fits, fresh, released
 
@@ -88,7 +91,8 @@ def fitted(state: AgentModelState, fresh: int, idle: int, released: int) -> Agen
         state = state._replace(
             keys=keys, opened=opened, order=order, carried=carried, unpacked=unpacked
         )
-    if (wider := with_samples(state.counts, need.samples)) is not state.counts:
+    wider = with_setbacks(with_samples(state.counts, need.samples), need.setbacks)
+    if wider is not state.counts:
         state = state._replace(counts=wider)
     return state
 
@@ -117,3 +121,13 @@ def with_samples(counts: TrafficCounts, rows: int) -> TrafficCounts:
     samples = sparse_zeros((rows * 2, counts.samples.shape[1]), np.int64)
     samples[:sampled] = counts.samples[:sampled]
     return counts._replace(samples=samples)
+
+
+def with_setbacks(counts: TrafficCounts, rows: int) -> TrafficCounts:
+    """Return `counts` with room for `rows` setbacks in total."""
+    if len(counts.setbacks) >= rows:
+        return counts
+    noted = counts.noted.item()
+    setbacks = records(sparse_zeros(rows * 2, SETBACK_ROW))
+    setbacks[:noted] = counts.setbacks[:noted]
+    return counts._replace(setbacks=setbacks)

@@ -356,11 +356,12 @@ class Station:
     """A first-come, first-served queue with several servers, at each gateway."""
 
     servers: Annotated[int, Count(1, 1_024)]
-    """Number of requests that one gateway serves in parallel at this stage."""
+    """Number of requests that one gateway serves in parallel at this stage. No more servers work at
+    once than the machine has cores."""
     service_ns: Annotated[int, duration("1 ns", "10 s")]
     """Fixed service time of one request."""
     service_per_kib_ns: Annotated[int, duration("0 s", "1 s")] = 0
-    """Additional service time per KiB of a request."""
+    """Additional service time per KiB of a request or, at `egress`, of the answer to it."""
     queue: Annotated[int, Count(1, 10_000_000)] = 50_000
     """Number of requests that may wait. Further ones are refused as `ingress_full` or
     `egress_full`."""

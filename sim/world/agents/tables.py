@@ -75,10 +75,18 @@ AVAILABILITY = ("time_ns", "source_region", "online", "cut_off")
 """The online agents of each region, and those of them without a running gateway that is connected
 to the network, from the time step that starts at `time_ns`. There are rows when a count changes
 during an outage or ends it."""
-SERVICE = ("time_ns", "source_region", "online", "unserved")
-"""The same for the agents that are not served, whatever the reason."""
-SERVICE_WAITS = ("time_ns", "source_region", "since_ns", "change")
-"""The change in the number of agents that have waited for service since `since_ns`."""
+
+DEMAND = ("time_ns", "source_region", "online", "requests")
+"""The honest requests of each region in the time step that starts at `time_ns`, if it had any, and
+the region's online agents at the end of that step."""
+SETBACKS = ("second", "kind", "source_region", "offered_ns", "outcome", "until_ns", "count")
+"""The requests of `DEMAND` that were not served in time by their first attempt.
+
+`offered_ns` is the start of the time step in which they were offered. `until_ns` is the end of the
+last time step in which they are known to have met the failure.
+"""
+SETBACK_OUTCOMES = ("failed", "late", "recovered", "excused", "retrying", "waiting")
+FAILED, LATE, RECOVERED, EXCUSED, RETRYING, WAITING = range(len(SETBACK_OUTCOMES))
 
 DUPLICATES = ("second", "kind", "source_region", "count")
 """The attempts that were completed after another attempt of the same request."""
@@ -89,7 +97,7 @@ gateway forwards, and otherwise 0. `bytes` is the size on the wire."""
 
 RECORDS = ("second", *REGIONS, "records", "answers")
 """Directory records sent between nodes for a write, for replication or for a handover, and the
-answers of a one-hop directory."""
+directory's answers to gateways."""
 
 COPY_KINDS = ("transaction_batch", "pulled_batch", "resent_batch")
 SENT, PULLED, RESENT = range(len(COPY_KINDS))
@@ -121,7 +129,7 @@ for lack of a registration through the network's fault."""
 COLUMNS = (
     *(TRAFFIC, LATENCY, STATION, SAMPLES, LOOKUPS, LOOKUP_LATENCY, REGISTRY, BATCHES),
     *(RECORDS, COPIES, COPY_STATIONS, AVAILABILITY, MACHINES, COPY_LINKS),
-    *(ATTACK_TRAFFIC, ATTACK_LATENCY, BLAME, SERVICE, DUPLICATES, SERVICE_WAITS),
+    *(ATTACK_TRAFFIC, ATTACK_LATENCY, BLAME, DEMAND, DUPLICATES, SETBACKS),
 )
 """The columns of each table in the order of `DrainedTables`, as the recorder names them."""
 
@@ -149,9 +157,9 @@ class DrainedTables(NamedTuple):
     attack_traffic: dict[str, I64]
     attack_latency: dict[str, I64]
     blame: dict[str, I64]
-    service: dict[str, I64]
+    demand: dict[str, I64]
     duplicates: dict[str, I64]
-    service_waits: dict[str, I64]
+    setbacks: dict[str, I64]
 
 
 class Counters(NamedTuple):

@@ -21,6 +21,8 @@ from sim.world.agents.kernels.sums import (
     take_latencies,
 )
 from sim.world.agents.kinds import KINDS, REASONS, STATIONS
+from sim.world.agents.service.demand import DemandMeter
+from sim.world.agents.service.setbacks import SetbackJudge
 from sim.world.agents.state import (
     DELIVERED_COLUMN,
     DROPPED_COLUMN,
@@ -53,7 +55,9 @@ class TrafficRows:
     One thread may close seconds while another takes their rows.
     """
 
-    def __init__(self, state: AgentModelState) -> None:
+    def __init__(self, state: AgentModelState, judge: SetbackJudge) -> None:
+        self._judge = judge
+        self.demand = DemandMeter(len(state.online))
         self._dht = bool(state.constants[0]["dht"])
         self._query_bytes = int(state.constants[0]["query_bytes"])
         self._answer_bytes = int(state.constants[0]["answer_bytes"])
@@ -82,6 +86,8 @@ class TrafficRows:
         regions = state.counts.lookups.shape[1]
         self._between += self._sent_between(counts)
         rows = message_rows(counts, second, self._totals)
+        rows["demand"] = self.demand.take()
+        rows["setbacks"] = self._judge.take_ended(state, counts, second)
         stations = []
         for place, name in enumerate(STATIONS):
             words = np.asarray(getattr(state, name).state).view(np.int64)
@@ -122,7 +128,7 @@ class TrafficRows:
         else:
             asked = _by_flow(counts.asked, len(counts.records)).sum(axis=0)
             queries = (asked[..., 0] - asked[..., 1]) * self._query_bytes
-            queries += counts.records[..., 1] * self._answer_bytes
+        queries += counts.records[..., 1] * self._answer_bytes
         return np.stack((counts.batches[..., -1].sum(axis=0) + queries, counts.records[..., 0]))
 
     def lost_writes(self, state: AgentModelState) -> I64:

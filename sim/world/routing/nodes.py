@@ -150,7 +150,7 @@ REQUEST = np.dtype(
 )
 """The arguments of one lookup; see `kernels.lookups.route`."""
 
-_PROGRESS = ("source", "goal", "t_ns", "ident", "number", "path", "first", "aimed")
+_PROGRESS = ("source", "goal", "t_ns", "ident", "number", "path", "first", "aimed", "shunned")
 _BUCKET = ("level", "step", "contacts", "chosen")
 PATH = np.dtype(
     [("key", np.uint64)] + [(name, np.int64) for name in (*LOOKUP_FIELDS, *_PROGRESS, *_BUCKET)]
@@ -161,6 +161,7 @@ PATH = np.dtype(
 - `goal`: the kind of the last ring to search.
 - `number`: the number of the path's first message.
 - `first`: the first node that accepted the query.
+- `shunned`: how many holders have withheld the record from this path.
 - `level`, `step`: the owner's next bucket.
 - `contacts`, `chosen`: the size of the last bucket, and the position of its closest contact.
 """
@@ -625,6 +626,7 @@ def _constants(p: RoutingParameters, count: int, regions: int, zones: int, are_a
         inner = ZONE if zones else REGION
     known = {"nodes": count, "regions": regions, "inner": inner, "agents": are_agents}
     stated = {field.name: getattr(p, field.name) for field in fields(p)}
+    stated["holders"] = p.holders or (p.k if p.style == ITERATIVE else 1)
     for name, value in {**stated, **known, "iterative": p.style == ITERATIVE}.items():
         constants[name] = value
     return constants

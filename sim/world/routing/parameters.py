@@ -50,6 +50,10 @@ class RoutingParameters:
     alpha: int = 3
     """The number of parallel requests of an iterative lookup."""
     disjoint_paths: int = 1
+    holders: int = 0
+    """How many of the live nodes closest to a key hold its record. In a run, that is the number of
+    the registry's replicas. 0 is for a DHT without a registry: the k closest hold it if lookups are
+    iterative, as in Kademlia, and otherwise the closest alone."""
     proximity: bool = True
     """Whether a bucket's k contacts are chosen from 2k draws, preferring the node's own region."""
     rpc_timeout_ns: int = 500_000_000
@@ -90,6 +94,7 @@ class RoutingParameters:
                 1 <= self.disjoint_paths <= MAX_PATHS,
                 f"disjoint_paths {self.disjoint_paths}: need 1 to {MAX_PATHS}",
             ),
+            (self.holders >= 0, "holders must not be negative"),
             (self.rpc_timeout_ns > 0, "rpc_timeout must be positive"),
             (self.refresh_ns > 0, "refresh must be positive"),
             (self.rpc_bytes > 0 and self.contact_bytes > 0, "message sizes must be positive"),

@@ -42,6 +42,8 @@ from sim.world.routing.parameters import (
 )
 
 _LOW = (1 << 32) - 1
+_NO_PATH = -1
+"""The path of a node that all paths of a lookup avoid."""
 
 
 @dataclass(slots=True)
@@ -204,6 +206,10 @@ class Paths:
         own = self.ids[node] ^ key
         return sum(1 for o in self.members(ring) if self.ids[o] ^ key < own and self.up(o))
 
+    def holds(self, node: int, kind: int, key: int) -> bool:
+        """Return whether a live node holds the record of `key` in its ring of the given kind."""
+        return self.closer(self.ring_of(node, kind), node, key) < int(self.c.holders)
+
     def colluders(self, key: int, want: int) -> list[int]:
         """Return the live malicious nodes that are closest to `key`."""
         bad = [int(node) for node in self.bundle.bad if self.up(int(node))]
@@ -357,12 +363,27 @@ class _LookupPath:
     # -- recursive ------------------------------------------------------------------------------
 
     def recursive(self) -> Lookup:
-        """Run one recursive path, forwarding from node to node, from the innermost ring
-        outwards."""
+        """Run one recursive path. If a holder withholds the record, begin again without it."""
         p = self.p
         out = self.out
-        out.ring = int(p.c.inner)
         self.first = -1
+        self.run_from_source()
+        for _ in range(int(p.c.holders) - 1):
+            if out.outcome != POISONED or not p.holds(self.at, self.goal, self.key):
+                break
+            p.path_of[self.at] = _NO_PATH
+            self.move(self.at, self.source)
+            self.run_from_source()
+        out.owner = self.at
+        out.rounds = min(1, out.rpcs)
+        out.back_ns = out.delay_ns
+        return out
+
+    def run_from_source(self) -> None:
+        """Forward the query from node to node, from the innermost ring outwards, and judge it."""
+        out = self.out
+        out.ring = int(self.p.c.inner)
+        out.depth = 0
         self.at = self.source
         try:
             poisoned = self.descend()
@@ -370,10 +391,6 @@ class _LookupPath:
             out.outcome = TIMED_OUT
         else:
             out.outcome = POISONED if poisoned else self.judge_end()
-        out.owner = self.at
-        out.rounds = min(1, out.rpcs)
-        out.back_ns = out.delay_ns
-        return out
 
     def descend(self) -> bool:
         """Forward the query until no contact in the last ring is closer to the key.
@@ -435,7 +452,7 @@ class _LookupPath:
             p.path_of.pop(at, None)
         if at != self.source and p.behaviour(at) != HONEST:
             return POISONED
-        return NOT_FOUND if p.closer(p.ring_of(at, self.out.ring), at, self.key) else FOUND
+        return FOUND if p.holds(at, self.out.ring, self.key) else NOT_FOUND
 
     # -- iterative ------------------------------------------------------------------------------
 
@@ -556,5 +573,5 @@ class _LookupPath:
         out.delay_ns = best.arrive_ns
         lied = bool(answered) and answered[0] is not best
         out.outcome = POISONED if lied else NOT_FOUND
-        if (honest or counts) and p.closer(ring, out.owner, self.key) < p.c.k:
+        if (honest or counts) and p.holds(out.owner, out.ring, self.key):
             out.outcome = FOUND

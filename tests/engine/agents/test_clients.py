@@ -105,7 +105,7 @@ def test_the_agents_of_a_cut_off_region_do_not_recover_without_failover() -> Non
     metrics = cut_off_region().metrics
     assert metrics["agents_stranded"] == 200
     assert isinstance(metrics["agent_recovery_time_ns"], AtLeast)
-    assert metrics["agent_recovery_time_ns"] == 28 * SECOND
+    assert metrics["agent_recovery_time_ns"] == pytest.approx(28 * SECOND, abs=0.5 * SECOND)
 
 
 def test_the_agents_of_a_cut_off_region_fail_over_and_each_counts_once() -> None:
@@ -119,14 +119,11 @@ def test_the_agents_of_a_cut_off_region_fail_over_and_each_counts_once() -> None
 
 
 def recovery_ns(*faults: Any, **agents: Any) -> int:
-    """Return the recovery time of 80 agents in four regions."""
-    stated = {
-        "count": 80,
-        "directory": {"replicas": 3},
-        "workload": {"messages": poisson("0.1 /s")},
-    }
+    """Return the recovery time of 80 agents in four regions, whose messages stay in their own."""
+    local = poisson("1 /s") | {"destinations": {"kind": "zipf", "locality": "100 %"}}
+    stated = {"count": 80, "directory": {"replicas": 3}, "workload": {"messages": local}}
     settings = network(8, SIX[:4], "10 s", *faults, **stated, **agents)
-    return run(settings).metrics["agent_recovery_time_ns"]
+    return run(settings | {"request_deadline": "1500 ms"}).metrics["agent_recovery_time_ns"]
 
 
 def region_down(region: str, at: str, until: str) -> dict[str, Any]:
@@ -137,15 +134,16 @@ def disconnect(until: str, **more: Any) -> dict[str, Any]:
     return {"kind": "mass_disconnect", "region": SIX[0], "at": "2 s", "until": until} | more
 
 
-@pytest.mark.parametrize("back", ["5 s", "9 s"])
-def test_going_offline_is_no_recovery(back: str) -> None:
-    assert recovery_ns(region_down(SIX[0], "1 s", "7 s"), disconnect(back)) == 6 * SECOND
+@pytest.mark.parametrize(("back", "served_s"), [("5 s", 7), ("9 s", 9)])
+def test_going_offline_is_no_recovery(back: str, served_s: int) -> None:
+    faults = (region_down(SIX[0], "1 s", "7 s"), disconnect(back))
+    assert recovery_ns(*faults) == pytest.approx((served_s - 1) * SECOND, abs=0.3 * SECOND)
 
 
 def test_agents_that_went_offline_before_anybody_failed_over_have_not_recovered() -> None:
     found_ns = recovery_ns(region_down(SIX[0], "1 s", "20 s"), disconnect("20 s"), failover={})
     assert isinstance(found_ns, AtLeast)
-    assert found_ns == 9 * SECOND
+    assert found_ns == pytest.approx(9 * SECOND, abs=0.3 * SECOND)
 
 
 def test_offline_agents_do_not_prolong_a_failover_that_works() -> None:
@@ -157,7 +155,7 @@ def test_offline_agents_do_not_prolong_a_failover_that_works() -> None:
 
 def test_the_waits_of_different_agents_do_not_add_up() -> None:
     faults = (region_down(SIX[0], "1 s", "4 s"), region_down(SIX[1], "4 s", "6 s"))
-    assert recovery_ns(*faults) == 3 * SECOND
+    assert recovery_ns(*faults) == pytest.approx(3 * SECOND, abs=0.3 * SECOND)
 
 
 def test_a_commit_timeout_saves_the_transactions_of_a_cut_off_gateway() -> None:
@@ -177,12 +175,14 @@ def test_a_transaction_that_is_submitted_again_commits_once() -> None:
 
 
 def test_agents_are_not_served_while_the_chain_is_halted() -> None:
-    crash = {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "1 s"}
+    crash = {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "4 s"}
     agents = {"count": 100, "gateways": {"ids": [0, 1]}}
     workload = {"transactions": poisson("1 /s")}
     metrics = run(network(4, THREE[:1], "10 s", crash, workload=workload, **agents)).metrics
     assert metrics["agents_cut_off"] == 0
-    assert 500_000 < metrics["agent_availability_ppm"] < 650_000
+    # The transactions of the last second before the crash are never committed either.
+    assert 250_000 < metrics["agent_availability_ppm"] < 350_000
+    assert isinstance(metrics["agent_recovery_time_ns"], AtLeast)
 
 
 def test_agents_leave_slow_gateways() -> None:

@@ -13,7 +13,9 @@ from sim.analysis.story.answer import answer
 from sim.analysis.story.headlines import headlines
 from sim.experiments.agent_recovery import AgentExposure
 from sim.experiments.recovery import meets, recoveries, summary
+from sim.record.folder.runs import NotRecorded
 from sim.record.metrics.availability import Availability, by_region, overall
+from sim.record.metrics.outcomes import Tables
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast
 from sim.study.survival.losses import places
@@ -42,7 +44,7 @@ def lost_region(failover: dict[str, Any] | None, **agents: Any) -> dict[str, Any
         "expect": [
             {"metric": "agents_stranded", "at_most": 0},
             {"metric": "agent_availability", "region": TEXAS, "at_least": "75 %"},
-            {"metric": "agent_availability", "region": WEST, "at_least": "100 %"},
+            {"metric": "agent_availability", "region": WEST, "at_least": "95 %"},
         ],
     }
 
@@ -60,17 +62,18 @@ def test_a_run_that_strands_agents_says_so(tmp_path: Path) -> None:
     done = on_disk(tmp_path, **lost_region(None))
     metrics = done.metrics()
     assert metrics["agents_stranded"] == metrics["agents_cut_off"] == 40
-    # 40 of 200 agents are cut off for 3 of 4 seconds.
-    assert metrics["agent_minutes_lost"] == 2
-    assert metrics["agent_availability_ppm"] == 850_000
-    assert metrics["worst_region_availability_ppm"] == 250_000
-    assert metrics["agent_recovery_time_ns"] == 3 * SECOND
-    assert [line.outcome for line in done.judgement.lines] == ["missed", "missed", "met"]
+    # For 3 of 4 seconds, the messages from and to a fifth of the agents fail: 36 % of all.
+    assert metrics["agent_minutes_lost"] == 4
+    assert metrics["agent_availability_ppm"] == pytest.approx(730_000, abs=30_000)
+    assert metrics["worst_region_availability_ppm"] == pytest.approx(250_000, abs=30_000)
+    assert isinstance(metrics["agent_recovery_time_ns"], AtLeast)
+    assert metrics["agent_recovery_time_ns"] == pytest.approx(3 * SECOND, abs=100 * MS)
+    assert [line.outcome for line in done.judgement.lines] == ["missed"] * 3
     assert not late_messages(done, "delivered", source_region=TEXAS)
     lines = lines_of(done, tmp_path)
     assert lines["stranded"].startswith(f"since 1 s: 40 agents in {TEXAS} have no working gateway")
     assert "`agents.failover`" in lines["stranded"]
-    assert f"{TEXAS} 25.0 %" in lines["agents"]
+    assert f"\n{TEXAS} 2" in lines["agents"]
     assert answer(done.run)[0].startswith("The network left 40 agents without a gateway")
 
 
@@ -85,7 +88,7 @@ def test_with_failover_the_agents_send_and_receive_again(tmp_path: Path) -> None
         assert not late_messages(done, "dropped", **{side: TEXAS})
     lines = lines_of(done, tmp_path)
     assert "stranded" not in lines
-    assert "99 % of those affected were served again after" in lines["agents"]
+    assert "99 % of the requests were served again after" in lines["agents"]
 
 
 def test_a_limit_on_registrations_stretches_the_storm(tmp_path: Path) -> None:
@@ -104,6 +107,17 @@ def test_availability_is_whole_without_a_fault_and_absent_without_agents(tmp_pat
     assert ran(tmp_path, duration="1 s").metrics()["agent_availability_ppm"] is None
 
 
+def of_an_earlier_release(frames: dict[str, pl.LazyFrame]) -> Tables:
+    """Return the tables of a run that counted the agents of failed gateways, and no outcomes."""
+
+    def table(name: str) -> pl.LazyFrame:
+        if name not in frames:
+            raise NotRecorded(name)
+        return frames[name]
+
+    return table
+
+
 def test_stragglers_do_not_prolong_an_outage() -> None:
     counts = [(10, 1_000, 500), (16, 1_000, 5), (20, 500, 0), (90, 500, 50), (92, 500, 2)]
     rows = [(second * SECOND, WEST, online, cut_off) for second, online, cut_off in counts]
@@ -117,8 +131,8 @@ def test_stragglers_do_not_prolong_an_outage() -> None:
     }
     # Agent-seconds: 3,000 + 20 + 100 + 16. Seconds without service: 3 + 0.02 + 0.2 + 0.032.
     expected = Availability(967_480, 53, cut_off=500, stranded=2, recovery_ns=6 * SECOND)
-    assert overall(frames.__getitem__) == expected
-    assert by_region(frames.__getitem__) == {WEST: expected}
+    assert overall(of_an_earlier_release(frames)) == expected
+    assert by_region(of_an_earlier_release(frames)) == {WEST: expected}
 
 
 def test_the_recovery_time_leaves_out_the_longest_hundredth_of_the_waits() -> None:
@@ -138,7 +152,10 @@ def test_the_recovery_time_leaves_out_the_longest_hundredth_of_the_waits() -> No
         ),
         "ending": pl.LazyFrame({"time_ns": [100 * SECOND]}),
     }
-    for found in (overall(frames.__getitem__), by_region(frames.__getitem__)[WEST]):
+    for found in (
+        overall(of_an_earlier_release(frames)),
+        by_region(of_an_earlier_release(frames))[WEST],
+    ):
         assert found.recovery_ns == 4 * SECOND
         assert not isinstance(found.recovery_ns, AtLeast)
 

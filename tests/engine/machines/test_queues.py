@@ -109,11 +109,12 @@ def test_agents_get_what_the_validators_leave_of_the_uplink() -> None:
     assert p99_s(probe, "commit") < 1.2
 
 
-@pytest.mark.parametrize("stage", ["ingress", "egress"])
-def test_a_spike_waits_for_the_cores(stage: str) -> None:
+@pytest.mark.parametrize(("ingress_us", "egress_us"), [(1_500, 500), (500, 1_500)])
+def test_a_spike_waits_for_the_cores(ingress_us: int, egress_us: int) -> None:
     """500 x 2 ms per second are one of two cores. 2 s at 150 % leave 1 s of work for both."""
     changes = [f"validators.{key}={value}" for key, value in TWO_CORES.items()]
-    changes.append(f"agents.{stage}={{servers: 8, service: 2 ms}}")
+    changes.append(f"agents.ingress={{servers: 8, service: {ingress_us} us}}")
+    changes.append(f"agents.egress={{servers: 8, service: {egress_us} us}}")
     probe = Probe(gateway({"messages": poisson(500, "100 B")}, 3, *changes)).run()
     assert longest_waits_s(probe) == {"cpu": pytest.approx(1.05, abs=0.15)}
     assert p99_s(probe) == pytest.approx(1.1, abs=0.2)
@@ -226,7 +227,7 @@ def test_a_transaction_is_not_proposed_before_it_has_arrived(tmp_path: Path, kin
 
 def spike_of_execution(tmp_path: Path) -> Scenario:
     changes = [f"validators.{key}={value}" for key, value in TWO_CORES.items()]
-    costs = "clients.costs={verify: 0 s, execute: 1 ms, execution_workers: 8}"
+    costs = "clients.costs={verify: 300 us, execute: 700 us, execution_workers: 8}"
     return clients(tmp_path, 1_000, 3_000, *changes, costs, "clients.size=100 B")
 
 
@@ -237,6 +238,15 @@ def test_execution_waits_for_the_cores(tmp_path: Path) -> None:
     assert p99_s(probe, "commit") == pytest.approx(1.15, abs=0.2)
     assert caught_up_s(probe) in (6, 7)
     assert probe.metrics["machine_overloaded_since_ns"] is None
+
+
+def test_execution_workers_beyond_the_cores_do_not_help(tmp_path: Path) -> None:
+    def latency_s(workers: int) -> float:
+        changes = [f"validators.{key}={value}" for key, value in TWO_CORES.items()]
+        changes += [f"clients.costs={{verify: 0 s, execute: 2 ms, execution_workers: {workers}}}"]
+        return p99_s(Probe(clients(tmp_path, 400, 400, *changes)).run(), "commit")
+
+    assert latency_s(1) > latency_s(2) == latency_s(8)
 
 
 @pytest.mark.parametrize("users", ["agents", "clients"])

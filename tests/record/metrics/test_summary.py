@@ -66,6 +66,7 @@ ROWS: list[tuple[str, dict[str, Any]]] = [
     ("slashes", {"height": 1, "burned": 2, "validator": 1}),
     ("slashes", {"height": 3, "burned": 99, "block": "ab" * 32}),
     ("ending", {"time_ns": 1700}),
+    ("demand", {"online": 5, "requests": 3}),
     block(2, 900, transactions=12),
     block(3, 1000),
     ("blocks", {"height": 3, "status": "orphaned", "transactions": 99, "block": "ab" * 32}),

@@ -494,6 +494,7 @@ def fixed_cases() -> list[Case]:
         replace(attacked[0], admission=limited),
         *budgeted(replace(busy, admission=limited)),
     )
+    variants += (on_unequal_machines(), with_all_attacks(directories(basic())[-1]))
     for seed, parameters in enumerate(variants):
         asks = [(t, t // 130 % 5) for t in range(90, 1_900, 130)]
         away = [(1_300, changes.NodeDown(0)), (1_610, changes.NodeUp(0))]
@@ -502,6 +503,14 @@ def fixed_cases() -> list[Case]:
         timed = tuple((t * MS, what) for t, what in script)
         found.append(Case(parameters, network(2, loss_ppb=10**7), seed, timed, 2_050 * MS))
     return found + failing_over() + crowded(found) + storms()
+
+
+def on_unequal_machines() -> p.AgentParameters:
+    """Return a model whose nodes have cores for different numbers of servers, and large answers."""
+    station = s.Station(servers=3, service_ns=9 * MS, service_per_kib_ns=MS)
+    directory = replace(basic().directory, servers=3, service_ns=9 * MS, answer_size_bytes=4_000)
+    working = tuple((name, (1, 3, 2, 1, 2)) for name in ("ingress", "egress", "shard"))
+    return basic(ingress=station, egress=station, directory=directory, working_servers=working)
 
 
 def budgeted(base: p.AgentParameters) -> list[p.AgentParameters]:
@@ -525,7 +534,7 @@ def budgeted(base: p.AgentParameters) -> list[p.AgentParameters]:
 def crowded(plain: list[Case]) -> list[Case]:
     """Some cases again, on machines whose links and cores fall behind now and then."""
     found = []
-    for case in (plain[0], plain[2], plain[4], *plain[-3:]):
+    for case in (plain[0], plain[2], plain[4], *plain[-5:-1]):
         nodes = range(len(case.parameters.node_region))
         capacity = [[size] * len(nodes) for size in (4_000, 12_000, 12 * MS)]
         backlogs = []

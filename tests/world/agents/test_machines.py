@@ -71,10 +71,11 @@ def test_a_dht_loads_the_links_of_gateways_that_are_its_nodes(nodes: int, style:
     dht = p.Dht(routing=RoutingParameters(kind=KADEMLIA, style=style), nodes=nodes)
     found = drained(SECOND, traffic=only(kinds.LOOKUP_ID, 5, 100), dht=dht)
     routed_bytes = found.lookups["bytes"].sum()
-    assert routed_bytes > 0
+    answered_bytes = found.records["answers"].sum() * basic().directory.answer_bytes
+    assert min(routed_bytes, answered_bytes) > 0
     for column in ("sent_bytes", "received_bytes"):
         *gateways, other = by_node(found.machines, column, 0)
-        assert sum(gateways) == (routed_bytes if nodes == p.DHT_GATEWAYS else 0)
+        assert sum(gateways) == answered_bytes + (routed_bytes if nodes == p.DHT_GATEWAYS else 0)
         assert other == 0
 
 

@@ -79,6 +79,7 @@ MUST_OCCUR = (
     *("duplicate_message", "duplicate_transaction", "duplicate_registration", "false_answer"),
     *("slow_gateway", "stalled_gateway", "lying_gateway", "move_declined", "failed_back"),
     "withdrawn",
+    *("setback_failed", "setback_late", "setback_recovered", "setback_excused"),
     "place_used_again",
     "in_a_thread",
 )

@@ -103,6 +103,7 @@ def cases(draw: DrawFn) -> Case:
         "id_bits": draw(st.sampled_from([26, 31, 32, 48, 63, 64])),
         "alpha": draw(st.sampled_from([1, 2, 3, 16])),
         "disjoint_paths": draw(st.sampled_from([1, 1, 2, 3, 8])),
+        "holders": draw(st.sampled_from([0, 1, 3, 16])),
         "proximity": draw(st.booleans()),
         "refresh_ns": draw(st.sampled_from([SECOND, HOUR])),
         "deadline_ns": draw(st.sampled_from([0, 0, 60 * MS, SECOND])),

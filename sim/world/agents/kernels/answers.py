@@ -185,7 +185,7 @@ def send_answers(model: Any, host: int, count: int) -> int:
     draws = model.draw[0]
     region = model.links.region
     sent = over_links(model.links, block, host, count, draws.answer_loss, draws.answer_delay)
-    for j in range(0 if model.constants[0].dht else count):
+    for j in range(count):
         gateway = block.to[j]
         model.counts.records[region[host], region[gateway], 1] += gateway != host
         count_unqueued(model, host, gateway, model.constants[0].answer_bytes, j < sent)

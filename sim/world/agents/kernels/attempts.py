@@ -12,8 +12,8 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
-from sim.world.agents.kernels.blame import step_mark
-from sim.world.agents.kernels.outcomes import count_message, end_attempt
+from sim.world.agents.kernels.blame import step_mark, wrong
+from sim.world.agents.kernels.outcomes import count_message, end_attempt, is_flooded
 from sim.world.agents.kernels.requests import (
     attach,
     copy_row,
@@ -194,6 +194,8 @@ def settle_pass(model: Any, t0: int, t1: int) -> None:
         slot = key & SLOT
         t = t0 + (key >> TIME_SHIFT)
         message = row[slot]
+        if message.kind >= kinds.REGISTRATION:
+            blame_lost_write(model, slot, t)
         # A failover has its own backoff, and goes to another gateway next time.
         is_final = model.final_reason[message.reason] or fails_over(message.ident, message.kind)
         is_awaited = message.sent_ns != state.ABANDONED and awaits_answer(model, slot, t)
@@ -203,6 +205,20 @@ def settle_pass(model: Any, t0: int, t1: int) -> None:
             schedule_retry(model, slot, t + GRID_NS)
         else:
             schedule_retry(model, slot, max(message.sent_ns + wait_ns(model, message), t + GRID_NS))
+
+
+@inner
+def blame_lost_write(model: Any, slot: int, t: int) -> None:
+    """Note that an honest agent is wronged if the network loses its registration or renewal."""
+    message = model.messages.row[slot]
+    request = request_of(model, slot)
+    is_needed = request < 0 or not is_answered(model, request, t)
+    if (
+        is_needed
+        and not model.final_reason[message.reason]
+        and not is_flooded(model, message.ident)
+    ):
+        wrong(model.population[message.source], t)
 
 
 @compiled

@@ -1,7 +1,7 @@
 """Tell whose fault a refusal or a long latency is, where its reason alone would mislead.
 
-An agent is *wronged* from the time step after the registry lost its record, or after its
-registration or renewal failed, until a registration or a renewal of it takes effect.
+An agent is *wronged* from the time step after the registry lost its record, or after an attempt
+of its registration or renewal failed, until a registration or a renewal of it takes effect.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ from typing import Any
 from sim.world.agents import kinds
 from sim.world.agents.kernels.requests import leased_at
 from sim.world.agents.kinds import GRID_NS
-from sim.world.agents.tables import WRONGLY_REFUSED
 from sim.world.kernels.shared import inlined, inner
 
 
@@ -29,15 +28,13 @@ def wrong(agent: Any, t: int) -> None:
 
 
 @inner
-def blame_drop(model: Any, message: Any, t: int, reason: int) -> None:
-    """Judge an honest request that is dropped at `t`."""
-    if reason == kinds.UNKNOWN_TARGET or reason == kinds.NOT_REGISTERED:
-        is_of_target = reason == kinds.UNKNOWN_TARGET
-        agent = model.population[message.target if is_of_target else message.source]
-        if 0 < agent.wronged < step_mark(t) or (is_of_target and t < agent.lease_until_ns):
-            model.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += 1
-    elif message.kind >= kinds.REGISTRATION and not model.final_reason[reason]:
-        wrong(model.population[message.source], t)
+def is_wrongly_refused(model: Any, message: Any, t: int, reason: int) -> bool:
+    """Return whether a request is dropped at `t` for lack of a record that the network owes."""
+    if reason != kinds.UNKNOWN_TARGET and reason != kinds.NOT_REGISTERED:
+        return False
+    is_of_target = reason == kinds.UNKNOWN_TARGET
+    agent = model.population[message.target if is_of_target else message.source]
+    return bool(0 < agent.wronged < step_mark(t) or (is_of_target and t < agent.lease_until_ns))
 
 
 @inner

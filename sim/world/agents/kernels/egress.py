@@ -16,7 +16,7 @@ from sim.world.agents import kinds, state
 from sim.world.agents.kernels.offline_store import store
 from sim.world.agents.kernels.outcomes import conclude, count_duplicate, deliver_all, end_attempt
 from sim.world.agents.kernels.requests import (
-    bytes_in,
+    bytes_out,
     completions,
     dated_ns,
     has_detours,
@@ -26,8 +26,9 @@ from sim.world.agents.kernels.requests import (
     lose_refused,
     online_at,
     request_of,
+    size_to_agent,
 )
-from sim.world.agents.kernels.stations import serve, set_service_times
+from sim.world.agents.kernels.stations import serve
 from sim.world.agents.kernels.transit import over_downlink, unpack_all, unpack_carried_over
 from sim.world.agents.kernels.ways import enter, over_last_miles
 from sim.world.agents.kinds import MESSAGE
@@ -83,7 +84,7 @@ def arrival_pass(model: Any, t0: int, t1: int) -> None:
         if model.holds[kinds.EGRESS_GATE, node] and not model.down[node]:
             jobs = jobs[: hold_before_egress(model, node, jobs, t0)]
         n = copy_due(model.carried, node, model.keys)
-        set_service_times(row, jobs, constants.egress_work_ns, constants.egress_per_kib_ns)
+        set_egress_times(model, jobs)
         station = model.egress.state[node]
         free = model.egress.free_ns[node]
         down = model.down[node]
@@ -98,6 +99,17 @@ def arrival_pass(model: Any, t0: int, t1: int) -> None:
                 count = hold_before_uplink(model, node, count, t0)
             last_miles(model, node, count, t0, t1)
     store_pass(model, t0, t1)
+
+
+@noinline
+def set_egress_times(model: Any, jobs: Any) -> None:
+    """Set the jobs' service times from the sizes that they leave with, if the sizes matter."""
+    constants = model.constants[0]
+    if constants.egress_per_kib_ns > 0:
+        for key in jobs:
+            message = model.messages.row[key & SLOT]
+            size = size_to_agent(message, constants.answer_bytes)
+            message.work_ns = constants.egress_work_ns + (constants.egress_per_kib_ns * size >> 10)
 
 
 @inlined
@@ -153,7 +165,8 @@ def last_miles(model: Any, node: int, count: int, t0: int, t1: int) -> None:
     """Send the chunk's messages from the gateway `node` over their receivers' access links."""
     block = model.block
     events = model.pending.due[state.LAST_MILE]
-    model.counts.machines[node, TO_USERS_BYTES] += bytes_in(model.messages.row, block.key[:count])
+    sent_bytes = bytes_out(model.messages.row, block.key[:count], model.constants[0].answer_bytes)
+    model.counts.machines[node, TO_USERS_BYTES] += sent_bytes
     sent = over_last_miles(model, count, model.draw[0].last_loss, model.draw[0].last_delay)
     for key in block.key[sent:count]:
         lose(model, key & SLOT, t0 + (key >> TIME_SHIFT), kinds.ACCESS_LOSS)

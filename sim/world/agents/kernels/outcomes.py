@@ -14,10 +14,10 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
-from sim.world.agents.kernels.blame import blame_drop
+from sim.world.agents.kernels.blame import is_wrongly_refused
 from sim.world.agents.kernels.requests import answer, fails_over, request_of
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS
-from sim.world.agents.tables import BUCKETS
+from sim.world.agents.tables import BUCKETS, WRONGLY_REFUSED
 from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
 from sim.world.kernels.shared import (
     BLOCK,
@@ -208,7 +208,7 @@ def count_delivered(model: Any, row: Any, keys: Any, t0: int) -> None:
     block = model.block
     for low in range(0, len(keys), BLOCK):
         count = min(BLOCK, len(keys) - low)
-        idents = 0
+        idents = attempts = slowest_ns = 0
         for j in range(count):
             block.time_ns[j] = t0 + (keys[low + j] >> TIME_SHIFT)
         for j in range(count):
@@ -219,6 +219,9 @@ def count_delivered(model: Any, row: Any, keys: Any, t0: int) -> None:
             block.there[j] = message.target_region
             block.kind[j] = message.kind
             block.size_bytes[j] = message.size_bytes
+            attempts |= int(message.attempt)
+        for j in range(count):
+            slowest_ns = max(slowest_ns, block.time_ns[j] - block.since_ns[j])
         for j in range(padded(count)):
             block.flow[j] = flow_of(model.counts, block.kind[j], block.here[j], block.there[j])
         count_flows(model.counts.traffic[state.DELIVERED_COLUMN], block, count)
@@ -231,6 +234,9 @@ def count_delivered(model: Any, row: Any, keys: Any, t0: int) -> None:
         for j in range(count):
             idents |= block.ident[j]
             block.loss[j] = PPM
+        has_late = slowest_ns > model.constants[0].deadline_ns
+        if has_late or attempts != 0 or idents & kinds.FAILOVER_ID_BIT != 0:
+            note_delayed(model, row, keys[low : low + count], t0)
         for j in range(padded(count) if ppm else 0):
             block.loss[j] = scaled64(mix64(sample, block.ident[j], 0), PPM)
             least = min(least, block.loss[j])
@@ -239,6 +245,34 @@ def count_delivered(model: Any, row: Any, keys: Any, t0: int) -> None:
                 if block.loss[j] < ppm or block.ident[j] & kinds.LOOP_ID_BIT:
                     key = keys[low + j]
                     ended(model, row[key & SLOT], t0 + (key >> TIME_SHIFT), kinds.DELIVERED)
+
+
+@noinline
+def note_delayed(model: Any, row: Any, keys: Any, t0: int) -> None:
+    """Note the honest ones among delivered requests that were late, retried or failovers."""
+    for key in keys:
+        message = row[key & SLOT]
+        t = t0 + (key >> TIME_SHIFT)
+        is_late = t - message.created_ns > model.constants[0].deadline_ns
+        is_usual = message.attempt == 0 and not fails_over(message.ident, message.kind)
+        if (is_late or not is_usual) and not is_flooded(model, message.ident):
+            note_setback(model.counts, message, t, kinds.DELIVERED, False)
+
+
+@inlined
+def note_setback(counts: Any, message: Any, t: int, reason: int, is_wrong: bool) -> None:
+    """Keep a request that has ended at `t` for `service.setbacks`, which judges it."""
+    setback = counts.setbacks[counts.noted[0]]
+    counts.noted[0] += 1
+    setback.ident = message.ident
+    setback.created_ns = message.created_ns
+    setback.ended_ns = t
+    setback.target = message.target
+    setback.kind = message.kind
+    setback.source_region = message.source_region
+    setback.attempt = message.attempt
+    setback.reason = reason
+    setback.is_wrongly_refused = is_wrong
 
 
 @noinline
@@ -265,7 +299,9 @@ def drop(model: Any, slot: int, t: int, reason: int) -> None:
     message = model.messages.row[slot]
     count_message(model, message, state.DROPPED_COLUMN + reason)
     if not is_flooded(model, message.ident):
-        blame_drop(model, message, t, reason)
+        is_wrong = is_wrongly_refused(model, message, t, reason)
+        model.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += is_wrong
+        note_setback(model.counts, message, t, reason, is_wrong)
     ended(model, message, t, reason)
     give_back(model.messages, slot)
 

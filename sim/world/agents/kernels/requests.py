@@ -153,6 +153,21 @@ def bytes_in(row: Any, keys: Any) -> int:
     return int(total)
 
 
+@inlined
+def size_to_agent(message: Any, answer_bytes: int) -> int:
+    """Return what a gateway sends to the receiver: a message itself, or else a request's answer."""
+    return int(choose(message.kind == kinds.MESSAGE, np.int64(message.size_bytes), answer_bytes))
+
+
+@noinline
+def bytes_out(row: Any, keys: Any, answer_bytes: int) -> int:
+    """Return the total `size_to_agent` of the messages of `keys`."""
+    total = 0
+    for key in keys:
+        total += size_to_agent(row[key & SLOT], answer_bytes)
+    return total
+
+
 @noinline
 def new_message(
     model: Any, ident: int, kind: int, source: int, target: int, size: int, t: int

@@ -103,6 +103,7 @@ def session_pass(model: Any, t0: int, t1: int) -> None:
 def returned(model: Any, index: int, t: int, number: int) -> None:
     """Release what is stored for an agent that came back at `t`, and renew its lease."""
     constants = model.constants[0]
+    model.returned_step[index] = (t + GRID_NS - 1) // GRID_NS
     release(model, index, t)
     if constants.renew_within_ns > 0:
         bits = mix64(model.draw[0].return_, index, number)

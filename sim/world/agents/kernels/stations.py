@@ -74,15 +74,17 @@ class Completions(NamedTuple):
     t1: int
 
 
-def idle_stations(count: int, servers: int, limit: int, work_ns: int = 0) -> Stations:
-    """Return `count` idle stations."""
+def idle_stations(
+    count: int, servers: int | tuple[int, ...], limit: int, work_ns: int = 0
+) -> Stations:
+    """Return `count` idle stations. `servers` is one number for all, or one for each."""
     state = records(np.zeros(count, dtype=STATION))
     state["servers"] = servers
     state["limit"] = limit
     state["factor_ppm"] = PPM
     state["work_ns"] = work_ns
     state["head"] = state["tail"] = -1
-    return Stations(state, np.zeros((count, servers), dtype=np.int64))
+    return Stations(state, np.zeros((count, int(np.max(servers))), dtype=np.int64))
 
 
 @noinline
@@ -94,13 +96,17 @@ def set_service_times(row: Any, jobs: Any, work_ns: int, per_kib_ns: int) -> Non
 
 
 @noinline
-def serve(station: Any, free: Any, row: Any, jobs: Any, down: int, completions: Any, n: int) -> int:
+def serve(
+    station: Any, free_ns: Any, row: Any, jobs: Any, down: int, completions: Any, n: int
+) -> int:
     """Simulate a station over one interval. `jobs` holds the keys of the arrivals in time order.
 
     `completions.keys` already has `n` entries, and the new number is returned. Simultaneous
     arrivals are sorted only if one of them cannot start immediately, because otherwise their order
     has no effect.
     """
+    # The rows of `Stations.free_ns` are as long as the station with the most servers needs.
+    free = free_ns[: station.servers]
     i = 0
     while i < len(jobs):
         if not down and station.waiting == 0 and station.factor_ppm == PPM:

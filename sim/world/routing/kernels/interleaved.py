@@ -17,9 +17,15 @@ import numpy as np
 
 from sim.world.kernels.shared import inlined, prefetch
 from sim.world.routing.kernels.contacts import node_at
-from sim.world.routing.kernels.recursive import choose_contact, end_path, forward
+from sim.world.routing.kernels.recursive import (
+    ask_other_holders,
+    choose_contact,
+    end_path,
+    forward,
+)
 from sim.world.routing.kernels.tables import ring_number
 from sim.world.routing.nodes import CACHED_NODES
+from sim.world.routing.parameters import POISONED
 
 _NEIGHBOURS = 8
 """Ids are also prefetched this many positions after the start of a key's index cell."""
@@ -49,6 +55,10 @@ def run_paths(B: Any, count: int) -> None:
     for lane in range(count):
         B.running[0].aimed = B.path[lane].aimed
         end_path(B, B.path[lane])
+        if B.path[lane].outcome == POISONED:
+            # A new number, so that this lookup does not avoid the holders that another one did.
+            B.running[0].lookups += 1
+            ask_other_holders(B, lane)
 
 
 @inlined

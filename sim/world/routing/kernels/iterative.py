@@ -16,7 +16,7 @@ from typing import Any
 
 from sim.world.kernels.shared import inlined, noinline
 from sim.world.routing.kernels.byzantine import colluders
-from sim.world.routing.kernels.tables import closer_alive, known
+from sim.world.routing.kernels.tables import closer_alive, holds, known
 from sim.world.routing.kernels.wire import (
     answers,
     behaviour_of,
@@ -251,10 +251,10 @@ def run_path(
 def judge(B: Any, source: int, key: Any, heard: int) -> None:
     """Set the path's owner, the closest honest node that answered, and its outcome.
 
-    The outcome is FOUND if the owner is among the k closest live nodes of the ring. A closer
-    malicious node withholds its record, so without an honest holder the lookup is POISONED. The
-    asker itself can be the owner. With several paths that requires that no live node is closer,
-    because no single path sees all the nodes that answered.
+    The outcome is FOUND if the owner holds the record. A closer malicious node withholds its
+    record, so without an honest holder the lookup is POISONED. The asker itself can be the owner.
+    With several paths that requires that no live node is closer, because no single path sees all
+    the nodes that answered.
     """
     p = B.path[0]
     c = B.constants[0]
@@ -278,5 +278,5 @@ def judge(B: Any, source: int, key: Any, heard: int) -> None:
         p.delay_ns = row.arrive_ns
         break
     p.outcome = POISONED if lied else NOT_FOUND
-    if (counts or p.owner != source) and closer_alive(B, p.ring, p.owner, key, c.k) < c.k:
+    if (counts or p.owner != source) and holds(B, p.ring, p.owner, key):
         p.outcome = FOUND

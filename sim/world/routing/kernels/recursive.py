@@ -2,7 +2,8 @@
 
 A silent contact (dead, unreachable or dropping) costs a timeout at the node that tried it, which
 then tries the next closest. A poisoner acknowledges and forwards to the colluder closest to the
-key, which answers instead of the owner.
+key, which answers instead of the owner. If the poisoner is one of several holders of the record,
+the asker then begins again without it.
 
 A hop has two steps, `choose_contact` and `forward`. Between them the path's state is kept in its
 lane of `B.path`, so that other paths can advance while the chosen node's row is fetched.
@@ -23,13 +24,14 @@ from sim.world.routing.kernels.contacts import node_at
 from sim.world.routing.kernels.tables import (
     alone,
     bucket_contacts,
-    closer_alive,
     digit_of,
+    holds,
     nearest,
     seen_from,
     table_of,
 )
 from sim.world.routing.kernels.wire import (
+    NO_PATH,
     answers,
     behaviour_of,
     count_query,
@@ -70,12 +72,26 @@ def begin_path(
     p.ident = ident
     p.path = path
     p.number = first_number(attempt, path)
-    p.owner = source
+    p.first = -1
+    p.shunned = 0
+    start_at_source(B, p)
+
+
+@inlined
+def start_at_source(B: Any, p: Any) -> None:
+    """Put a path's query at its source, in the innermost ring."""
+    p.owner = p.source
     p.ring = B.constants[0].inner
     p.outcome = NOT_FOUND
-    p.first = -1
+    p.depth = 0
     p.level = 0
     p.step = 0
+
+
+@inlined
+def avoids(B: Any, p: Any, node: int) -> bool:
+    """Return whether a node belongs to another path, or has withheld the record from this one."""
+    return bool((B.constants[0].disjoint_paths > 1 or p.shunned > 0) and others(B, node, p.path))
 
 
 @noinline
@@ -135,7 +151,7 @@ def forward(B: Any, lane: int) -> bool:
     p = B.path[lane]
     c = B.constants[0]
     node = node_at(B, p.chosen)
-    if (c.disjoint_paths > 1 and others(B, node, p.path)) or not answers(B, p.owner, node):
+    if avoids(B, p, node) or not answers(B, p.owner, node):
         node = try_contacts(B, lane)
     if node == NOBODY:
         return True
@@ -179,7 +195,7 @@ def try_contacts(B: Any, lane: int) -> Any:
                 best = i
         B.distance[best] = _TAKEN
         node = node_at(B, B.bucket[lane, best])
-        if c.disjoint_paths > 1 and others(B, node, p.path):
+        if avoids(B, p, node):
             continue
         if answers(B, p.owner, node):
             return node
@@ -203,8 +219,7 @@ def deceive(B: Any, p: Any) -> None:
 
 @inlined
 def end_path(B: Any, p: Any) -> None:
-    """Set a finished path's outcome. It is FOUND if no live node of the ring is closer to the
-    key."""
+    """Set a finished path's outcome. It is FOUND if the last node holds the record."""
     c = B.constants[0]
     x = p.owner
     p.rounds = min(1, p.rpcs)
@@ -215,8 +230,25 @@ def end_path(B: Any, p: Any) -> None:
             unmark(B, x)
         if c.malicious != 0 and x != p.source and behaviour_of(B, x) != HONEST:
             p.outcome = POISONED
-        elif closer_alive(B, p.ring, x, p.key, 1) == 0:
+        elif holds(B, p.ring, x, p.key):
             p.outcome = FOUND
+
+
+@cold
+def ask_other_holders(B: Any, lane: int) -> None:
+    """Repeat a path that a holder has poisoned without that holder, while others are left."""
+    p = B.path[lane]
+    while p.outcome == POISONED and p.shunned + 1 < B.constants[0].holders:
+        if not holds(B, p.goal, p.owner, p.key):
+            return
+        mark(B, p.owner, NO_PATH)
+        p.shunned += 1
+        # Records are signed, so the asker knows the answer for false once it arrives.
+        move(B, p, p.source)
+        start_at_source(B, p)
+        while choose_contact(B, lane) and forward(B, lane):
+            pass
+        end_path(B, p)
 
 
 @inlined
@@ -228,3 +260,5 @@ def run_path(
     while choose_contact(B, 0) and forward(B, 0):
         pass
     end_path(B, B.path[0])
+    if B.path[0].outcome == POISONED:
+        ask_other_holders(B, 0)

@@ -271,6 +271,13 @@ def closer_alive(B: Any, kind: int, x: int, key: Any, limit: int) -> Any:
     return min(count, limit)
 
 
+@inlined
+def holds(B: Any, kind: int, x: int, key: Any) -> bool:
+    """Return whether the live node x holds the record of `key` in its ring of the given kind."""
+    holders = B.constants[0].holders
+    return bool(closer_alive(B, kind, x, key, holders) < holders)
+
+
 @compiled
 def closest(B: Any, ring: int, key: Any) -> Any:
     """Return the live node of a ring that is closest to `key`, or -1 if there is none."""

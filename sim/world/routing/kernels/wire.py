@@ -8,13 +8,15 @@ import numpy as np
 
 from sim.world.kernels.shared import inlined, inner, jittered64, mix64
 from sim.world.routing.nodes import HOP_DRAW
-from sim.world.routing.parameters import AIMED, DROP, HONEST
+from sim.world.routing.parameters import AIMED, DROP, HONEST, MAX_PATHS
 
 # Delays are keyed by (ident, attempt << 20 | path << 16 | number of the message).
 ATTEMPT_SHIFT = 20
 PATH_SHIFT = 16
 
-PATHS_A_LOOKUP = 8
+NO_PATH = MAX_PATHS
+"""The path of a node that all paths of the running lookup avoid."""
+PATHS_A_LOOKUP = NO_PATH + 1
 
 
 @inner

@@ -1,0 +1,105 @@
+"""The reference model's account of service: the honest requests, and those that went badly."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, NamedTuple
+
+from sim.engine.reference.parts import Message, second_of
+from sim.world.agents import kinds, tables
+from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.state import retry_waits
+
+if TYPE_CHECKING:
+    from sim.engine.reference.model import Reference
+
+
+class EndedRequest(NamedTuple):
+    """An honest request that was not served in time by its first attempt."""
+
+    last_attempt: Message
+    ended_ns: int
+    reason: int
+    is_wrongly_refused: bool
+
+
+def _step_start_ns(time_ns: int) -> int:
+    return (time_ns - 1) // GRID_NS * GRID_NS
+
+
+class ServiceReference:
+    """Writes the rows of `demand` and `setbacks` to the model's ledgers."""
+
+    def __init__(self, model: Reference) -> None:
+        self.model = model
+        self.p = model.p
+        self.offered = Counter[int]()
+        """The honest requests of each region in this time step."""
+        self.ended: list[EndedRequest] = []
+        self.returned_ns: dict[int, int] = {}
+        """When each agent last came back online."""
+
+    def offer(self, m: Message) -> None:
+        """Count a new request."""
+        self.model.ledgers.offer(m, self.model.env.now)
+        if not m.is_flooded:
+            self.offered[m.source_region] += 1
+
+    def end_step(self) -> None:
+        """Write the requests of the time step that ends now, or of the part that has passed."""
+        model = self.model
+        regions = model.population.region.tolist()
+        online = Counter(region for agent, region in enumerate(regions) if model.online(agent))
+        start_ns = _step_start_ns(model.env.now)
+        for region, requests in self.offered.items():
+            model.ledgers.demand.append((start_ns, region, online[region], requests))
+        self.offered.clear()
+
+    def finish(self, m: Message, reason: int, *, is_wrongly_refused: bool) -> None:
+        """Keep an honest request that ends now, unless all went well."""
+        now_ns = self.model.env.now
+        is_in_time = reason == kinds.DELIVERED and now_ns - m.created_ns <= self.p.deadline_ns
+        if not is_in_time or m.attempt > 0 or m.refuge >= 0:
+            self.ended.append(EndedRequest(m, now_ns, reason, is_wrongly_refused))
+
+    def end_second(self) -> None:
+        """Judge the requests that have ended since the last call."""
+        for request in self.ended:
+            m = request.last_attempt
+            outcome = self._outcome(request)
+            offered_ns = _step_start_ns(m.created_ns)
+            is_unserved = outcome in (tables.FAILED, tables.LATE)
+            steps = self._lasted_ns(request) // GRID_NS if is_unserved else 0
+            until_ns = offered_ns + (steps + 1) * GRID_NS
+            place = (second_of(request.ended_ns), m.kind, m.source_region, offered_ns)
+            self.model.ledgers.setbacks[(*place, outcome, until_ns)] += 1
+            self.model.ledgers.note(f"setback_{tables.SETBACK_OUTCOMES[outcome]}")
+        self.ended = []
+
+    def _outcome(self, request: EndedRequest) -> int:
+        m = request.last_attempt
+        if request.reason == kinds.SENDER_OFFLINE:
+            return tables.FAILED
+        is_own = request.reason in kinds.AGENTS_OWN_REASONS and not request.is_wrongly_refused
+        if is_own or m.refuge >= 0 or self._receiver_was_away(m):
+            return tables.EXCUSED
+        if request.reason != kinds.DELIVERED:
+            return tables.FAILED
+        is_late = request.ended_ns - m.created_ns > self.p.deadline_ns
+        return tables.LATE if is_late else tables.RECOVERED
+
+    def _receiver_was_away(self, m: Message) -> bool:
+        """Return whether a message's receiver has been offline since the step of its creation."""
+        if m.kind != kinds.MESSAGE:
+            return False
+        has_returned = self.returned_ns.get(m.target, 0) > _step_start_ns(m.created_ns)
+        return has_returned or not self.model.online(m.target)
+
+    def _lasted_ns(self, request: EndedRequest) -> int:
+        """Return for how long after its creation a request is known to have met a failure."""
+        last_failed = request.last_attempt.attempt
+        if request.reason in (kinds.DELIVERED, kinds.SENDER_OFFLINE):
+            last_failed -= 1
+        if last_failed < 0:
+            return self.p.deadline_ns
+        return sum(retry_waits(self.p)[:last_failed])

@@ -1,0 +1,196 @@
+"""Find the agents' outages, and the share of them that was served, from the outcomes of requests.
+
+The requests that a region offers in a time step are a sample of how its agents fare at that time.
+The tables `demand` and `setbacks` count them. `sim/docs/model/agents.md` has the definitions.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import starmap
+from typing import NamedTuple
+
+import numpy as np
+import polars as pl
+from numpy.typing import NDArray
+
+from sim.protocol.units import SECOND_NS
+from sim.record.metrics.outcomes import Tables, ended_ns, few
+from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.tables import SETBACK_OUTCOMES
+from sim.world.chance import I64
+
+TOLERATED = 0.01
+"""There is an outage while more than this share of a region's requests are not served."""
+_CHANCE = 0.05
+"""An outage is over only if it would serve so many requests in a row at most this often."""
+_CONVINCING_REQUESTS = 300
+"""So many requests without a failure show that under 1 % fail, with a confidence of 95 %."""
+_SHORTEST_BREAK_NS = SECOND_NS
+"""Failures come in bursts with blocks and retries, so a shorter break does not end an outage."""
+_LONGEST_BREAK_NS = 10 * SECOND_NS
+"""A break of this length separates two outages even in a region that sends few requests."""
+
+
+class ServiceOutage(NamedTuple):
+    """A time in which users were not served. An open one lasts until the run ends."""
+
+    begin_ns: int
+    end_ns: int
+    is_open: bool
+
+
+@dataclass(frozen=True)
+class RegionService:
+    """The requests of one region. The arrays have an entry for each time step that had any."""
+
+    end_ns: int
+    """When the run ended."""
+    time_ns: I64
+    online: I64
+    requests: I64
+    unserved: I64
+    undecided: I64
+    """The requests that could still be served in time when the run ended."""
+    failures: pl.DataFrame
+    """The rows of `setbacks` for the unserved requests."""
+
+    @cached_property
+    def outages(self) -> list[ServiceOutage]:
+        """The outages, in the order of time. One that begins before another has ended joins it."""
+        found: list[ServiceOutage] = []
+        for outage in filter(None, starmap(self._outage, self._failing_spans)):
+            if found and outage.begin_ns <= found[-1].end_ns:
+                begin_ns, end_ns, _ = found[-1]
+                found[-1] = ServiceOutage(begin_ns, max(end_ns, outage.end_ns), outage.is_open)
+            else:
+                found.append(outage)
+        return found
+
+    @cached_property
+    def unserved_agents(self) -> NDArray[np.float64]:
+        """The online agents of each step, times the share of its requests that were not served.
+
+        In an outage that lasts until the end, undecided requests fail as often as earlier ones.
+        """
+        unserved = self.unserved.astype(np.float64)
+        if self.outages and self.outages[-1].is_open:
+            first, last = self._failing_spans[-1]
+            last = first + int(np.flatnonzero(self.unserved[first : last + 1])[-1])
+            failed, decided = self._counts(first, last)
+            expected = failed / decided * self.requests[first:]
+            most = unserved[first:] + self.undecided[first:]
+            unserved[first:] = expected.clip(unserved[first:], most)
+        return np.asarray(self.online * unserved / self.requests)
+
+    @property
+    def spans_ns(self) -> I64:
+        """The time that each step stands for, which lasts until the next one with requests."""
+        return np.diff(self.time_ns, append=self.end_ns)
+
+    @cached_property
+    def _sums(self) -> I64:
+        """The unserved and the decided requests before each step, and then those of all steps."""
+        counts = np.stack((self.unserved, self.requests - self.undecided))
+        return np.pad(counts.cumsum(axis=1), ((0, 0), (1, 0)))
+
+    def _counts(self, first: int, last: int) -> tuple[int, int]:
+        """Return the unserved and the decided requests of the steps from `first` to `last`."""
+        unserved, decided = (self._sums[:, last + 1] - self._sums[:, first]).tolist()
+        return unserved, decided
+
+    @cached_property
+    def _failing_spans(self) -> list[tuple[int, int]]:
+        """The first and the last step of each series of steps in which too many requests fail.
+
+        Undecided requests begin no outage, since a healthy network has them too. But they are no
+        sign of recovery either, so they prolong an outage whose end has not been shown.
+        """
+        tolerated = TOLERATED * self.requests
+        spans: list[tuple[int, int]] = []
+        for step in np.flatnonzero(self.unserved + self.undecided > tolerated).tolist():
+            has_failed = self.unserved[step] > tolerated[step]
+            is_over = not spans or self._is_served_again(*spans[-1], step)
+            if spans and (not is_over or (has_failed and self._is_brief(spans[-1][1], step))):
+                spans[-1] = spans[-1][0], step
+            elif has_failed:
+                spans.append((step, step))
+        return spans
+
+    def _is_served_again(self, first: int, last: int, before: int) -> bool:
+        """Return whether the requests between a span and a later step show that the span ended."""
+        failed, decided = self._counts(first, last)
+        # Laplace's rule of succession, so that a single failure does not count as certainty.
+        share = max(TOLERATED, (failed + 1) / (decided + 2))
+        _, later = self._counts(last + 1, before - 1)
+        return bool((1 - share) ** later <= _CHANCE)
+
+    def _is_brief(self, last: int, step: int) -> bool:
+        """Return whether the break between two failing steps is too short to part two outages."""
+        break_ns = self.time_ns[step] - self.time_ns[last] - GRID_NS
+        _, requests = self._counts(last + 1, step - 1)
+        is_sparse = requests < _CONVINCING_REQUESTS and break_ns < _LONGEST_BREAK_NS
+        return bool(break_ns < _SHORTEST_BREAK_NS or is_sparse)
+
+    def _outage(self, first: int, last: int) -> ServiceOutage | None:
+        """Return the outage of a span of failing steps; None if its failures are few after all."""
+        begin_ns = int(self.time_ns[first])
+        is_open = not self._is_served_again(first, last, len(self.time_ns))
+        end_ns = self.end_ns
+        if not is_open:
+            # A retry may have rescued the requests of the outage's last seconds. The attempts of
+            # the unserved ones show that the failure went on.
+            served_ns = max(int(self.time_ns[last + 1]), self._last_failure_ns(first, last))
+            end_ns = min(end_ns, served_ns)
+        failed, decided = self._counts(first, int(self.time_ns.searchsorted(end_ns)) - 1)
+        return ServiceOutage(begin_ns, end_ns, is_open) if failed > TOLERATED * decided else None
+
+    def _last_failure_ns(self, first: int, last: int) -> int:
+        """Return when all but the tolerated share of a span's unserved requests had last failed."""
+        is_within = pl.col("offered_ns").is_between(self.time_ns[first], self.time_ns[last])
+        rows = self.failures.filter(is_within).sort("until_ns")
+        so_far = rows["count"].cum_sum().to_numpy()
+        return int(rows["until_ns"][int(so_far.searchsorted((1 - TOLERATED) * so_far[-1]))])
+
+
+def service_by_region(tables: Tables) -> dict[str, RegionService]:
+    """Return the service of each region whose agents sent a request that can be judged.
+
+    Raises NotRecorded for a run of a release that did not record the outcomes by time step.
+    """
+    demand = few(tables("demand").select("source_region", "time_ns", "online", "requests"))
+    if demand.is_empty():
+        return {}
+    setbacks = few(tables("setbacks"))
+    end_ns = ended_ns(tables) or int(demand["time_ns"].to_numpy().max()) + GRID_NS
+    regions = demand.sort("source_region", "time_ns").partition_by("source_region", as_dict=True)
+    found = {
+        str(region): _region_service(rows, setbacks.filter(source_region=region), end_ns)
+        for (region,), rows in regions.items()
+    }
+    return {region: service for region, service in found.items() if len(service.time_ns)}
+
+
+def _region_service(demand: pl.DataFrame, setbacks: pl.DataFrame, end_ns: int) -> RegionService:
+    time_ns = demand["time_ns"].to_numpy()
+    counts = {name: np.zeros(len(time_ns), np.int64) for name in SETBACK_OUTCOMES}
+    for (outcome,), rows in setbacks.partition_by("outcome", as_dict=True).items():
+        steps = time_ns.searchsorted(rows["offered_ns"].to_numpy())
+        np.add.at(counts[str(outcome)], steps, rows["count"].to_numpy())
+    unserved = ["failed", "late"]
+    undecided = ["waiting"]
+    # A failed attempt counts at once, unless retries have proved to help in this region.
+    retries_help = counts["recovered"].sum() >= counts["retrying"].sum()
+    (undecided if retries_help else unserved).append("retrying")
+    requests = demand["requests"].to_numpy() - counts["excused"]
+    judged = requests > 0
+    return RegionService(
+        end_ns=end_ns,
+        time_ns=time_ns[judged],
+        online=demand["online"].to_numpy().clip(min=1)[judged],
+        requests=requests[judged],
+        unserved=np.sum([counts[name] for name in unserved], axis=0)[judged],
+        undecided=np.sum([counts[name] for name in undecided], axis=0)[judged],
+        failures=setbacks.filter(pl.col("outcome").is_in(unserved)),
+    )

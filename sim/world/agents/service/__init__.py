@@ -1,0 +1,1 @@
+"""The rows from which availability is measured: the honest requests, and those that went badly."""

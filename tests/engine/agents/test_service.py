@@ -1,0 +1,170 @@
+"""Availability, recovery and alerts follow the outcomes of requests, whatever the gateways do."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+import sim
+from sim.analysis.timeline import course
+from sim.settings.quantities import AtLeast
+from tests.engine.agents.test_clients import SECOND, THREE, network, poisson, run
+from tests.engine.clouds.lost_regions import EAST, lost, sections
+from tests.engine.worlds import on_disk
+
+MESSAGES = {"messages": poisson("1 /s")}
+LOOKUPS = {"lookups": {"by_id": poisson("1 /s")}}
+
+
+def under_a_liar(liar: int, **directory: Any) -> dict[str, Any]:
+    directory |= {"cache_slots": 0}
+    settings = network(6, THREE, "4 s", count=150, workload=LOOKUPS, directory=directory)
+    lie = {"kind": "lying_host", "hosts": {"ids": [liar]}, "lie": "deny"}
+    return dict(run(settings | {"adversaries": [lie]}).metrics)
+
+
+@pytest.mark.parametrize(("liar", "share_ppm"), [(5, 1_000_000), (0, 0)])
+def test_a_lying_host_harms_those_who_read_from_it(liar: int, share_ppm: int) -> None:
+    metrics = under_a_liar(liar, shards=1)
+    assert metrics["agent_availability_ppm"] == share_ppm
+    assert metrics["worst_region_availability_ppm"] == share_ppm
+
+
+def test_a_liar_with_a_third_of_the_records_harms_all_regions_alike() -> None:
+    metrics = under_a_liar(0, shards=3)
+    served_ppm = metrics["served_in_time_ppm"]
+    assert 600_000 < served_ppm < 750_000
+    assert metrics["agent_availability_ppm"] == pytest.approx(served_ppm, abs=30_000)
+    assert metrics["worst_region_availability_ppm"] > 550_000
+    assert isinstance(metrics["agent_recovery_time_ns"], AtLeast)
+
+
+def reconnecting(burst: int) -> dict[str, Any]:
+    """Return 500 agents that register again at 2 s, at 4 s, at 8 s and at 16 s, until admitted."""
+    storm = {"kind": "mass_disconnect", "at": "1 s", "until": "2 s", "register": True}
+    limits = {"registration_limits": {"rate": f"{burst // 2} /s", "burst": burst}}
+    limits["cache_slots"] = 0  # A cached "not found" would outlast the registration.
+    workload = {"messages": poisson("0.2 /s")}
+    settings = network(6, THREE, "22 s", storm, count=500, directory=limits, workload=workload)
+    return settings | {"expect": [{"metric": "agent_recovery_time", "at_most": "10 s"}]}
+
+
+def test_agents_that_stay_locked_out_have_not_recovered() -> None:
+    done = run(reconnecting(burst=24))
+    recovery_ns = done.metrics["agent_recovery_time_ns"]
+    assert isinstance(recovery_ns, AtLeast)
+    assert recovery_ns == pytest.approx(20 * SECOND, abs=0.2 * SECOND)
+    assert done.verdict.outcome == "missed"
+    assert done.metrics["agent_availability_ppm"] < 200_000
+    fired = done.tables("alerts").filter(rule="agent_messages_dropped").collect()
+    assert fired["fired_ns"].min() <= 5 * SECOND
+
+
+def test_agents_recover_with_the_last_wave_of_registrations() -> None:
+    done = run(reconnecting(burst=180))
+    assert done.metrics["agent_recovery_time_ns"] == pytest.approx(6 * SECOND, abs=0.5 * SECOND)
+    assert done.verdict.outcome == "met"
+
+
+def test_agents_that_come_and_go_are_served_all_the_time() -> None:
+    sessions = {"kind": "weibull", "on_scale": "5 s", "off_scale": "5 s"}
+    settings = network(4, THREE[:1], "12 s", count=100, workload=MESSAGES, sessions=sessions)
+    metrics = run(settings).metrics
+    assert metrics["delivery_latency_p99_ns"] > 5 * SECOND
+    assert (metrics["agent_availability_ppm"], metrics["agent_recovery_time_ns"]) == (10**6, 0)
+
+
+def test_agents_without_requests_have_no_availability() -> None:
+    silent = {"messages": poisson("0.000001 /s")}
+    metrics = run(network(4, THREE[:1], "1 s", count=10, workload=silent)).metrics
+    assert metrics["agent_availability_ppm"] is metrics["agent_recovery_time_ns"] is None
+
+
+def light_region_lost(**outage: str) -> dict[str, Any]:
+    """Return a network whose chain does not notice the loss of a third of the agents' gateways."""
+    settings = network(
+        6, THREE, "10 s", lost(THREE[2], at="2 s", **outage), count=150, workload=MESSAGES
+    )
+    stake = {"kind": "listed", "amounts": [2_000_000] * 4 + [100_000] * 2}
+    return settings | {
+        "validators": {"count": 6, "placement": dict.fromkeys(THREE, 2), "stake": stake},
+        "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %", "cap": "100 %"},
+        "quorum": {"adaptive": False},
+        "consensus": {
+            "timer_base": "300 ms",
+            "min_block_interval": "100 ms",
+            "leader_reputation": {},
+        },
+    }
+
+
+@pytest.mark.parametrize(("outage", "recovered_s"), [({}, None), ({"until": "6 s"}, 4.5)])
+def test_the_timeline_recovers_with_the_agents(
+    outage: dict[str, str], recovered_s: float | None, tmp_path: Any
+) -> None:
+    done = sim.run(sim.load_scenario(light_region_lost(**outage)), out=tmp_path, progress=False)
+    row = done.timeline().row(0, named=True)
+    assert row["longest_gap_s"] < 1
+    # A lookup that was sent just before the return still takes its timeout of 1 s to fail.
+    assert row["recovered_s"] == pytest.approx(recovered_s, abs=0.6)
+
+
+@pytest.mark.parametrize(("outage", "rto_s"), [({}, None), ({"until": "25 s"}, 15)])
+def test_the_rto_and_the_timeline_wait_for_the_clients(
+    outage: dict[str, str], rto_s: int | None, tmp_path: Any
+) -> None:
+    """The chain goes on without the region, so no standby takes its clients."""
+    asked = sections() | {"duration": "35 s", "clients": {"rate": "50 /s"}, "expect": None}
+    asked["quorum"] = {"adaptive": False, "liveness_guard": None}
+    asked["faults"] = [lost(EAST, **outage)]
+    asked["consensus"] |= {"leader_reputation": {}}
+    done = on_disk(tmp_path, **asked)
+    chain_ns = done.frame("recovery").filter(step="back")["value_ns"].item()
+    rto_ns = done.metrics()["recovery_time_ns"]
+    assert chain_ns < 11 * SECOND
+    assert isinstance(rto_ns, AtLeast) == (rto_s is None)
+    assert rto_ns == pytest.approx((rto_s or 25) * SECOND, abs=2 * SECOND)
+    assert course(done.run).recovered_ns == pytest.approx(rto_s and rto_ns, abs=SECOND)
+
+
+def test_the_alert_on_rate_limits_does_not_wait_for_the_last_retry() -> None:
+    admission = {"rate": "50 /s", "burst": 50}
+    settings = network(4, THREE[:1], "4 s", count=60, workload=MESSAGES, admission=admission)
+    spam = {"kind": "agent_spam", "agents": {"random": 4}, "rate": "100 /s", "start": "1 s"}
+    done = run(settings | {"adversaries": [spam]})
+    assert done.metrics["messages_refused"] == 0
+    fired = done.tables("alerts").filter(rule="agents_rate_limited").collect()
+    assert fired["fired_ns"].min() <= 3 * SECOND
+
+
+def lookup_success(replicas: int, attacks: list[dict[str, Any]], **routing: Any) -> float:
+    """Return the share of the lookups that find a holder among 180 routers."""
+    routing |= {"kind": "kademlia", "nodes": {"kind": "routers", "per_region": 60}}
+    directory = {"cache_slots": 0, "replicas": replicas, "routing": routing}
+    is_eclipse = attacks[0]["kind"] == "eclipse"
+    workload = {"lookups": {"by_id": poisson("0.000001 /s" if is_eclipse else "1 /s")}}
+    settings = network(6, THREE, "1 s", count=300, workload=workload, directory=directory)
+    return int(run(settings | {"adversaries": attacks}).metrics["lookup_success_ppm"]) / 10**6
+
+
+@pytest.mark.parametrize("style", ["recursive", "iterative"])
+def test_replicas_help_against_nodes_that_misroute(style: str) -> None:
+    attack = {"kind": "lookup_misroute", "nodes": {"share": "20 %"}}
+    one, three = (lookup_success(r, [attack], style=style, disjoint_paths=4) for r in (1, 3))
+    assert 0.65 < one < 0.85
+    assert three > 0.93
+
+
+@pytest.mark.parametrize("style", ["recursive", "iterative"])
+@pytest.mark.parametrize("then", ["misroute", "drop"])
+@pytest.mark.parametrize(("replicas", "identities"), [(1, 1), (3, 1), (3, 2), (3, 3)])
+def test_hiding_a_record_takes_an_identity_for_each_replica(
+    replicas: int, identities: int, then: str, style: str
+) -> None:
+    victim = {"ids": [0]}
+    eclipse = {"kind": "eclipse", "nodes": {"random": identities}, "victims": victim, "then": then}
+    asking = {"kind": "agent_spam", "what": "lookups", "agents": {"random": 20}, "rate": "1 /s"}
+    attacks = [eclipse, asking | {"to": victim}]
+    found = lookup_success(replicas, attacks, style=style, rpc_timeout="100 ms")
+    assert found == (identities < replicas)

@@ -1,0 +1,104 @@
+"""Outages and availability from tables of requests whose answer is known by arithmetic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import polars as pl
+import pytest
+
+from sim.record.metrics.availability import by_region, overall
+from sim.record.metrics.outcomes import Tables
+from sim.record.metrics.recovery import user_outages
+from sim.record.metrics.service import ServiceOutage
+from sim.settings.quantities import AtLeast
+
+STEP, SECOND = 10**8, 10**9
+STEPS = 600
+Setback = tuple[str, int, str, int, int]
+
+
+def setbacks(
+    steps: Iterable[int], count: int, outcome: str = "failed", lasted: int = 0, region: str = "a"
+) -> list[Setback]:
+    return [(region, s * STEP, outcome, (s + lasted + 1) * STEP, count) for s in steps]
+
+
+def run_of(*parts: list[Setback], requests: int = 100, steps: int = STEPS) -> Tables:
+    """Return the tables of a minute in which two regions of 1,000 agents offer a steady load."""
+    demand = [(region, s * STEP, 1_000, requests) for region in "ab" for s in range(steps)]
+    names = ["source_region", "offered_ns", "outcome", "until_ns", "count"]
+    frames = {
+        "demand": pl.LazyFrame(
+            demand, ["source_region", "time_ns", "online", "requests"], orient="row"
+        ),
+        "setbacks": pl.LazyFrame([row for part in parts for row in part], names, orient="row"),
+        "ending": pl.LazyFrame({"time_ns": [STEPS * STEP]}),
+    }
+    return frames.__getitem__
+
+
+def test_half_of_a_region_for_six_seconds() -> None:
+    tables = run_of(setbacks(range(100, 160), 50))
+    found = overall(tables)
+    assert (found.share_ppm, found.minutes_lost, found.recovery_ns) == (975_000, 50, 6 * SECOND)
+    assert {name: each.share_ppm for name, each in by_region(tables).items()} == {"a": 950_000}
+
+
+def test_an_outage_lasts_until_the_retries_stop_failing() -> None:
+    stragglers = setbacks([105], 5, lasted=140)
+    tables = run_of(setbacks(range(100, 110), 90, "late", lasted=20), stragglers)
+    assert user_outages(tables, 5 * SECOND) == [
+        ServiceOutage(10 * SECOND, 13 * SECOND, is_open=False)
+    ]
+
+
+def test_separate_outages_do_not_add_up() -> None:
+    elsewhere = setbacks(range(130, 150), 100, region="b")
+    tables = run_of(setbacks([*range(100, 130), *range(150, 170)], 100), elsewhere)
+    assert len(user_outages(tables, 5 * SECOND)) == 3
+    assert overall(tables).recovery_ns == 3 * SECOND
+
+
+def test_an_outage_that_begins_while_retries_still_fail_is_the_same_one() -> None:
+    tables = run_of(setbacks(range(100, 110), 100, lasted=60), setbacks(range(150, 200), 100))
+    assert overall(tables).recovery_ns == 10 * SECOND
+
+
+def test_a_few_good_requests_do_not_end_an_outage() -> None:
+    assert overall(run_of(setbacks(range(100, 301, 20), 1), requests=1)).recovery_ns == 201 * STEP
+
+
+def test_rare_failures_are_no_outage() -> None:
+    found = overall(run_of(setbacks(range(0, STEPS, 3), 1, lasted=140), requests=1_000))
+    assert (found.share_ppm, found.recovery_ns) == (999_833, 0)
+
+
+def test_excused_requests_count_neither_way() -> None:
+    everywhen = range(STEPS)
+    tables = run_of(setbacks(everywhen, 20), setbacks(everywhen, 60, "excused"))
+    assert by_region(tables)["a"].share_ppm == 500_000
+
+
+def test_silence_after_failures_is_no_recovery() -> None:
+    recovery_ns = overall(run_of(setbacks(range(100, 120), 100), steps=120)).recovery_ns
+    assert isinstance(recovery_ns, AtLeast)
+    assert recovery_ns == 50 * SECOND
+
+
+def test_requests_that_wait_at_the_end_prolong_an_outage_but_begin_none() -> None:
+    waiting = setbacks(range(550, STEPS), 30, "waiting")
+    assert overall(run_of(waiting)).share_ppm == 1_000_000
+    assert overall(run_of(setbacks(range(100, 200), 30), waiting)).recovery_ns == 10 * SECOND
+    stalled = by_region(run_of(setbacks(range(300, 550), 30, "late"), waiting))["a"]
+    assert isinstance(stalled.recovery_ns, AtLeast)
+    assert (stalled.share_ppm, stalled.recovery_ns) == (850_000, 30 * SECOND)
+
+
+@pytest.mark.parametrize(("saved_from", "recovery_ns"), [(579, 2 * SECOND), (100, 0)])
+def test_a_failed_attempt_counts_at_once_unless_retries_help(
+    saved_from: int, recovery_ns: int
+) -> None:
+    saved = setbacks(range(saved_from, 580), 20, "recovered")
+    tables = run_of(saved, setbacks(range(580, STEPS), 20, "retrying"))
+    assert overall(tables).recovery_ns == recovery_ns

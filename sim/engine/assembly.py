@@ -45,7 +45,7 @@ from sim.engine.transport.connections.order import MessageOrder
 from sim.engine.transport.message_trace import MessageTrace
 from sim.engine.transport.node import Chained, Node
 from sim.engine.transport.overlay import Overlay
-from sim.engine.transport.paths import Paths
+from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.traffic import ConsensusTraffic
 from sim.engine.transport.transport import Transport
 from sim.engine.validators.driver import Driver
@@ -60,6 +60,7 @@ from sim.monitor.base import MonitorContext, OffenceRules
 from sim.monitor.monitors import Monitors
 from sim.protocol.events import OperationSubmitted, Restarted
 from sim.protocol.invariant import Invariant
+from sim.protocol.messages import Sizes
 from sim.protocol.packets import MOST_CONNECTIONS
 from sim.protocol.types import Operation
 from sim.protocol.units import PPM
@@ -280,7 +281,7 @@ def build_driver(
     chain_rows: ChainRows,
     monitors: Monitors,
     traffic: ConsensusTraffic,
-    paths: Paths,
+    paths: NetworkPaths,
     signer: RealSigner | None,
 ) -> Driver:
     scenario = resolved.scenario
@@ -317,24 +318,8 @@ def build_driver(
         bounds=monitors.peers,
         connections=scenario.network.connections,
     )
-    how = scenario.consensus.dissemination
     transport = driver.transport
-    if (outages := transport.connections.outages) is not None:
-        outages.are_all_busy = _has_bulk_traffic(scenario)
-    key = resolved.chance.key("validators/relays")
-    if isinstance(how, Coded):
-        stakes = resolved.census.stakes
-        signs_slices = how.signs_slices(scenario.protocol.kind)
-        transport.coding = Coding(transport, how, stakes, sizes, key, signs_slices=signs_slices)
-    graph = peers_of(how, scenario.validators, count_newcomers(scenario.adversaries))
-    if graph is not None:
-        transport.overlay = paths.overlay = Overlay(transport, how, graph, key)
-        transport.overlay.limit_flows(scenario.network.flow_limit_bits_per_s)
-    if scenario.network.sending == "by_stake":
-        stakes = resolved.census.stakes
-        transport.priorities = [*stakes, *[0] * (len(nodes) - len(stakes))]
-    if scenario.lockstep is None:  # Rounds have an order of their own, which scripts rely on.
-        transport.tie_key = resolved.chance.key("validators/ties")
+    _shape_transport(resolved, transport, sizes)
     if (host := resolved.program) is not None:
         transport.order = MessageOrder(len(nodes), MOST_CONNECTIONS)
         transport.order.is_strict = host.program.ordered
@@ -345,6 +330,29 @@ def build_driver(
     elif isinstance(payload, CertifiedAgentPayload):
         payload.connect(driver.transport)
     return driver
+
+
+def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Sizes) -> None:
+    """Give the transport its coding, its graph of peers and its order of sending."""
+    scenario = resolved.scenario
+    nodes = resolved.nodes
+    how = scenario.consensus.dissemination
+    if (outages := transport.connections.outages) is not None:
+        outages.are_all_busy = _has_bulk_traffic(scenario)
+    key = resolved.chance.key("validators/relays")
+    if isinstance(how, Coded):
+        stakes = resolved.census.stakes
+        signs_slices = how.signs_slices(scenario.protocol.kind)
+        transport.coding = Coding(transport, how, stakes, sizes, key, signs_slices=signs_slices)
+    graph = peers_of(how, scenario.validators, count_newcomers(scenario.adversaries))
+    if graph is not None:
+        transport.overlay = transport.paths.overlay = Overlay(transport, how, graph, key)
+        transport.overlay.limit_flows(scenario.network.flow_limit_bits_per_s)
+    if scenario.network.sending == "by_stake":
+        stakes = resolved.census.stakes
+        transport.priorities = [*stakes, *[0] * (len(nodes) - len(stakes))]
+    if scenario.lockstep is None:  # Rounds have an order of their own, which scripts rely on.
+        transport.tie_key = resolved.chance.key("validators/ties")
 
 
 def _has_bulk_traffic(scenario: Scenario) -> bool:
@@ -445,7 +453,7 @@ def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
 
 
 def build_agent_faults(
-    resolved: ResolvedScenario, agent_model: AgentModel | None, paths: Paths
+    resolved: ResolvedScenario, agent_model: AgentModel | None, paths: NetworkPaths
 ) -> AgentModelFaults | None:
     """Return what applies faults to the agent model, or None for a scenario without agents."""
     return None if agent_model is None else AgentModelFaults(agent_model, paths)

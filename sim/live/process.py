@@ -19,7 +19,7 @@ from typing import IO, Any
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.faults.resolve import fault_injections, link_rules
 from sim.engine.resolved import ResolvedScenario
-from sim.engine.transport.paths import Paths
+from sim.engine.transport.paths import NetworkPaths
 from sim.engine.validators.peer_limits import limits_of
 from sim.engine.validators.processes import CopyDraws
 from sim.live import line
@@ -84,7 +84,7 @@ class ProcessNode(LiveNode):
         self._draws = CopyDraws(resolved.chance, self.id, process.size)
         injections = fault_injections(resolved.scenario, resolved.census)
         rules = link_rules(resolved.scenario, resolved.census, injections)
-        self._paths = Paths(resolved.nodes, resolved.tables, rules, resolved.regions)
+        self._paths = NetworkPaths(resolved.nodes, resolved.tables, rules, resolved.regions)
         self._downtimes = downtimes(resolved)
         if isinstance(process.payload, ClientPayload):
             process.payload.obey(self._paths, self._is_up, resolved.chance.key("clients/batches"))

@@ -2,7 +2,8 @@
 
 python -m tests.evidence           list the measurements, and say which are stale
 python -m tests.evidence NAME...   measure these again, and write the pages
-python -m tests.evidence stale     the same for all that are stale
+python -m tests.evidence stale     the same for all that are stale or outdated
+python -m tests.evidence outdated  keep the stale ones for now, and mark them on their pages
 python -m tests.evidence pages     only write the pages, from the stored data
 python -m tests.evidence PAGE...   renew the outputs and pictures of a page, such as guide/faults
 """
@@ -15,6 +16,7 @@ from collections.abc import Sequence
 from sim.record.folder.store import write_text
 from tests.docs.examples import PAGES, renew_page
 from tests.evidence.catalogue import MEASUREMENTS
+from tests.evidence.measurement import outdated
 from tests.evidence.pages import page_texts, stored_frames
 
 
@@ -34,7 +36,8 @@ def _stale_names() -> list[str]:
 def _list() -> int:
     stale = _stale_names()
     for name, each in MEASUREMENTS.items():
-        print(f"{name:<16} {'STALE' if name in stale else 'current':<8} {each.cost}")
+        kept = "outdated" if name in outdated() else "current"
+        print(f"{name:<16} {'STALE' if name in stale else kept:<8} {each.cost}")
     return 1 if stale else 0
 
 
@@ -42,15 +45,19 @@ def main(names: Sequence[str]) -> int:
     """Return the exit code: 1 if a figure is stale or a page fails, and 2 for an unknown name."""
     if not names:
         return _list()
-    known = [*MEASUREMENTS, "stale", "pages", *PAGES]
+    known = [*MEASUREMENTS, "stale", "outdated", "pages", *PAGES]
     if unknown := [name for name in names if name not in known]:
         print(__doc__, file=sys.stderr)
         print(f"{', '.join(unknown)}: choose from {', '.join(known)}", file=sys.stderr)
         return 2
     chosen = [name for name in names if name in MEASUREMENTS]
-    for name in dict.fromkeys(chosen + (_stale_names() if "stale" in names else [])):
+    if "stale" in names:
+        chosen += [*_stale_names(), *outdated()]
+    for name in dict.fromkeys(chosen):
         print(f"measuring {name}: {MEASUREMENTS[name].cost}", flush=True)
         MEASUREMENTS[name].renew()
+    for name in _stale_names() if "outdated" in names else ():
+        MEASUREMENTS[name].mark_outdated()
     if any(name not in PAGES for name in names):
         for page, text in page_texts(stored_frames()).items():
             write_text(page, text)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import platform
 import subprocess
@@ -17,6 +18,8 @@ from sim.record.machine import platform_facts
 ROOT = Path(__file__).parents[2]
 DATA = ROOT / "notebooks/data/evidence"
 IMAGES = ROOT / "sim/docs/images"
+OUTDATED = DATA / "outdated.json"
+"""The measurements that await renewal, each with the fingerprint at which it was marked."""
 COMMAND = "python -m tests.evidence"
 ORIGIN = ("command", "commit", "hardware", "fingerprint")
 """The last columns of every data file."""
@@ -48,7 +51,15 @@ class Measurement:
         return pl.read_csv(self.file, schema_overrides=as_text, infer_schema_length=None)
 
     def is_stale(self) -> bool:
-        return not self.file.exists() or set(self.stored()["fingerprint"]) != {self.fingerprint()}
+        """Return whether the results have changed since they were measured or marked outdated."""
+        if not self.file.exists():
+            return True
+        known = {*self.stored()["fingerprint"], outdated().get(self.name)}
+        return self.fingerprint() not in known
+
+    def mark_outdated(self) -> None:
+        """Keep the figures for now, and let their pages say that the model has changed since."""
+        _store_outdated(outdated() | {self.name: self.fingerprint()})
 
     def renew(self) -> None:
         """Measure, and replace the data file."""
@@ -61,6 +72,19 @@ class Measurement:
         rows = self.rows().with_columns(**{name: pl.lit(text) for name, text in origin.items()})
         DATA.mkdir(parents=True, exist_ok=True)
         write_text(self.file, rows.write_csv())
+        if self.name in (marks := outdated()):
+            _store_outdated({name: each for name, each in marks.items() if name != self.name})
+
+
+def outdated() -> dict[str, str]:
+    return json.loads(OUTDATED.read_text("utf-8")) if OUTDATED.exists() else {}
+
+
+def _store_outdated(marks: dict[str, str]) -> None:
+    if marks:
+        write_text(OUTDATED, json.dumps(marks, indent=2, sort_keys=True) + "\n")
+    else:
+        OUTDATED.unlink()
 
 
 def _git(*words: str) -> str:

@@ -19,7 +19,7 @@ from sim.analysis.formatting import time_text
 from sim.docs.entries import code
 from tests.evidence import bug_searches, findings
 from tests.evidence.catalogue import MEASUREMENTS
-from tests.evidence.measurement import COMMAND, ROOT
+from tests.evidence.measurement import COMMAND, ROOT, outdated
 
 README = ROOT / "README.md"
 _TEMPLATES = Path(__file__).with_name("templates")
@@ -63,6 +63,13 @@ def _row(frame: pl.DataFrame, **values: Any) -> dict[str, Any]:
     return row
 
 
+def _origin(frame: pl.DataFrame) -> str:
+    command = frame["command"][0]
+    text = f"`{command}` at commit `{frame['commit'][0]}`"
+    is_outdated = command.removeprefix(f"{COMMAND} ") in outdated()
+    return f"{text} (**outdated** by later corrections of the model)" if is_outdated else text
+
+
 def _environment() -> Environment:
     templates = Environment(
         loader=FileSystemLoader(_TEMPLATES),
@@ -74,7 +81,7 @@ def _environment() -> Environment:
     templates.filters |= {
         "row": _row,
         "rows": lambda frame, **values: _where(frame, **values).to_dicts(),
-        "origin": lambda frame: f"`{frame['command'][0]}` at commit `{frame['commit'][0]}`",
+        "origin": _origin,
         "number": lambda value, decimals=0: f"{value:,.{decimals}f}",
         "percent": lambda share, decimals=0: f"{100 * share:.{decimals}f} %",
         "signed_percent": lambda share: f"{round(100 * share):+} %".replace("+0", "0"),

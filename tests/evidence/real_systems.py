@@ -19,7 +19,7 @@ from sim.cli.program_starters import STARTERS
 from sim.compiled.finder import core
 from sim.live import comparison
 from sim.settings.quantities import AtLeast
-from tests.engine.links import real_tcp
+from tests.engine.links import real_tcp, tcp_in_trouble
 from tests.engine.programs import real_etcd
 from tests.evidence import fingerprints
 from tests.evidence.measurement import Measurement
@@ -46,6 +46,19 @@ def _tcp_rows() -> pl.DataFrame:
 def _tcp_fingerprint() -> str:
     """The comparison is so quick that it is its own fingerprint."""
     return fingerprints.of_parts(_tcp_rows().rows())
+
+
+def _trouble_rows(every: int = 1) -> pl.DataFrame:
+    rows = tcp_in_trouble.measured_rows()[::every]
+    with TemporaryDirectory() as folder:
+        values = [tcp_in_trouble.simulated(Path(folder, str(k)), r) for k, r in enumerate(rows)]
+    frame = pl.DataFrame(rows).drop("age_s").rename({"value": "real"})
+    frame = frame.with_columns(simulated=pl.Series(values).round(1))
+    return frame.with_columns(error=(pl.col("simulated") / pl.col("real") - 1).round(4))
+
+
+def _trouble_fingerprint() -> str:
+    return fingerprints.of_parts(_trouble_rows(every=15).rows())
 
 
 def _built_etcd(folder: Path) -> Path:
@@ -134,6 +147,7 @@ def _live_fingerprint() -> str:
 
 MEASUREMENTS = (
     Measurement("tcp", _tcp_rows, _tcp_fingerprint, "a few CPU-seconds"),
+    Measurement("tcp_trouble", _trouble_rows, _trouble_fingerprint, "about 1 CPU-minute"),
     Measurement("etcd", _etcd_rows, _etcd_fingerprint, "about 1 CPU-minute; Go and etcd's source"),
     Measurement(
         "real_processes",

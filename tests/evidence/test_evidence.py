@@ -73,6 +73,7 @@ def test_a_renewed_file_is_current_until_its_fingerprint_changes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(measurement, "DATA", tmp_path)
+    monkeypatch.setattr(measurement, "OUTDATED", tmp_path / "outdated.json")
     monkeypatch.setattr(measurement, "_commit", lambda: "00123456")
     fingerprints = ["0042"]
     made = Measurement("blocks", lambda: pl.DataFrame({"n": [7]}), lambda: fingerprints[-1], "1 s")
@@ -82,6 +83,12 @@ def test_a_renewed_file_is_current_until_its_fingerprint_changes(
     assert not made.is_stale()
     fingerprints.append("0043")
     assert made.is_stale()
+    made.mark_outdated()
+    assert (made.is_stale(), list(measurement.outdated())) == (False, ["blocks"])
+    fingerprints.append("0044")
+    assert made.is_stale()
+    made.renew()
+    assert (made.is_stale(), measurement.outdated()) == (False, {})
 
 
 def test_an_unknown_name_is_refused(capsys: pytest.CaptureFixture[str]) -> None:

@@ -168,6 +168,10 @@ _setting("sending in turn", "network.sending", "in_turn", "in_turn", group="send
 _setting("sending by stake", "network.sending", "by_stake", "by_stake", group="sending")
 _setting("shared lanes", "network.lanes", "shared", "shared")
 _setting("packet loss", "network.loss", "1 %", "1 %")
+_setting("retransmission", "network.connections.retransmission", RANGES["retransmission"])
+_setting("reconnecting", "network.connections.reconnect", RANGES["reconnect"])
+_setting("slow start", "network.connections.slow_start", {"after_idle": [True, False]})
+_setting("congestion control", "network.connections.congestion_control", ["cubic", "reno"])
 _setting("tunnels", "clouds.tunnels", RANGES["tunnels"])
 _setting("fair queueing", "consensus.fair_queueing", {"members_first": "maybe"})
 

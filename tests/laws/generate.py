@@ -26,6 +26,7 @@ AIMED = range(1_000, 1_000 + len(_PAIRS))
 """These scenarios take the pairs of features in turn. Free draws follow again, and so on."""
 OPERATING = ("standby sites", "compliance", "rollout", "stake operations")
 """The features of operating a network, which only the main protocol has."""
+CONNECTIONS = ("retransmission", "reconnecting", "slow start", "congestion control")
 _EXTRAS_PERCENT = (8, 8, 4, 4, 0, 0, 0)
 """For each attempt at a pair, the chance of each other feature."""
 _RARE = ("sending in turn", "sending by stake", "fair queueing", "newcomers")
@@ -315,6 +316,13 @@ def _blocks(rng: Rng, draft: Draft) -> None:
         features.block_size(rng, draft)
 
 
+def _connections(rng: Rng, draft: Draft) -> None:
+    """Draw what TCP does in trouble."""
+    if rng.chance(15):
+        for name in rng.some(CONNECTIONS, 1, len(CONNECTIONS)):
+            features.FEATURES[name].add(rng, draft)
+
+
 _PARTS = (
     _chain,
     _published_rules,
@@ -330,4 +338,5 @@ _PARTS = (
     _batch_certificates,
     _operating,
     _blocks,
+    _connections,
 )

@@ -21,6 +21,7 @@ Claims = Iterator[tuple[bool, str]]
 MODULES = (
     "blocks",
     "cuts",
+    "carriers",
     "capacities",
     "order",
     "machines",

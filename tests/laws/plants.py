@@ -28,7 +28,9 @@ from sim.engine.links import access
 from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import Transfer
 from sim.engine.recording.machine_rows import MachineRows
+from sim.engine.transport.connections.connections import Connections
 from sim.engine.transport.connections.order import MessageOrder
+from sim.engine.transport.paths import NetworkPaths
 from sim.engine.variation import Variation
 from sim.export.viewer import page as viewer
 from sim.faults.kinds import Crash, Partition, Throttle
@@ -306,3 +308,16 @@ def the_secondary_ignores_zones(patch: Patch) -> None:
     _then(
         patch, assembly, "agent_parameters", lambda p, *args: dataclasses.replace(p, node_zone=())
     )
+
+
+@caught_by("a_fault_treats_every_carrier_alike", 1)
+def plain_clients_pass_every_link(patch: Patch) -> None:
+    sound = NetworkPaths.held_ns
+    patch.setattr(
+        NetworkPaths, "held_ns", lambda self, kind, *rest: sound(self, kind, *rest) if kind else 0
+    )
+
+
+@caught_by("a_dead_peer_slows_no_message_to_the_living", 64)
+def dead_peers_are_served_too(patch: Patch) -> None:
+    patch.setattr(Connections, "refusals", lambda self, source, targets: {})

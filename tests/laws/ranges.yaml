@@ -25,6 +25,8 @@ plain:  # the scenario to which the features of a pair are added
   network:
     bandwidth: [20 Mbit/s, 200 Mbit/s]
     delays: [{kind: constant, delay: [20 ms, 40 ms]}, {kind: normal, mean: 30 ms, deviation: 4 ms}]
+retransmission: {max_timeout: [500 ms, 120 s], buffer: [20 kB, 4 MB]}
+reconnect: {give_up_after: [300 ms, 1 s], every: [100 ms, 1 s]}
 light_clients: {rate: 200 /s, size: [512 B, 2 kB]}
 throttle: {kind: throttle, bandwidth_left: [0.01 %, 5 %]}
 newcomers: {kind: [silent, double_vote], nodes: {identities: 1 to 2, stake: [10 %, 25 %]}}

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from sim.attacks.twins import Twins
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.faults.resolve import attack_key
-from sim.engine.transport.paths import Paths
+from sim.engine.transport.paths import NetworkPaths
 
 
 def waiting_twins(attacks: Iterable[list[TimedAttack]]) -> list[TimedAttack]:
@@ -26,7 +26,7 @@ def waiting_twins(attacks: Iterable[list[TimedAttack]]) -> list[TimedAttack]:
 class TwinsCut:
     """Keeps the link rules of one Twins attack in force while any of its members is active."""
 
-    def __init__(self, timed: TimedAttack, paths: Paths) -> None:
+    def __init__(self, timed: TimedAttack, paths: NetworkPaths) -> None:
         self._cause = attack_key(timed.place)
         self._strikes = timed.strikes
         self._paths = paths

@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.engine.transport.bulk_paths import BulkLinks
-from sim.engine.transport.paths import Paths
+from sim.engine.transport.paths import NetworkPaths
 from sim.world.chance import I64, mix_array
 from sim.world.network.links import PPB
 from sim.world.network.tcp import TIMEOUT_MARGIN_NS
@@ -40,7 +40,7 @@ class Notices(NamedTuple):
 class Outbox:
     """The messages of one of the kinds in `message_kinds` that have yet to pass their links."""
 
-    def __init__(self, kind: str, paths: Paths, key: int) -> None:
+    def __init__(self, kind: str, paths: NetworkPaths, key: int) -> None:
         self._paths = paths
         self._key = key
         self._source = BulkLinks(paths, kind)

@@ -27,7 +27,7 @@ from sim.world.recent import Recent
 
 if TYPE_CHECKING:
     from sim.engine.transport.node import Node
-    from sim.engine.transport.paths import Paths
+    from sim.engine.transport.paths import NetworkPaths
     from sim.engine.transport.transport import Transport
 
 _MADE_KEPT = 512
@@ -88,12 +88,12 @@ class ClientPayload:
         """The transactions of the current second, by region and outcome."""
         self._made = Recent(_MADE_KEPT)
         """The payloads that are known to consist of real batches. All voters ask the same."""
-        self._faults: tuple[Paths, Callable[[int, int], bool], int] | None = None
+        self._faults: tuple[NetworkPaths, Callable[[int, int], bool], int] | None = None
         """The arguments of `obey`; None if every leader hears every gateway."""
         self._paces: dict[int, _Pace] = {}
         """The validators whose transactions wait for the downlink."""
 
-    def obey(self, paths: Paths, is_up: Callable[[int, int], bool], key: int) -> None:
+    def obey(self, paths: NetworkPaths, is_up: Callable[[int, int], bool], key: int) -> None:
         """Keep from a leader the transactions that link rules or crashes hold back.
 
         `is_up` says whether a validator runs at a time. `key` seeds the draws of the rules.

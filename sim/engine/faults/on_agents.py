@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from simpy.events import URGENT
 
 from sim.engine.transport.bulk_paths import direct_effects
-from sim.engine.transport.paths import Paths
+from sim.engine.transport.paths import NetworkPaths
 from sim.world.agents.changes import Attack, Change, LinkChange, NodeDown, NodeUp
 from sim.world.agents.kinds import GRID_NS
 from sim.world.network.links import LinkRule
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 class AgentModelFaults:
     """Applies faults to the agent model. `now_ns` is always the event loop's current time."""
 
-    def __init__(self, agent_model: AgentModel, paths: Paths) -> None:
+    def __init__(self, agent_model: AgentModel, paths: NetworkPaths) -> None:
         self._agent_model = agent_model
         self._network = paths
         self._applied: list[LinkRule] = []

@@ -114,7 +114,6 @@ class Broadcasts:
             flood = CallbackTransfer(0, _MESH, self._flood, (source, sent, number))
             source.uplink.submit(flood, ready_ns)
         elif sent.hop_delays_ns is not None:
-            # A block that is refused for its size is not coded, and so has no relays after all.
             transport.outbound.first_hops(source, sent, self._others(source, number), ready_ns)
         elif self._members_first or transport.priorities is not None:
             self._send_by_priority(source, sent, number, ready_ns)
@@ -195,7 +194,7 @@ class Broadcasts:
 
         def verdict(source: int, to: int, bits: int) -> LinkVerdict | None:
             return (
-                DROPPED if paths.is_backing_off(source, to) else paths.ruled(source, to, now, bits)
+                DROPPED if paths.is_stalled(source, to, now) else paths.ruled(source, to, now, bits)
             )
 
         return mesh.ruled_ns(paths.in_force(now), verdict, self._transport.regions, number)

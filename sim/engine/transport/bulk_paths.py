@@ -1,4 +1,4 @@
-"""The answers of `Paths` for traffic that is computed in bulk: a mean delay and a rate of loss."""
+"""The answers of `NetworkPaths` for traffic that is computed in bulk: a mean delay and a rate of loss."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import NamedTuple
 import numpy as np
 
 from sim.engine.transport.edge_use import Edge
-from sim.engine.transport.paths import Paths
+from sim.engine.transport.paths import NetworkPaths
 from sim.world.chance import I64
 from sim.world.network.link_effects import LinkEffect, Nodes, link_effects
 from sim.world.network.links import PPB, LinkRule
@@ -29,14 +29,14 @@ class LinkMatrices(NamedTuple):
     """The mean delay that rules and tunnels add."""
 
 
-def rules_for(paths: Paths, kind: str, now_ns: int) -> list[LinkRule]:
+def rules_for(paths: NetworkPaths, kind: str, now_ns: int) -> list[LinkRule]:
     """Return the link rules and the rules of attackers that hold for a kind of traffic now."""
     of_attackers = [] if paths.tampering is None else paths.tampering.link_rules(kind)
     return [*paths.in_force(now_ns), *of_attackers]
 
 
 def direct_effects(
-    paths: Paths, rules: list[LinkRule]
+    paths: NetworkPaths, rules: list[LinkRule]
 ) -> Iterator[tuple[Nodes, dict[LinkEffect, Nodes]]]:
     """Yield groups of senders, each with its receivers by the effect of some rules."""
     return link_effects(rules, paths.sites)
@@ -45,7 +45,7 @@ def direct_effects(
 class BulkLinks:
     """The direct links for one kind of traffic. They are computed anew only after a change."""
 
-    def __init__(self, paths: Paths, kind: str) -> None:
+    def __init__(self, paths: NetworkPaths, kind: str) -> None:
         self._paths = paths
         self._kind = kind
         self._conditions: object = None
@@ -81,7 +81,7 @@ class BulkLinks:
 class OpenRoutes:
     """The fastest open route between each pair of validators in a graph of peers, at one time."""
 
-    def __init__(self, paths: Paths) -> None:
+    def __init__(self, paths: NetworkPaths) -> None:
         assert paths.overlay is not None, "only a graph of peers has routes"
         self._paths = paths
         self._overlay = paths.overlay

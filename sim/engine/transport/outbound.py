@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from sim.engine.links.transfers import BURST_BYTES, is_long
+from sim.engine.links.transfers import BURST_BYTES, Transfer, is_long
 from sim.engine.transport.copies import VERIFIED, Departure, QueuedCopy
 from sim.engine.transport.draws import LOSS_BITS
 from sim.engine.transport.node import Node
@@ -193,7 +193,7 @@ class Outbound:
     def first_hops(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
-        """Do what `fan_out` does for a broadcast of `source`, whose attack may hold some copies."""
+        """Do what `fan_out` does for a broadcast of `source`, which may hold some copies back."""
         delays_ns = sent.hop_delays_ns
         if delays_ns is None:
             self.fan_out(source, sent, targets, ready_ns)
@@ -218,7 +218,8 @@ class Outbound:
         connections = self._transport.connections
         if sent.size_bytes > BURST_BYTES and self._has_long_copy(source, sent, targets):
             copies = [self.departure(source, sent, to) for to in targets]
-            source.uplink.submit_all(list(filter(connections.is_open_for_some, copies)), ready_ns)
+            open_copies: list[Transfer] = [c for c in copies if connections.is_open_for_some(c)]
+            source.uplink.submit_all(open_copies, ready_ns)
         elif targets:
             connections.submit(Departure(self._transport, source, sent, targets), ready_ns)
 

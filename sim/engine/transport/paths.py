@@ -1,6 +1,6 @@
 """Say what the network does to traffic between two validators, whatever carries that traffic.
 
-`Paths` alone combines the link rules, the rules of attackers, packet loss, tunnels, the graph of
+`NetworkPaths` alone combines the link rules, the rules of attackers, packet loss, tunnels, the graph of
 peers and the present region of each validator. A carrier keeps its own queues and retries.
 `bulk_paths` gives the same answers for traffic that is computed in bulk.
 """
@@ -69,7 +69,7 @@ def packets_of(size_bytes: int) -> int:
     return -(-size_bytes // SEGMENT_BYTES)
 
 
-class Paths:
+class NetworkPaths:
     """The paths between all validators. `sites` are the regions in which they began the run.
 
     The builder sets `overlay`, `tunnels` and `tampering` if the scenario has them. A `kind` is one
@@ -91,6 +91,8 @@ class Paths:
         self.overlay: Overlay | None = None
         self.tunnels: TunnelQueues | None = None
         self.tampering: Tampering | None = None
+        self.needs_both_ways = False
+        """Whether a link also counts as blocked if acknowledgements cannot come back."""
         self.listeners: list[Callable[[], None]] = []
         """Each is called whenever a link may have been blocked or opened."""
         self._backing_off: dict[tuple[int, int], None] = {}
@@ -147,18 +149,24 @@ class Paths:
         return self._medians_ns[self.nodes[source].region][self.nodes[to].region]
 
     def is_blocked(self, source: int, to: int, now_ns: int) -> bool:
-        """Return whether the link rules drop every packet on a link now."""
-        return self.has_rules and self._links.blocks(source, to, now_ns)
+        """Return whether the link rules drop every packet of a connection now."""
+        if not self.has_rules:
+            return False
+        links = self._links
+        is_deaf = self.needs_both_ways and links.blocks(to, source, now_ns)
+        return is_deaf or links.blocks(source, to, now_ns)
 
-    def is_backing_off(self, source: int, to: int) -> bool:
-        """Return whether a connection waits for its timer, whether or not its link has healed."""
-        return bool(self._backing_off) and (source, to) in self._backing_off
+    def is_stalled(self, source: int, to: int, now_ns: int) -> bool:
+        """Return whether a connection is blocked, or still waits for its timer."""
+        if self._backing_off and (source, to) in self._backing_off:
+            return True
+        return self.is_blocked(source, to, now_ns)
 
     def is_cut(self, source: int, to: int, now_ns: int) -> bool:
         """Return whether no intact message passes a link now."""
         if not self.has_rules:
             return False
-        return self._links.severs(source, to, now_ns) or self.is_backing_off(source, to)
+        return self._links.severs(source, to, now_ns) or self.is_stalled(source, to, now_ns)
 
     # -- messages without a size --------------------------------------------------------------
 
@@ -171,7 +179,7 @@ class Paths:
         if not self.has_rules and self.tampering is None:
             return waited_ns
         verdict = self.verdict(kind, source, to, now_ns, mix(key, source << 32 | to, now_ns))
-        if stopped(verdict) or self.is_backing_off(source, to):
+        if stopped(verdict) or (self.needs_both_ways and self.is_stalled(source, to, now_ns)):
             return NEVER
         return waited_ns + added_ns(verdict)
 

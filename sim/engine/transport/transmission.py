@@ -95,7 +95,7 @@ class Transmission:
         connections are numbered after the validators."""
         self.relay: BroadcastRelay | None = None
         self.hop_delays_ns: dict[int, int] | None = None
-        """How long an attacker holds its own copy of a broadcast for some peers, or NEVER."""
+        """How long its sender holds its own copy of a broadcast for some peers, or NEVER."""
         self.made_ns = 0
         """When its sender made it. This is known for any message but a single statement."""
         self.part: Any = None

@@ -45,7 +45,7 @@ from sim.engine.transport.message_trace import MessageTrace
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import Outbound
 from sim.engine.transport.overlay import Overlay
-from sim.engine.transport.paths import Paths
+from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.ties import Ties
 from sim.engine.transport.traffic import ConsensusTraffic, Flow
 from sim.engine.transport.transmission import Transmission
@@ -106,7 +106,7 @@ class Transport:
         nodes: list[Node],
         tables: NetworkTables,
         costs: CostModel,
-        paths: Paths,
+        paths: NetworkPaths,
         dissemination: Dissemination,
         chance: Chance,
         traffic: ConsensusTraffic,

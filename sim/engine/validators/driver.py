@@ -13,6 +13,7 @@ from typing import Any, get_args
 
 from sim.attacks.base import Alarm, Corrupted, Delayed
 from sim.engine.events.loop import Loop
+from sim.engine.links.transfers import BURST_BYTES
 from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.recording.pauses import EVERYONE
 from sim.engine.transport.node import ArmedTimer, Node, core_of
@@ -306,6 +307,8 @@ class Driver(MessageReceiver):
             if self.transport.outbound.repeat(node, to, message):
                 return
             size = self._size(message)
+            if to in self._still_sending(node, message, size):
+                return
             self._proposed(node, message, size)
         self.transport.outbound.send(node, to, message, size, ready)
 
@@ -317,9 +320,17 @@ class Driver(MessageReceiver):
             message, ready = self._signed(node, message)
         size = self._size(message)
         self._proposed(node, message, size)
+        if peers := self._still_sending(node, message, size):
+            effect = effect._replace(hop_delays_ns=tuple([(to, None) for to in peers]))
         self.transport.broadcasts.broadcast(node, effect, message, size, ready)
         if not is_statement(message):
             self._pauses.waited(node.id, "uplink", node.uplink.backlog_ns(ready))
+
+    def _still_sending(self, node: Node, message: Message, size_bytes: int) -> list[int]:
+        """Return the peers to which a message is repeated while it is still on its way."""
+        if size_bytes <= BURST_BYTES or not isinstance(message, Word):
+            return []
+        return self.transport.repeats.still_sending(node, message)
 
     def is_trusted(self, sender: int, message: Message) -> bool:
         """Return whether the signatures of a message count as valid without a check."""

@@ -9,7 +9,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
-from sim.engine.transport.paths import Paths
+from sim.engine.transport.paths import NetworkPaths
 from sim.world.chance import mix
 from sim.world.network.tables import uniform_tables
 
@@ -74,7 +74,7 @@ def test_only_paths_judges_a_message_or_crosses_a_tunnel():
 
 
 def test_a_message_loses_a_packet_with_the_stated_probability():
-    paths = Paths([], uniform_tables([WEST], delay_ns=1, loss_ppb=10**7), (), [])
+    paths = NetworkPaths([], uniform_tables([WEST], delay_ns=1, loss_ppb=10**7), (), [])
     count = 20_000
     delays_ns = [paths.wire_ns(0, 0, 2 * 1_460, 10, mix(1, each), 0) for each in range(count)]
     assert set(delays_ns) == {10, 30}

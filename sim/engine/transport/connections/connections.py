@@ -11,7 +11,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from sim.engine.transport.connections.outages import Outages
+from sim.engine.transport.connections.outages import ConnectionOutages
 from sim.engine.transport.connections.windows import Windows
 from sim.engine.transport.copies import Departure
 from sim.engine.transport.node import Node
@@ -33,7 +33,7 @@ class Connections:
         self._queue = transport.queue
         self._nodes = transport.nodes
         self._paths = transport.paths
-        self.outages = Outages(transport, stated) if stated.backs_off else None
+        self.outages = ConnectionOutages(transport, stated) if stated.backs_off else None
         self.windows = Windows(transport, stated) if stated.has_windows else None
         self._paths.listeners.append(self._links_changed)
 
@@ -41,11 +41,7 @@ class Connections:
         """Return why a connection carries nothing now, or None if it is open."""
         if not self._nodes[to].up:
             return RECEIVER_DOWN
-        if not self._paths.has_rules:
-            return None
-        if self.outages is not None:
-            return BLOCKED if self.outages.stalls(source, to) else None
-        return BLOCKED if self._paths.is_blocked(source, to, self._queue.now_ns) else None
+        return BLOCKED if self._paths.is_stalled(source, to, self._queue.now_ns) else None
 
     def refusals(self, source: int, targets: list[int]) -> dict[int, str]:
         """Return the `refusal` of each of some connections that is closed."""

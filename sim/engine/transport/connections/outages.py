@@ -25,7 +25,7 @@ _RESUMING: Final = 3
 """An attempt has got through, and its answer is on the way."""
 
 
-class Outage:
+class ConnectionOutage:
     """A connection that has got no answer since `since_ns`."""
 
     __slots__ = ("due_ns", "ends", "kept", "kept_bytes", "since_ns", "state", "timeout_ns")
@@ -45,7 +45,7 @@ def _oldest_first(copy: Departure) -> tuple[int, int]:
     return copy.queued_ns, copy.sequence
 
 
-class Outages:
+class ConnectionOutages:
     """The outages of all connections."""
 
     def __init__(self, transport: Transport, stated: ConnectionSettings) -> None:
@@ -53,20 +53,12 @@ class Outages:
         self._queue = transport.queue
         self._nodes = transport.nodes
         self._paths = transport.paths
+        self._paths.needs_both_ways = True
         self._timer = stated.retransmission or Retransmission()
         self._reconnect = stated.reconnect
-        self._outages: dict[tuple[int, int], Outage] = {}
+        self._outages: dict[tuple[int, int], ConnectionOutage] = {}
         self.are_all_busy = False
         """Whether traffic in bulk uses every connection, so that each notices a cut at once."""
-
-    def stalls(self, source: int, to: int) -> bool:
-        """Return whether a connection is in an outage, or would be if it had anything to send."""
-        return (source, to) in self._outages or self._is_blocked(source, to)
-
-    def _is_blocked(self, source: int, to: int) -> bool:
-        """Return whether data or its acknowledgements cannot pass."""
-        now = self._queue.now_ns
-        return self._paths.is_blocked(source, to, now) or self._paths.is_blocked(to, source, now)
 
     def keep(self, copy: Departure) -> bool:
         """Keep a single copy for a connection that stalls, or return False if it is lost."""
@@ -92,10 +84,10 @@ class Outages:
             return
         running = [node.id for node in self._nodes if node.up]
         for source, to in permutations(running, 2):
-            if self._is_blocked(source, to):
+            if self._paths.is_blocked(source, to, self._queue.now_ns):
                 self._outage(source, to)
 
-    def _outage(self, source: int, to: int) -> Outage:
+    def _outage(self, source: int, to: int) -> ConnectionOutage:
         """Return the outage of a connection, which begins now if it had none."""
         ends = (source, to)
         outage = self._outages.get(ends)
@@ -103,7 +95,7 @@ class Outages:
             now = self._queue.now_ns
             timeout_ns = first_timeout_ns(self._round_trip_ns(ends), self._timer.min_timeout_ns)
             timeout_ns = min(timeout_ns, self._timer.max_timeout_ns)
-            outage = self._outages[ends] = Outage(ends, now, timeout_ns)
+            outage = self._outages[ends] = ConnectionOutage(ends, now, timeout_ns)
             self._paths.back_off(source, to, on=True)
             self._schedule(outage, now + timeout_ns)
         return outage
@@ -111,7 +103,7 @@ class Outages:
     def _round_trip_ns(self, ends: tuple[int, int]) -> int:
         return self._paths.usual_ns(ends[0], ends[1]) + self._paths.usual_ns(ends[1], ends[0])
 
-    def _schedule(self, outage: Outage, due_ns: int) -> None:
+    def _schedule(self, outage: ConnectionOutage, due_ns: int) -> None:
         """Plan the next step of an outage, which is earlier if the application gives up."""
         if self._reconnect is not None and outage.state in (_PROBING, _BACKING_OFF):
             due_ns = min(due_ns, outage.since_ns + self._reconnect.give_up_after_ns)
@@ -119,7 +111,7 @@ class Outages:
             outage.due_ns = due_ns
             self._queue.at(due_ns, self._step, outage)
 
-    def _step(self, outage: Outage) -> None:
+    def _step(self, outage: ConnectionOutage) -> None:
         now = self._queue.now_ns
         if outage.due_ns != now or self._outages.get(outage.ends) is not outage:
             return
@@ -130,7 +122,7 @@ class Outages:
         if reconnect is not None and now >= outage.since_ns + reconnect.give_up_after_ns:
             outage.state = _DIALLING
             self._lose_kept(outage, "link_rule")
-        if not self._is_blocked(outage.ends[0], outage.ends[1]):
+        if not self._paths.is_blocked(outage.ends[0], outage.ends[1], now):
             self._get_through(outage)
         elif reconnect is not None and outage.state == _DIALLING:
             self._schedule(outage, now + reconnect.every_ns)
@@ -139,7 +131,7 @@ class Outages:
             self._schedule(outage, now + expiry_ns(outage.timeout_ns))
             outage.timeout_ns = min(2 * outage.timeout_ns, self._timer.max_timeout_ns)
 
-    def _get_through(self, outage: Outage) -> None:
+    def _get_through(self, outage: ConnectionOutage) -> None:
         """Send the oldest message, and wait one round trip for the answer."""
         outage.state = _RESUMING
         self._schedule(outage, self._queue.now_ns + max(1, self._round_trip_ns(outage.ends)))
@@ -151,7 +143,7 @@ class Outages:
             outage.kept_bytes -= oldest.sent.size_bytes
             oldest.source.uplink.submit(self._again(oldest), 0)
 
-    def _resume(self, outage: Outage) -> None:
+    def _resume(self, outage: ConnectionOutage) -> None:
         self._end(outage)
         for copy in sorted(outage.kept, key=_oldest_first):
             self._transport.connections.submit(self._again(copy), 0)
@@ -163,14 +155,14 @@ class Outages:
         again.sequence = copy.sequence
         return again
 
-    def _end(self, outage: Outage) -> None:
+    def _end(self, outage: ConnectionOutage) -> None:
         (source, to) = outage.ends
         del self._outages[source, to]
         self._paths.back_off(source, to, on=False)
         if self.are_all_busy:
             self._paths.announce()
 
-    def _lose_kept(self, outage: Outage, reason: str) -> None:
+    def _lose_kept(self, outage: ConnectionOutage, reason: str) -> None:
         for copy in outage.kept:
             copy.abandon(reason)
         outage.kept = []

@@ -16,6 +16,7 @@ from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import BlocksResponse, Message
 from sim.protocol.types import Block
 from sim.protocol.words import Again, Certificate, Word, parts
+from sim.world.recent import Recent
 
 if TYPE_CHECKING:
     from sim.engine.transport.transport import Transport
@@ -35,6 +36,10 @@ def _name_of(part: Any) -> object:
     return (part.by, part.signed_bytes()) if isinstance(part, Word) else None
 
 
+def _is_from(copy: Departure, source: Node, name: object) -> bool:
+    return copy.source is source and _name_of(copy.sent.message) == name
+
+
 def _contents(message: Message) -> list[Any]:
     return list(message.blocks if isinstance(message, BlocksResponse) else parts(message))
 
@@ -47,6 +52,8 @@ class Repeats:
         self._nodes = transport.nodes
         kept = _KEPT_BESIDES + _KEPT_PER_VALIDATOR * len(self._nodes)
         self._latest: list[deque[Departure]] = [deque(maxlen=kept) for _ in self._nodes]
+        self._said = Recent(_KEPT_BESIDES * len(self._nodes))
+        """The large signed messages that were sent lately, each with its sender."""
         self._asked_ns: dict[tuple[int, int], int] = {}
         """By the validator that answers and the one that asks: when the last request was made."""
 
@@ -60,6 +67,18 @@ class Repeats:
     def asked(self, node: int, peer: int, made_ns: int) -> None:
         """Note that a request reaches validator `node`, which `peer` made at `made_ns`."""
         self._asked_ns[node, peer] = made_ns
+
+    def still_sending(self, source: Node, word: Word) -> list[int]:
+        """Return the peers for which an honest validator still has this very message on its way."""
+        name = _name_of(word)
+        if source.attacked is not None or self._said.add((source.id, name)):
+            return []
+        now = self._transport.queue.now_ns
+        return [
+            to
+            for to, copies in enumerate(self._latest)
+            if any(_is_from(copy, source, name) and copy.arrives_after(now) for copy in copies)
+        ]
 
     def without_repeats(self, source: Node, to: int, reply: Message) -> Message | None:
         """Return a reply without what is on its way to its receiver, or None if nothing is left.

@@ -51,8 +51,8 @@ class Broadcast(NamedTuple):
 
     message: Message
     hop_delays_ns: tuple[tuple[int, int | None], ...] = ()
-    """The peers whose copy the sender itself holds back, each with a delay, or with None if it sends
-    that peer nothing. Attacks and the simulator set this, and no protocol does."""
+    """The peers whose copy the sender itself holds back, each with a delay, or with None if it
+    sends that peer nothing. Attacks and the simulator set this, and no protocol does."""
 
 
 class SetTimer(NamedTuple):

@@ -310,7 +310,7 @@ def the_secondary_ignores_zones(patch: Patch) -> None:
     )
 
 
-@caught_by("a_fault_treats_every_carrier_alike", 1)
+@caught_by("a_fault_treats_every_carrier_alike", 22)
 def plain_clients_pass_every_link(patch: Patch) -> None:
     sound = NetworkPaths.held_ns
     patch.setattr(

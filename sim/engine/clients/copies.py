@@ -322,9 +322,12 @@ class BatchCopies:
         """Take back the copies for connections that have closed while they were on the uplink."""
         for to, reason in reasons.items():
             route = self._routes[departure.source.id][to]
+            flow = departure.flow
             if departure.copy is not None and departure.copy.delivery is not None:
+                # A part of it has left, so it will be sent a second time.
                 self._transport.under_way.cut(departure.copy.delivery, route.downlink, reason)
-            self._owe_again(route, departure.batch, departure.flow)
+                flow = flow if flow is self._pulled else self._resent
+            self._owe_again(route, departure.batch, flow)
 
     def strand(self, departure: BatchDeparture) -> None:
         """Take back the copies that were on the uplink of a validator when it crashed."""

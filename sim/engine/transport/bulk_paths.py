@@ -1,4 +1,4 @@
-"""The answers of `NetworkPaths` for traffic that is computed in bulk: a mean delay and a rate of loss."""
+"""The answers of `NetworkPaths` for traffic in bulk: a mean delay and a rate of loss."""
 
 from __future__ import annotations
 

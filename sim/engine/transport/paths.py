@@ -1,7 +1,7 @@
 """Say what the network does to traffic between two validators, whatever carries that traffic.
 
-`NetworkPaths` alone combines the link rules, the rules of attackers, packet loss, tunnels, the graph of
-peers and the present region of each validator. A carrier keeps its own queues and retries.
+`NetworkPaths` alone combines the link rules, the rules of attackers, packet loss, tunnels, the
+graph of peers and the present region of each validator. A carrier keeps its own queues and retries.
 `bulk_paths` gives the same answers for traffic that is computed in bulk.
 """
 

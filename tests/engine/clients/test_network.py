@@ -58,8 +58,8 @@ def test_a_validator_that_is_cut_off_commits_none_of_its_quarter(tmp_path: Path)
     # The other three submit 30,000, of which those of the last 200 ms may still be on their way.
     assert 30_000 - 600 < run.metric("transactions_committed") <= 30_000
     assert served(run, 3) == 0
-    # The first copy on each of the six cut routes is lost, and no route is ever mended.
-    assert total(run, lane="batches", outcome="dropped", reason="link_rule") == 6
+    # No copy enters a cut route, and no route is ever mended.
+    assert total(run, lane="batches", outcome="dropped") == 0
     assert total(run, kind="resent_batch") == 0
 
 

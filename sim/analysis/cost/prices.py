@@ -21,6 +21,7 @@ from typing import Any, TypeAlias
 import polars as pl
 
 from sim.readers.table.files import CellTable, TableErrors, TableFile, read_table
+from sim.readers.table.numbers import NO_VALUE
 from sim.readers.table.rows import flow_text
 from sim.readers.table.units import BRACKETS, Notation, notation, size_of
 from sim.readers.table.units import HOURS_PER_MONTH as HOURS_PER_MONTH
@@ -254,6 +255,8 @@ def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
         to = "" if to.lower() == "internet" else _place(to)
         key = Price(item, kind.rpartition(":")[2], _place(origin), to, above[row], 0)
         told = {role: texts[role][row] for role in ("source", "date", "note")}
+        if told["source"].lower() in NO_VALUE:
+            told["source"] = ""
         if (usd := _usd(table, row, usd_column, item, *cell)) is None:
             continue
         price = replace(key, usd=usd, **told)  # type: ignore[arg-type]

@@ -108,8 +108,8 @@ def _inside_lists(value: Any, key: str) -> Objects:
             if isinstance(each, list):
                 items = (item for item in each if isinstance(item, dict))
                 deeper += [(name, it, around | {name: _single_values(it)}) for it in items]
-            elif isinstance(each.get(key), list):
-                rows = (row for row in each[key] if isinstance(row, dict))
+            elif isinstance(listed := _at_path(each, key), list):
+                rows = (row for row in listed if isinstance(row, dict))
                 found += [row | {k: it for k, it in around.items() if k not in row} for row in rows]
             else:
                 deeper += [(k, it, around) for k, it in each.items() if isinstance(it, list | dict)]
@@ -117,6 +117,14 @@ def _inside_lists(value: Any, key: str) -> Objects:
             return found
         level = deeper
     return []
+
+
+def _at_path(item: dict[str, Any], path: str) -> Any:
+    """Return the value of a key, or of a path such as `result.validators`, or None."""
+    first, _, rest = path.partition(".")
+    if path not in item and isinstance(item.get(first), dict):
+        return _at_path(item[first], rest)
+    return item.get(path)
 
 
 def _single_values(item: dict[str, Any]) -> dict[str, Any]:

@@ -72,7 +72,9 @@ def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:
         return f"it says `{found[0]}`"
     for path, value in around.items():
         key = re.sub(r"[_ -]", "", path.rpartition(".")[2].lower())
-        if path.count(".") > 2 or value.lower() in ("", "false", "null", "0"):
+        # GraphQL puts `pageInfo` beside its list, however deep that is.
+        is_unrelated = path.count(".") > 2 and ".pageInfo." not in path
+        if is_unrelated or value.lower() in ("", "false", "null", "0"):
             continue
         if re.fullmatch(_COUNT, key) and re.fullmatch("[0-9]{1,7}", value) and int(value) > rows:
             return f"it has {rows:,} of {int(value):,} rows, as `{path}` says"

@@ -31,6 +31,7 @@ class ChainExport:
     lists: Sequence[str] = ()
     decoder: str = ""
     columns: Mapping[str, str] = field(default_factory=dict)
+    identity: str = ""
     weight: Sequence[str] = ()
     stake: str = ""
     voting: Mapping[str, str] = field(default_factory=dict)

@@ -22,12 +22,29 @@ def created_validators(genesis: Any) -> Objects:
         return []
     transactions = under(genesis, "gen_txs") or under(genesis, "gentxs") or ()
     lists = (under(each, "messages") or under(each, "msg") or () for each in transactions)
-    messages = (flat_cells(each) for listed in lists for each in listed if isinstance(each, dict))
-    return [
+    messages = [flat_cells(each) for listed in lists for each in listed if isinstance(each, dict)]
+    validators = [
         {name: each.get(key) or each.get(f"value.{key}") for name, key in _CREATED.items()}
         for each in messages
-        if each.get("@type", each.get("type", "")).endswith("MsgCreateValidator")
+        if _has_type(each, "MsgCreateValidator")
     ]
+    by_address = {each["address"]: each for each in validators}
+    for message in (each for each in messages if _has_type(each, "MsgDelegate")):
+        address = message.get("validator_address") or message.get("value.validator_address")
+        amount = message.get("amount.amount") or message.get("value.amount.amount")
+        if validator := by_address.get(address):
+            validator["stake"] = str(_whole_amount(validator["stake"]) + _whole_amount(amount))
+    return validators
+
+
+def _has_type(message: dict[str, str], name: str) -> bool:
+    return message.get("@type", message.get("type", "")).endswith(name)
+
+
+def _whole_amount(text: str | None) -> int:
+    if text is None or not re.fullmatch("[0-9]{1,78}", text):
+        refuse("an amount in the transactions of this genesis is not a whole number")
+    return int(text)
 
 
 def listed_addresses(answer: Any) -> Objects:

@@ -31,7 +31,7 @@ _STATUS = "(?:validator|bond|bonding|staking)?(?:status|state)"
 _FLAG = re.compile(f"(?:is)?(?:{_OUT}|(?:in)?(?:{_IN}))")
 _MAY_BE_STATUS = (
     r"(?:validat\w+|bond\w*|stak\w+|consensus|node)?(?:status|state)(?:code|id)?"
-    r"|(?:is|in)(?:validator|valset|validatorset|committee|consensus|producer)"
+    r"|(?:is|in)(?:validator|valset|validatorset|committee|consensus|producer)|producer"
 )
 _MOST_CHOICES = 12
 _STATUS_OUT = re.compile(
@@ -43,6 +43,7 @@ _MARKED = "(?:bondstatus)?(?:jailed|tombstoned|inactive|unbond(?:ed|ing))"
 _PENALTIES = "(?:slashed|jaileduntil|exitepoch)$"
 _NO_PENALTY = rf"(?i)1970-.*|0001-.*|1\.?84467.{{5,}}|never|none|null|n/a|-|{'|'.join(_NO)}"
 """Cosmos writes its first date, and Ethereum 2^64 - 1, for a validator that nothing happened to."""
+_NUMBER_OR_ADDRESS = r"[0-9]+(?:\.[0-9]+)?|(?=.*[0-9])[0-9A-Za-z]{32,}"
 _SNAPSHOT = (
     r"(?:snapshot|asof|block)?(?:epoch|era|height|date|day|month|time|timestamp)?|chain(?:id)?"
 )
@@ -223,6 +224,31 @@ def unseated_rows(table: CellTable, stakes: Sequence[Decimal]) -> list[int]:
         if path.endswith("params.max_validators") and re.fullmatch("[1-9][0-9]{0,8}", seats):
             return sorted(range(len(stakes)), key=lambda row: -stakes[row])[int(seats) :]
     return []
+
+
+def repeat_doubts(table: CellTable, export: ChainExport) -> Iterator[str]:
+    """Yield a warning if an export lists a validator more than once, which its chain never does."""
+    column = table.header(export.identity) if export.identity else None
+    if column is None:
+        return
+    rows: dict[str | None, list[int]] = {}
+    for row, cell in enumerate(table.texts(column)):
+        rows.setdefault(cell, []).append(row)
+    again = sorted(row for cell, of in rows.items() if cell for row in of[1:])
+    if again:
+        yield (
+            f"a validator counts more than once, because the `{column}` of an earlier row is "
+            f"repeated in {some([table.line(row) for row in again])}; remove the repeated rows"
+        )
+
+
+def header_doubts(table: CellTable) -> Iterator[str]:
+    """Yield a warning if the header looks like a validator, since it has a number or an address."""
+    if cell := next((it for it in table.headers if re.fullmatch(_NUMBER_OR_ADDRESS, it)), None):
+        yield (
+            f"the row with `{cell:.60}` is taken for the header; if it is a validator, put a "
+            "header such as `name,stake` above it"
+        )
 
 
 def check_listed_once(table: CellTable, names: Sequence[str], free: Sequence[str]) -> None:

@@ -16,8 +16,10 @@ from sim.scenario.files.active_set import (
     check_no_heading,
     check_unmarked,
     commented_rows,
+    header_doubts,
     inactive_rows,
     later_rows,
+    repeat_doubts,
     status_doubts,
     unseated_rows,
     unvoting_rows,
@@ -69,6 +71,9 @@ def active_stakes(
     if export is None:
         doubts += rival_doubts(table, parts[0], rows.amounts) if parts else ()
         doubts += status_doubts(table, free, rows.amounts if parts else None)
+        doubts += header_doubts(table) if name is None else ()
+    else:
+        doubts += repeat_doubts(table, export)
     return ActiveStakes(rows.amounts, rows.unknown, tuple(doubts))
 
 

@@ -6,9 +6,11 @@ import re
 from collections.abc import Iterable, Sequence
 from decimal import Context, Decimal
 from functools import reduce
+from itertools import permutations
 
-from sim.readers.table.files import CellTable, TableErrors, choose
+from sim.readers.table.files import CellTable, TableErrors, choose, folded
 from sim.readers.table.rows import flow_text
+from sim.readers.table.units import BRACKETS
 from sim.settings.quantities import plural
 
 EXACT = Context(prec=100)
@@ -35,6 +37,7 @@ def rows_text(amounts: Sequence[Decimal]) -> str:
 
 def summed_stakes(table: CellTable, columns: Sequence[str]) -> tuple[list[Decimal], str]:
     """Return each row's sum of some columns, and their denomination. The first takes the role."""
+    _check_same_denomination(table, columns)
     parts = []
     units = dict[str, str]()
     for column in reversed(columns):
@@ -46,6 +49,21 @@ def summed_stakes(table: CellTable, columns: Sequence[str]) -> tuple[list[Decima
         named = " and ".join(f"`{column}` in {unit or 'no unit'}" for unit, column in units.items())
         table.fail(f"stakes cannot be added with {named}; give them one unit with `units`")
     return list(map(exact_sum, zip(*parts, strict=True))), next(iter(units), "")
+
+
+def _check_same_denomination(table: CellTable, columns: Sequence[str]) -> None:
+    """Refuse a sum whose headers name a coin and its part, such as `(ATOM)` and `(uatom)`."""
+    coins = {
+        column: folded("".join(BRACKETS.findall(column)))
+        for column in columns
+        if table.stated_unit(column) is None
+    }
+    for (column, part), (other, coin) in permutations(coins.items(), 2):
+        if coin and part != coin and (factor := _FRACTIONS.get(part.removesuffix(coin))):
+            table.fail(
+                f"stakes cannot be added, because `{column}` is in parts of the coin of `{other}`; "
+                f"multiply it by {factor}, and give both headers the same unit"
+            )
 
 
 def stakes_if_any(table: CellTable, column: str) -> list[Decimal] | None:

@@ -12,6 +12,7 @@ from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import flow_text
 from sim.readers.validators.exports import ChainExport
 from sim.scenario.files.stake_amounts import exact_sum, holds_lists, rows_text, stakes_if_any
+from sim.settings.quantities import plural
 from sim.settings.spellings import hint
 
 _MAY_BE_STAKE = "stake|amount|balance|delegat|bond|power|share|weight|token"
@@ -38,6 +39,8 @@ def stake_columns(table: CellTable, export: ChainExport | None) -> list[str]:
             columns = _by_usual_name(table)
     elif PLUS in stated and stated not in table.headers:
         columns = [_stated_part(table, part) for part in stated.split(PLUS)]
+        if len(set(columns)) < len(columns):
+            table.fail(f"`{stated}` adds a column twice")
     else:
         columns = list(filter(None, [table.find("stake")]))
     if columns:
@@ -67,7 +70,8 @@ def _by_usual_name(table: CellTable) -> list[str]:
     if len(usual) > 1:
         table.fail(_advice(table, usual))
     if not usual and (similar := table.suspects("stake", _MAY_BE_STAKE)):
-        table.fail(f"{_advice(table, similar)}; without a stake, add `columns: {{stake: none}}`")
+        equal = "for equal stakes, add `columns: {stake: none}` and `stake: {kind: equal}`"
+        table.fail(f"{_advice(table, similar)}; {equal}")
     return usual
 
 
@@ -77,10 +81,25 @@ def _advice(table: CellTable, choices: Sequence[str]) -> str:
         advice = f"{shown} may be the stake; {choose('stake', choices[0])}"
     else:
         advice = f"the stake could be {shown}; {choose('stake')}, or several as `A + B`"
-    inner = (each.rpartition(".")[0] for each in choices if holds_lists(table, each))
-    if key := next(inner, None):
-        advice += f"; if the validators are in `{key}`, add `sheet: {flow_text(key)}`"
+    if key := next(filter(None, (_list_around(table, each) for each in choices)), None):
+        return f"{_list_advice(table, key)}; if each row is one validator, {advice}"
     return advice
+
+
+def _list_around(table: CellTable, column: str) -> str | None:
+    """Return the key of the list inside each row whose amounts a column holds, or None."""
+    if not holds_lists(table, column):
+        return None
+    # A list of objects has a column of its own, but a nested object has none.
+    return min((it for it in table.headers if column.startswith(f"{it}.")), key=len, default=None)
+
+
+def _list_advice(table: CellTable, key: str) -> str:
+    """Return how to read the lists inside the rows as the validators."""
+    return (
+        f"`{key}` is a list inside each of {plural(len(table), 'row')}; if it lists validators, "
+        f"as on the pages of an answer, add `sheet: {flow_text(key)}`"
+    )
 
 
 def _choices_text(choices: Mapping[str, Sequence[Decimal] | None]) -> str:

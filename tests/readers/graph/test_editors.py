@@ -52,6 +52,12 @@ def test_a_key_without_separators_means_what_its_words_do(key, one_way_ms):
     assert delays_ms(graph)["a", "b"] == one_way_ms
 
 
+@pytest.mark.parametrize("key", ["two_way_delay_ms", "twowaydelayms", "roundtriptimes"])
+def test_a_chosen_key_that_names_a_round_trip_is_halved(key):
+    text = gml(['label "a"', 'label "b"'], (0, 1, f'{key} "40 ms"'))
+    assert delays_ms(peers(text, columns={"delay": key}))["a", "b"] == 20
+
+
 def test_an_unusual_key_without_separators_is_not_passed_over():
     text = gml(['label "a"', 'label "b"'], (0, 1, "measuredrttms 40"))
     with pytest.raises(TableErrors, match="`measuredrttms` may be the delay"):

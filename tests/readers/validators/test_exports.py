@@ -278,3 +278,50 @@ def test_pages_can_be_joined_unless_the_last_is_missing():
     last = json.dumps({"validators": rows[2:], "pagination": {"next_key": None}})
     assert stakes(f"{first}\n{last}", sheet="validators") == [10, 12]
     assert "one page of an answer" in refusal(f"{first}\n{first}", sheet="validators")
+
+
+def test_the_advice_for_joined_pages_leads_to_their_validators():
+    pages = [
+        rpc({"items": [{"id": f"{page}{at}", "stake": {"total": 5}} for at in range(2)]})
+        for page in "ab"
+    ]
+    advice = refusal(pages)
+    assert advice.index("add `sheet: result.items`") < advice.index("`columns:")
+    assert stakes(pages, sheet="result.items", columns={"stake": "stake.total"}) == [5] * 4
+
+
+def test_a_page_of_graphql_is_noticed_at_any_depth():
+    page = {"pageInfo": {"hasNextPage": True}, "nodes": [{"votingPower": 5}]}
+    assert "one page" in refusal({"data": {"epoch": {"set": page}}}, sheet="nodes")
+
+
+@pytest.mark.parametrize("rows", [aptos(5, 7), near(5, 7), [DELEGATED], SOLANA["current"]])
+def test_a_validator_that_an_export_repeats_is_named(rows):
+    (doubt,) = read([*rows, rows[0]]).doubts
+    assert f"is repeated in row {len(rows) + 1};" in doubt
+
+
+def test_a_first_row_that_looks_like_a_validator_is_named():
+    (doubt,) = read("90.5\n70\n50\n", columns={"stake": "90.5"}).doubts
+    assert "`90.5` is taken for the header" in doubt
+    (doubt,) = read("".join(f"valoper{n}{'q' * 30}\n" for n in range(3))).doubts
+    assert "is taken for the header" in doubt
+    assert read("name,2024\na,5\nb,7\n", columns={"stake": "2024"}).doubts == ()
+
+
+def test_a_sum_has_each_column_once_and_one_denomination():
+    text = "own (ATOM),lent (uatom),more (ATOM)\n5,7,1\n"
+    assert "cannot be added" in refusal(text, columns={"stake": "own (ATOM) + lent (uatom)"})
+    assert "twice" in refusal(text, columns={"stake": "own (ATOM) + own (ATOM)"})
+    assert stakes(text, columns={"stake": "own (ATOM) + more (ATOM)"}) == [6]
+
+
+def test_delegations_in_a_genesis_add_to_the_stake():
+    created = [CREATED | {"validator_address": name} for name in "ab"]
+    delegated = {"@type": "/MsgDelegate", "validator_address": "b", "amount": {"amount": "10"}}
+    assert stakes({"gen_txs": [{"body": {"messages": [*created, delegated]}}]}) == [6, 16]
+
+
+def test_a_flag_of_producers_is_shown():
+    (doubt,) = read("stake,producer\n5,true\n7,false\n").doubts
+    assert "which values of `producer` mean active" in doubt

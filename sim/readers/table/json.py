@@ -132,7 +132,8 @@ def _json_rows(value: Any) -> Iterable[Row]:
             return _json_rows(inner[key])
     if not inner:
         return [("name", "value"), *((key, json_cell(item)) for key, item in value.items())]
-    if all(isinstance(item, dict) for item in value.values()):
+    is_wrapper = len(value) == 1 and _holds_objects(value)
+    if not is_wrapper and all(isinstance(item, dict) for item in value.values()):
         ends = [(a, b, item) for a, row in value.items() for b, item in row.items()]
         if all(isinstance(item, dict) for _, _, item in ends):
             return _records({"from": a, "to": b, **flat_cells(item)} for a, b, item in ends)
@@ -147,6 +148,13 @@ def _json_rows(value: Any) -> Iterable[Row]:
         advice = "choose one with `sheet`, or join lists with `sheet: KEY + KEY`"
         refuse(f"several keys may hold the table: {sizes}; {advice}")
     return _json_rows(*inner.values())
+
+
+def _holds_objects(value: Any) -> bool:
+    """Return whether a value is a list of objects, or has one under its keys at any depth."""
+    if isinstance(value, dict):
+        return any(map(_holds_objects, value.values()))
+    return isinstance(value, list) and any(isinstance(item, dict) for item in value)
 
 
 def _samples(series: list[dict[str, Any]]) -> Iterable[dict[str, str]]:

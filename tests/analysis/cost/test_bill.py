@@ -233,6 +233,12 @@ def test_any_row_of_a_users_table_wins_over_the_built_in_ones(tmp_path: Path) ->
     assert disks["is_assumed"].all()
 
 
+def test_a_source_that_is_not_available_is_no_source(tmp_path: Path) -> None:
+    file = tmp_path / "prices.csv"
+    file.write_text("item,usd,source\ndisk,0.01,n/a\n")
+    assert bill_of(prices=file).frame().filter(item="disks")["is_assumed"].all()
+
+
 def test_a_list_of_transfer_prices_needs_no_items(tmp_path: Path) -> None:
     file = tmp_path / "egress.csv"
     file.write_text("src,dst,cost\nus-gov-west-1,internet,0.2\nus-gov-west-1,us-east-2,0.04\n")

@@ -325,3 +325,8 @@ def test_delegations_in_a_genesis_add_to_the_stake():
 def test_a_flag_of_producers_is_shown():
     (doubt,) = read("stake,producer\n5,true\n7,false\n").doubts
     assert "which values of `producer` mean active" in doubt
+
+
+def test_an_object_around_the_list_is_no_validator():
+    state = {"totalStake": "12", "members": [{"votingPower": 5}, {"votingPower": 7}]}
+    assert stakes(rpc({"V2": state})) == [5, 7]

@@ -10,6 +10,7 @@ from typing import Any, TypeAlias, TypeVar
 import polars as pl
 
 from sim.analysis.cost.mean_load import ANSWERED, MeanLoad
+from sim.analysis.cost.window import billed_window
 from sim.analysis.replicate import RunData
 from sim.analysis.results import results_of
 from sim.engine.judging.machine_use import MachineAccount
@@ -114,14 +115,13 @@ def _sums(rows: pl.LazyFrame, column: str, seconds: float, *keys: str) -> dict[A
 
 def _of_replicate(data: RunData) -> Usage:
     account = MachineAccount(data.scenario, data.table)
-    # Until the first batches close nothing is sent, which would take 6 % off a run of 4 s.
-    can_spare = data.scenario.duration_ns >= 2 * SECOND_NS and account.step_s == 1
-    first = max(account.first, int(can_spare))
-    seconds = data.scenario.duration_ns / SECOND_NS - first
-    settled = pl.col("second") >= first
+    first, end_ns = billed_window(data, account)
+    seconds = end_ns / SECOND_NS - first
+    settled = pl.col("second").is_between(first, (end_ns - 1) // SECOND_NS)
     traffic = data.table("traffic").filter(settled)
-    load = MeanLoad(data.scenario, _carried(data, _offered(data.scenario, traffic, first), first))
-    count, size, payload, transactions = _committed(data, first * SECOND_NS)
+    offered = _offered(data.scenario, traffic, first, end_ns)
+    load = MeanLoad(data.scenario, _carried(data, offered, first, end_ns))
+    count, size, payload, transactions = _committed(data, first * SECOND_NS, end_ns)
     lacking = _unrecorded(data, traffic, payload, seconds)
     flows = _flows(data.scenario, traffic, seconds, load)
     more = load.factor("batches")
@@ -151,28 +151,31 @@ def _of_replicate(data: RunData) -> Usage:
     )
 
 
-def _offered(scenario: Scenario, traffic: pl.LazyFrame, first: int) -> dict[tuple[str, str], float]:
-    """Return the requests per second from the second `first` on, by kind and region."""
+def _offered(
+    scenario: Scenario, traffic: pl.LazyFrame, first: int, end_ns: int
+) -> dict[tuple[str, str], float]:
+    """Return the requests per second from the second `first` to `end_ns`, by kind and region."""
     if scenario.agents is None and scenario.clients is not None:
-        rate_nhz = scenario.clients.profile().mean_nhz(first * SECOND_NS, scenario.duration_ns)
+        rate_nhz = scenario.clients.profile().mean_nhz(first * SECOND_NS, end_ns)
         return {("transaction", ""): rate_nhz / 1e9}
     asked = traffic.filter(lane=TO_AGENTS, outcome="offered")
-    seconds = scenario.duration_ns / SECOND_NS - first
+    seconds = end_ns / SECOND_NS - first
     return _sums(asked, "messages", seconds, "kind", "source_region")
 
 
 def _carried(
-    data: RunData, offered: dict[tuple[str, str], float], first: int
+    data: RunData, offered: dict[tuple[str, str], float], first: int, end_ns: int
 ) -> dict[tuple[str, str], float]:
     """Reduce the offered rates by the part of a spike that was refused, or that still waits."""
     if not (kinds := spiked_kinds(data.scenario)):
         return offered
     outcomes = Outcomes(data.table, end_ns=data.scenario.duration_ns)
+    window = slice(first, -(-end_ns // SECOND_NS))
     shares = {}
     for kind in kinds:
         requests = outcomes.of(kind)
-        left = (requests.over_a_limit + requests.entered["waiting"])[first:].sum()
-        shares[kind] = 1 - left / max(1, requests.offered[first:].sum())
+        left = (requests.over_a_limit + requests.entered["waiting"])[window].sum()
+        shares[kind] = 1 - left / max(1, requests.offered[window].sum())
     return {key: rate * float(shares.get(key[0], 1)) for key, rate in offered.items()}
 
 
@@ -205,15 +208,16 @@ def _answers(traffic: pl.LazyFrame, answer_bytes: int) -> pl.LazyFrame:
     )
 
 
-def _committed(data: RunData, first_ns: int) -> list[float]:
+def _committed(data: RunData, first_ns: int, end_ns: int) -> list[float]:
     """Return the committed blocks, their bytes, their payload and their transactions per second.
 
     The rates are measured from one proposal to another, so that neither the commit latency nor a
     part of a block interval distorts a short run. A stall at either end counts as time too.
     """
-    blocks = data.table("blocks").filter(status="committed").sort("proposed_ns").collect()
+    committed = data.table("blocks").filter(pl.col("proposed_ns") <= end_ns, status="committed")
+    blocks = committed.sort("proposed_ns").collect()
     settled = blocks.filter(pl.col("proposed_ns") >= first_ns)
-    span_ns: float = data.scenario.duration_ns
+    span_ns: float = end_ns
     if settled.height > 1:
         proposed = settled["proposed_ns"]
         blocks = settled[1:]

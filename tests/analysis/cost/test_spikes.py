@@ -87,8 +87,15 @@ def test_a_spike_fills_only_as_much_of_a_disk_as_it_lasts() -> None:
         (network(RECURRING), 2, "5 times the load for 25 % of the time"),
         (network(ONCE | {"regions": [NORTH]}, arrivals=DAILY), 1, f"load in {NORTH} for 2 s"),
         (network(ONCE, admission={"rate": "50 /s", "burst": 20}), 1, "once"),
+        (network(spike(10, "8 s", until="60 s")), 1, "for 52 s, once"),
+        (network(spike(10, "9500 ms", until="60 s")), 1, "once"),
+        (network(spike(10, "3 s", until="60 s")), 1, "once"),
+        (network(spike(4, "8 s")), 4, "all the time"),
     ],
-    ids=["once", "recurring", "in one region on a daily cycle", "mostly refused"],
+    ids=[
+        *("once", "recurring", "in one region on a daily cycle", "mostly refused"),
+        *("until the end", "in the last moment", "from early on", "late and for good"),
+    ],
 )
 def test_the_bill_of_a_run_has_a_spike_as_often_as_it_happens(
     scenario: Any, mean: float, words: str, tmp_path: Path

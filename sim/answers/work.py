@@ -134,6 +134,7 @@ class Work(ExitStack):
         self._has_estimated = False
         self._best_so_far = ""
         self._has_spare_workers = False
+        self._most_side_by_side = sys.maxsize
         self._expected: Sequence[Scenario] = ()
         self._ahead: StudiesAhead | None = None
 
@@ -182,8 +183,11 @@ class Work(ExitStack):
             self.callbacks.advised(f"the whole search takes roughly {cpu_text(cpu_s)}{limit}")
         self.advise(*scenarios, times=times)
 
-    def foresee(self, scenarios: Sequence[Scenario]) -> None:
-        """Note the studies that the search will typically ask for, before it asks for the first."""
+    def foresee(self, scenarios: Sequence[Scenario], *, cores_per_run: int = 1) -> None:
+        """Note the studies that the search will typically ask for, before it asks for the first.
+
+        By default, studies are begun ahead only on the cores that would otherwise be idle.
+        """
         self._foreseen = scenarios
         pool = pool_of(self._workers)
         if pool.scheduler is not None:
@@ -191,7 +195,9 @@ class Work(ExitStack):
         elif pool.count is not None:
             self._has_spare_workers = pool.count > 1
         else:
-            self._has_spare_workers = cores() > 1 and total_cpu_s(*scenarios) >= _LONG_S
+            self._most_side_by_side = cores() // cores_per_run
+            is_long = total_cpu_s(*scenarios) >= _LONG_S
+            self._has_spare_workers = self._most_side_by_side > 1 and is_long
 
     def advise(self, *scenarios: Scenario, times: int = 1) -> None:
         """Recommend compiling, at most once, before some scenarios run about so many `times`."""
@@ -310,7 +316,8 @@ class Work(ExitStack):
 
     def _begin_ahead(self, first: Scenario, place: str) -> StudiesAhead:
         """Start the workers. A search that finds all its studies stored never gets here."""
-        slots = self.slots(scenarios=[first], warm=warm_up)
+        most = max(self._most_side_by_side, first.replicates)
+        slots = self.slots(most, scenarios=[first], warm=warm_up)
         queue = StudyQueue(slots, pool_of(self._workers))
         self.callback(queue.close)
         self._ahead = StudiesAhead(queue, self.path, stored_study)

@@ -45,6 +45,19 @@ def begun(work, folder):
     work.foresee([SMALL])
 
 
+@pytest.mark.parametrize(
+    ("cores", "cores_per_run", "is_read"),
+    [(2, 1, True), (2, 2, False), (3, 2, False), (4, 2, True)],
+)
+def test_guesses_are_read_only_if_cores_would_be_idle(cores, cores_per_run, is_read, monkeypatch):
+    monkeypatch.setattr("sim.answers.work.cores", lambda: cores)
+    guesses = iter([SMALL])
+    with Work(None, False) as work:
+        work.foresee([ENDLESS], cores_per_run=cores_per_run)
+        work.expect(guesses, "runs")
+    assert (next(guesses, None) is None) == is_read
+
+
 def test_a_guess_is_taken_or_dropped(tmp_path):
     second = replace(SMALL, seed=2, replicates=2)
     with Work(2, False) as work:

@@ -27,6 +27,7 @@ from sim.answers.stored import StoredAnswer
 from sim.answers.work import Callbacks, SearchProgress, Work, Workers, folder_for
 from sim.engine.judging.machine_use import WARM_UP_SHARE
 from sim.engine.judging.untested import foreseen
+from sim.engine.run import is_large
 from sim.engine.validators.servers import LEADER
 from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
@@ -201,7 +202,9 @@ def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: 
     )  # fmt: skip
     write_request(work.path, plan)
     search = _CapacitySearch(scenario, peaks, plan, work)
-    work.foresee(search.usual_studies(own))
+    usual = search.usual_studies(own)
+    # Many agents run in a thread of their own beside the validators, and so fill a second core.
+    work.foresee(usual, cores_per_run=2 if any(map(is_large, usual)) else 1)
     bracket = search.edge(own)
     reliefs = tuple(search.reliefs(bracket))
     if grows(plan.of) and bracket.held is not None:

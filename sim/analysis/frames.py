@@ -214,7 +214,7 @@ def means_frame(run: Run, metrics: Sequence[str], confidence: float = 0.95) -> p
     for row in overview(run, metrics, confidence):
         for name, mean in row.means.items():
             found = (mean.estimate, mean.lower, mean.upper) if mean else (float("nan"),) * 3
-            is_bound = results.mark(row.point, name).startswith(">")
+            is_bound = results.is_lower_bound(row.point, name)
             values = (shown_value(name, value) for value in found)
             rows.append((row.point, shown_name(name), mean.n if mean else 0, *values, is_bound))
     schema = {

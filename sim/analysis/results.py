@@ -17,7 +17,7 @@ from sim.record.metrics.outcomes import FLOODS, GROUPS
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
-from sim.scenario.sections.checks import HONEST, MetricCheck, summary_name
+from sim.scenario.sections.checks import HONEST, MetricCheck, MetricTraits, summary_name, traits_of
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast
 
@@ -70,7 +70,12 @@ class Results:
         found = [result.metrics for result in self.of_point(point).values()]
         if any(metric not in figures for figures in found):
             return "not recorded"
-        return "> " if any(isinstance(figures[metric], AtLeast) for figures in found) else ""
+        return "> " if self.is_lower_bound(point, metric) else ""
+
+    def is_lower_bound(self, point: int, metric: str) -> bool:
+        """Return whether a point's mean includes a value that may be larger."""
+        results = self.of_point(point).values()
+        return any(isinstance(result.metrics.get(metric), AtLeast) for result in results)
 
     def values(self, point: int, metric: str) -> list[float | None]:
         """Return a metric of a point's complete replicates, in order; None if unmeasured."""
@@ -104,6 +109,11 @@ def honest_first() -> list[RunMetric]:
 def plain_name(metric: RunMetric) -> str:
     """Return a metric's name without its unit, as `expect` has it."""
     return metric.name.removesuffix("_ns").removesuffix("_ppm")
+
+
+def traits_of_stored(name: str) -> MetricTraits:
+    """Return the traits of a metric of all regions, by the name under which a run stores it."""
+    return traits_of(name.removesuffix("_ns").removesuffix("_ppm"))
 
 
 def shown_name(name: str) -> str:

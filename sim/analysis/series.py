@@ -16,6 +16,7 @@ import polars as pl
 from sim.analysis.directory import hot_hosts
 from sim.analysis.frames import bucket_limit_ns, in_real_units
 from sim.analysis.replicate import RunData
+from sim.analysis.results import traits_of_stored
 from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import per_server, station_loads
 from sim.engine.validators.servers import Servers
@@ -161,7 +162,8 @@ def has_open_waits(data: RunData) -> bool:
     with suppress(RunError):
         stored = read_result(data.run.folder(data.point, data.replicate))
         metrics = {} if stored is None else stored.result.metrics
-        return any("latency" in name and isinstance(metrics[name], AtLeast) for name in metrics)
+        bounds = (traits_of_stored(name) for name in metrics if isinstance(metrics[name], AtLeast))
+        return any(traits.is_timed and traits.is_wait for traits in bounds)
     return False
 
 

@@ -70,7 +70,7 @@ def live_answer(links: str, footer: str, both: SideBySide) -> PlainAnswer:
 
 
 def _warnings(both: SideBySide) -> Iterator[str]:
-    if lost := [each for each in both.twin.fallen_away() if not each.startswith("expect")]:
+    if lost := sorted(name for path, name in both.twin.late_items().items() if path[0] != "expect"):
         yield f"the run ended too early for {', '.join(lost)}"
     if both.others > _BUSY:
         yield f"other programs took {both.others:.0%} of the CPU, which may distort the real run"

@@ -31,9 +31,9 @@ from sim.scenario.sections.checks import (
     ShareCheck,
     SizeCheck,
     bounds,
-    percentile_of,
     subject,
     summary_name,
+    traits_of,
 )
 from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast, Between
 
@@ -56,19 +56,6 @@ SAFETY = CONFLICT | {"conflict_noticed", "vote_safety"}
 """The monitors that `safety: held` covers. The two beyond `CONFLICT` must hold even under `safety:
 violated`: however many validators are Byzantine, an honest one keeps the voting rules, and the
 monitors notice every conflict."""
-
-_ACHIEVED = (
-    *("_committed", "_delivered", "_served", "_success", "epochs"),
-    *("commit_share", "delivery_share", "signing_weight", "_availability", "served_in_time"),
-)
-"""Suffixes of the metrics that a fault can only lower. A fault can only raise the others."""
-_UNSERVED = ("_waiting", "_pending", "_refused", "_refused_share", "_failed", "_dropped")
-"""Suffixes of the metrics that count requests which were not served."""
-_AT_THE_END = (
-    *("_last", "_pending", "_open", "_unseen", "_unused", "_left", "_incomplete", "_since"),
-    *("_waiting", "_held", "_expiring", "_weight", "_stranded"),
-)
-"""Suffixes of the metrics that describe the state at the end of a run, which may fall over time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,20 +195,18 @@ def judge(
             lines[index] = _explained(
                 lines[index], explanation, is_live=isinstance(check, LivenessCheck)
             )
+    of_forks = [index for index, check in enumerate(checks) if isinstance(check, Safety)]
     for violation in violations:
         if violation.monitor not in expected:
             line = VerdictLine(f"{violation.monitor} holds", "violated", str(violation))
             is_promise = violation.monitor in SAFETY
+            of_forks += [len(lines)] if violation.monitor == "agreement" else []
             lines.append(_explained(line, explanation, is_live=False) if is_promise else line)
     if coverage is not None and coverage.after_fork:
-        lines = [_beside_fork(line, coverage.after_fork) for line in lines]
+        for index in of_forks:
+            remarked = f"{lines[index].found}; {coverage.after_fork}"
+            lines[index] = lines[index]._replace(found=remarked)
     return Verdict(_worst([line.outcome for line in lines]), tuple(lines))
-
-
-def _beside_fork(line: VerdictLine, remark: str) -> VerdictLine:
-    """Add a remark to a line that reports conflicting commits."""
-    reports_fork = line.expectation in ("safety held", "safety violated", "agreement holds")
-    return line._replace(found=f"{line.found}; {remark}") if reports_fork else line
 
 
 def _needs_speed(check: Any) -> bool:
@@ -232,10 +217,10 @@ def _needs_speed(check: Any) -> bool:
     if isinstance(check, Safety | Level | LivenessCheck):
         return isinstance(check, LivenessCheck)
     at_least, at_most = bounds(check)
-    if check.metric.endswith(_ACHIEVED):
+    traits = traits_of(check.metric)
+    if traits.is_achieved:
         return at_least is not None
-    is_wait = isinstance(check, DurationCheck) and not check.metric.endswith("_since")
-    return at_most is not None and (is_wait or check.metric.endswith(_UNSERVED))
+    return at_most is not None and (traits.is_wait or traits.is_unserved)
 
 
 def _explained(line: VerdictLine, explanation: Explanation, *, is_live: bool) -> VerdictLine:
@@ -296,9 +281,10 @@ def _is_settled(
     if check.metric == "longest_commit_gap" and _halt(metrics):
         return True
     low = (metrics[summary_name(check)] or 0) < (bounds(check)[0] or 0)
-    if check.metric.endswith(_ACHIEVED):
+    traits = traits_of(check.metric)
+    if traits.is_achieved:
         return low and not shortened
-    return not low and not (shortened and check.metric.endswith(_AT_THE_END))
+    return not low and not (shortened and traits.is_final)
 
 
 def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> VerdictLine:
@@ -430,7 +416,8 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     # A running chain always waits for its next blocks, and that wait may be the longest. That
     # alone does not leave an expectation untested.
     stopped = bool(halt) or metrics.get("stalled_since_ns") is not None
-    goes_on = name.startswith(("block_latency", "longest_commit_gap")) and not stopped
+    traits = traits_of(check.metric)
+    goes_on = traits.subject == "blocks" and not stopped
     is_open = isinstance(value, AtLeast) and not goes_on
     # The last gap of a stalled chain is still growing, and may yet exceed any upper bound.
     is_open |= stopped and name == "longest_commit_gap_ns"
@@ -440,8 +427,7 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
         return VerdictLine(words, "missed" if low or high else "met", found)
     # The run is incomplete. A metric that only grows stays past a bound that it has passed. Any
     # other metric could still move either way.
-    moves = check.metric.endswith((*_AT_THE_END, "_p99", "_mean")) or percentile_of(check.metric)
-    grows = not moves and not isinstance(check, ShareCheck)
+    grows = not traits.is_final and not traits.is_statistic
     if grows and high:
         return VerdictLine(words, "missed", f"{found} so far")
     if grows and not low and at_most is None:

@@ -15,6 +15,7 @@ from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.monitor.monitors import Monitors
 from sim.monitor.verdict import CONFLICT, Verdict, VerdictLine, bound_line, by_point, combine, judge
 from sim.scenario.sections.checks import (
+    METRICS,
     CountCheck,
     DurationCheck,
     Level,
@@ -25,6 +26,7 @@ from sim.scenario.sections.checks import (
     ShareCheck,
     SizeCheck,
     summary_name,
+    traits_of,
 )
 
 HELD = Safety(safety="held")
@@ -289,3 +291,11 @@ def test_impossible_confidence() -> None:
 
 def test_no_bound_is_stated_if_every_run_failed() -> None:
     assert bound_line([Verdict("missed", ())] * 2) == "0 of 2 runs met it"
+
+
+def test_every_metric_of_a_latency_declares_that_it_is_one() -> None:
+    for metric in (name for name in (*METRICS, "commit_latency_p99.9") if "_latency_" in name):
+        traits = traits_of(metric)
+        assert (traits.is_wait, traits.is_timed, traits.is_statistic) == (True, True, True), metric
+        assert traits.subject, metric
+    assert not traits_of("rejoin_time").is_timed

@@ -12,7 +12,7 @@ import polars as pl
 from sim.analysis.card import Card, Displayed, TextTable, title_of
 from sim.analysis.cost import lines as items
 from sim.analysis.cost.disk import DiskUse, disk_use
-from sim.analysis.cost.lines import ITEMS, MONTH_S, TRAFFIC, BillLine
+from sim.analysis.cost.lines import EGRESS, ITEMS, MONTH_S, TRAFFIC, BillLine
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
 from sim.analysis.cost.prices import PriceSource as PriceSource
 from sim.analysis.cost.usage import Usage, complete_replicates, measured
@@ -30,7 +30,7 @@ from sim.world.cloud.limits import beyond_quota, tunnel_units
 GROUPINGS: dict[str, Callable[[BillLine], str]] = {
     "item": lambda line: line.item,
     "region": lambda line: line.region,
-    "traffic": lambda line: line.detail if line.item.startswith("egress") else "all other items",
+    "traffic": lambda line: line.detail if line.item in EGRESS else "all other items",
 }
 """The ways to add up the lines of a bill."""
 _FEW_REQUESTS = 400
@@ -258,7 +258,7 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Mont
     lines.sort(key=lambda line: ITEMS.index(line.item))
     disk = disk_use(scenario, groups, usage.growth, table)
     warnings = [
-        *_missing(lines),
+        *_missing(lines, [*groups, *sizing.edge_fleet(scenario)]),
         *_unused(table, scenario, lines),
         *(f"{text}." for text in sizing.shortfalls(scenario)),
         *too_few_cores(scenario, groups, usage.busy_cores),
@@ -281,7 +281,7 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Mont
     return MonthlyCosts(*found, table.account)
 
 
-def _missing(lines: Sequence[BillLine]) -> Iterator[str]:
+def _missing(lines: Sequence[BillLine], groups: Sequence[MachineGroup]) -> Iterator[str]:
     lacking = [line for line in lines if line.usd is None]
     if lacking:
         what = ", ".join(dict.fromkeys(line.item for line in lacking))
@@ -291,7 +291,7 @@ def _missing(lines: Sequence[BillLine]) -> Iterator[str]:
             f"The total lacks {plural(len(lacking), 'line')} without a price: {what} in "
             f"{', '.join(regions[:3])}{more}. Add the prices in a table of your own."
         )
-    if any(line.detail.startswith("unknown type") for line in lacking):
+    if any(group.machine is None for group in groups):
         yield (
             "No machine type is known for some regions. Name one with `validators.machine` and "
             "`validators.machine_types`."

@@ -46,6 +46,7 @@ ITEMS = (
 """The kinds of lines, in the order of a bill."""
 MACHINES, ZONES, REGIONS, CLOUDS, AGENTS, DISKS, BACKUPS, KEYS, TUNNELS, CLUSTERS = ITEMS[:-2]
 BALANCERS, EDGES = ITEMS[-2:]
+EGRESS = (ZONES, REGIONS, CLOUDS, AGENTS)
 _CONNECTIONS_PER_UNIT = 100_000
 """AWS charges as much for an hour of so many connections as for one GiB, if that is more (AWS,
 "Elastic Load Balancing pricing")."""

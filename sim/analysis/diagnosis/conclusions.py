@@ -22,6 +22,7 @@ from sim.analysis.diagnosis.wording import (
     Certainty,
     Incident,
     IncidentKind,
+    ReasonForm,
     instant_text,
     keys_text,
     listed,
@@ -85,6 +86,15 @@ class Conclusion:
             return "untested"
         return "probable" if self.answer.doubt else "tested"
 
+    @property
+    def _form(self) -> ReasonForm:
+        """The form of a plain `reason`."""
+        if self.causes:
+            return "clause"
+        if not self.entries:
+            return "unknown"
+        return "clause" if isinstance(self.answer, str) else "inherent"
+
     def incident(
         self,
         kind: IncidentKind,
@@ -98,9 +108,10 @@ class Conclusion:
         event: str,
         reason: str,
         evidence: Sequence[str],
+        form: ReasonForm | None = None,
     ) -> Incident:
         """Return an incident with these causes. `event` says what happened and when."""
-        unknown = [sentence(UNKNOWN)] if reason == UNKNOWN else []
+        unknown = [sentence(UNKNOWN)] if (form or self._form) == "unknown" else []
         incident = Incident(
             *(kind, from_ns, to_ns, at_ns),
             title=title,
@@ -114,6 +125,8 @@ class Conclusion:
             sufficient=self.sets,
             suspects=self.suspects,
             certainty=self.certainty,
+            event=event,
+            form=form or self._form,
         )
         return replace(incident, brief=f"{when}: {what}; {incident.labelled_reason}")
 

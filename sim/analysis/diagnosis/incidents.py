@@ -18,6 +18,7 @@ from sim.analysis.diagnosis.wording import (
     GRAPH,
     Cause,
     Incident,
+    ReasonForm,
     entries_of,
     instant_text,
     sentence,
@@ -226,6 +227,8 @@ class Diagnosis:
             brief=f"{when}: {what}; {reason}",
             summary=sentence(f"there was {what} {when}: {reason}"),
             sentences=(sentence(reason), "The causes are those of the fork."),
+            event=f"there was {what} {when}",
+            form="clause",
             when=when,
             what=what,
         )
@@ -246,16 +249,19 @@ class Diagnosis:
         is_by_fork = kind != "pause" and self._has_stopped_at_a_fork
         of_fork = self.fork.causes if is_by_fork and self.fork is not None else ()
         fell_apart = part.has_fallen_apart and GRAPH not in found.causes
+        blames_leaders = bool(found.causes and evidence.failed_leaders(found.causes))
+        form: ReasonForm | None = "explanation" if blames_leaders else None
         reason = found.reason(
             lambda cause: _STOPPED_AT_A_FORK if cause in of_fork else evidence.clause(cause),
             so="the graph of peers fell apart" if fell_apart else "",
-            lead="leaders failed" if evidence.failed_leaders(found.causes) else "",
+            lead="leaders failed" if blames_leaders else "",
         )
         sentences = tuple(evidence.sentences(found.causes))
         if is_by_fork:
             others = [cause for cause in found.causes if cause not in of_fork]
             sentences = (sentence(_STOPPED_AT_A_FORK), *evidence.descriptions(others))
-            reason = reason if others and of_fork else _STOPPED_AT_A_FORK
+            if not (others and of_fork):
+                reason, form = _STOPPED_AT_A_FORK, "clause"
         began = instant_text(from_ns)
         ended = instant_text(to_ns)
         if kind == "pause":
@@ -278,6 +284,7 @@ class Diagnosis:
             event=event,
             reason=reason,
             evidence=sentences,
+            form=form,
         )
         return replace(incident, silent=tuple(np.flatnonzero(part.silent).tolist()))
 

@@ -12,15 +12,19 @@ from sim.analysis.diagnosis.unserved import absence_text, absent_at_the_end, wor
 from sim.analysis.diagnosis.wording import Cause, Incident, entries_of
 from sim.analysis.formatting import capitalised, in_words, plural
 from sim.record.folder.runs import RunError, read_result
+from sim.scenario.sections.checks import Check, LivenessCheck, MetricCheck, Safety
 
 if TYPE_CHECKING:
     from sim.analysis.diagnosis.incidents import Diagnosis
 
 Conclude: TypeAlias = Callable[[Effect, Sequence[Cause]], Conclusion]
 _MOST_EXPECTATIONS = 3
-_OF_FORKS = ("safety", "agreement", "certificate_uniqueness", "ledger_equality")
-_OF_STALLS = ("a commit within", "longest_commit_gap", "halted_since", "stalled_since")
-"""How the expectations begin that only restate a fork, or a time without a commit."""
+_OF_FORKS = tuple(
+    f"{monitor} holds" for monitor in ("agreement", "certificate_uniqueness", "ledger_equality")
+)
+"""The lines of a verdict that only restate a fork, if the scenario expects nothing of safety."""
+_OF_STALLS = ("longest_commit_gap", "halted_since", "stalled_since")
+"""The metrics that only restate a time without a commit."""
 
 
 def unserved_users(diagnosis: Diagnosis, conclude: Conclude) -> Incident | None:
@@ -46,6 +50,7 @@ def unserved_users(diagnosis: Diagnosis, conclude: Conclude) -> Incident | None:
         event=what,
         reason=found.reason(lambda cause: absence_text(*absent[cause]) if cause in absent else ""),
         evidence=[f"{capitalised(what)} at the end."],
+        form="name" if found.causes and found.causes[0] not in absent else None,
     )
 
 
@@ -67,16 +72,31 @@ def missed_expectations(diagnosis: Diagnosis, conclude: Conclude) -> Iterator[In
             event=what,
             reason=found.reason(lambda _: ""),
             evidence=[f"Expected: {in_words(expectation)}. Found: {seen.partition(': ')[0]}."],
+            form="name" if found.causes else None,
         )
 
 
 def _failed(diagnosis: Diagnosis) -> list[tuple[str, str, str]]:
+    """Return the failed lines of the verdict, which begins with one line for each expectation."""
     kinds = {each.kind for each in diagnosis.incidents}
-    restated: tuple[str, ...] = _OF_FORKS if kinds & {"fork", "conflict"} else ()
-    restated += _OF_STALLS if kinds & {"halt", "stall", "pause"} else ()
+    has_forked = bool(kinds & {"fork", "conflict"})
+    has_waited = bool(kinds & {"halt", "stall", "pause"})
+
+    def is_restated(words: str, check: Check | None) -> bool:
+        if isinstance(check, MetricCheck):
+            return has_waited and check.metric in _OF_STALLS
+        if isinstance(check, LivenessCheck):
+            return has_waited
+        return has_forked and (isinstance(check, Safety) or words in _OF_FORKS)
+
     result = diagnosis.result
     with suppress(RunError):
         stored = read_result(diagnosis.run.folder(result.point, result.replicate))
         lines = () if stored is None else stored.lines
-        return [line for line in lines if line[1] in FAILED and not line[0].startswith(restated)]
+        checks = dict(enumerate(diagnosis.scenario.expect))
+        return [
+            line
+            for index, line in enumerate(lines)
+            if line[1] in FAILED and not is_restated(line[0], checks.get(index))
+        ]
     return []

@@ -18,6 +18,7 @@ IncidentKind: TypeAlias = Literal[
     "fork", "conflict", "halt", "stall", "pause", "missed", "unserved"
 ]
 Certainty: TypeAlias = Literal["tested", "probable", "untested"]
+ReasonForm: TypeAlias = Literal["unknown", "inherent", "name", "clause", "explanation"]
 
 
 class Cause(NamedTuple):
@@ -122,6 +123,9 @@ class Incident:
             both were needed, and two sets of one that either was enough.
         suspects: What may have caused it, the most likely first, if it is untested.
         certainty: `tested`, `probable` if the tests leave a doubt, or `untested`.
+        event: What happened and when, in a clause.
+        form: What `reason` is: `unknown`, `inherent` if it also happens without any entry, the
+            mere `name` of a cause, a `clause`, or an `explanation` with a "because" of its own.
     """
 
     kind: IncidentKind
@@ -140,6 +144,8 @@ class Incident:
     sufficient: tuple[tuple[Cause, ...], ...] = ()
     suspects: tuple[Cause, ...] = ()
     certainty: Certainty = "untested"
+    event: str = ""
+    form: ReasonForm = "clause"
 
     @property
     def labelled_reason(self) -> str:

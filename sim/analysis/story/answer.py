@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 
-from sim.analysis.diagnosis.wording import INHERENT, UNKNOWN, Incident, instant_text
+from sim.analysis.diagnosis.wording import INHERENT, Incident, instant_text
 from sim.analysis.formatting import capitalised, in_words, join, plural, time_text
 from sim.analysis.results import readable_scenario, settings_text, shown_replicate, stored_results
 from sim.analysis.story.headlines import Headlines
@@ -18,7 +18,9 @@ from sim.analysis.utilisation import NEVER_IDLE_PPM
 from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import Run, RunError, StoredResult
 from sim.scenario.demand import closed_loop_kinds
-from sim.scenario.sections.checks import LivenessCheck
+from sim.scenario.model import Scenario
+from sim.scenario.sections.checks import LivenessCheck, MetricCheck, summary_name
+from sim.settings.quantities import AtLeast, Between
 
 _FAR_BELOW_PPM = 100_000
 """A group of requests is named if its share served in time is this far below that of all."""
@@ -59,7 +61,7 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
         happened += ". Stake was slashed for downtime"
     if behind := stored.result.metrics.get("validators_not_rejoined"):
         happened += f". {plural(behind, 'validator')} needed a snapshot and had not yet rejoined"
-    why = _why_collected(stored) if run.is_collected else _why(stored, found)
+    why = _why_collected(stored) if run.is_collected else _why(stored, lines.scenario, found)
     limit = _limit(lines)
     if worst is not None and worst.kind == "pause":
         is_contrast = stored.result.verdict == "met" and not found
@@ -98,7 +100,7 @@ def _happened(lines: Headlines) -> str:
     users = _users(lines)
     worst = _worst_incident(lines)
     if worst is not None and worst.kind != "pause":
-        what = worst.summary.partition(": ")[0]
+        what = worst.event
         if lines.diagnosis.limits.is_too_good:
             users = "a machine was overloaded, so the other figures are too optimistic"
         return join(what[0].lower() + what[1:], users, by=", and ")
@@ -143,14 +145,15 @@ def _reason_for_pause(pause: Incident) -> str:
 
 
 def _cause(incident: Incident) -> str:
-    if incident.reason == UNKNOWN:
+    is_probable = incident.certainty == "probable"
+    if incident.form == "unknown":
         return f"the cause of the {incident.kind} is unknown"
-    if incident.reason.endswith(INHERENT):
-        doubt = incident.reason.removesuffix(INHERENT)
+    if incident.form == "inherent":
+        doubt = "probably " if is_probable else ""
         return f"the {incident.kind} {doubt}{INHERENT.removeprefix('it ')}"
-    if not incident.causes or incident.reason.startswith("leaders failed"):
+    if not incident.causes or incident.form == "explanation":
         return incident.reason
-    if incident.reason.startswith(_PROBABLY):
+    if is_probable:
         cause = incident.reason.removeprefix(_PROBABLY)
         return f"the cause of the {incident.kind} is probably that {cause}"
     return f"the cause of the {incident.kind} is that {incident.reason}"
@@ -164,7 +167,7 @@ def _limit(lines: Headlines) -> str:
         subject = "transactions wait" if "unserved" in found else "users were left unserved"
         subject = "the expectation failed" if each.kind == "missed" else subject
         is_single = each.is_explained and len(each.causes) == 1
-        if is_single and not each.reason.startswith(each.causes[0].name):
+        if is_single and each.form != "name":
             return f"{subject} because {each.reason}"
         if each.causes:
             return f"{subject} {each.because_of}"
@@ -204,21 +207,26 @@ def _events(run: Run, stored: StoredResult) -> str:
     return f", under {' and '.join(parts)}" if parts else ""
 
 
-def _why(stored: StoredResult, found: Mapping[str, str]) -> str:
+def _why(stored: StoredResult, scenario: Scenario, found: Mapping[str, str]) -> str:
     """Return why a replicate has its verdict."""
     verdict = stored.result.verdict
-    lines = [(what, seen) for what, outcome, seen in stored.lines if outcome == verdict]
+    lines = [index for index, (_, outcome, _) in enumerate(stored.lines) if outcome == verdict]
     if verdict == "met" and found:
         return "the scenario's expectations allow this, so all were met"
     if verdict == "met" or not lines:
         return f"the run {_VERDICTS[verdict]}"
-    what = in_words(lines[0][0])
-    seen = lines[0][1].partition(": ")[0]
-    if "halted" in found and seen.startswith(">"):
-        # The wait so far may still be within the bound, which would read like a contradiction.
-        seen = "the wait can never end"
-    if seen[:1].isdigit() or seen.startswith(">"):
-        seen = f"the value was {seen}"
+    expectation, _, evidence = stored.lines[lines[0]]
+    what = in_words(expectation)
+    seen = evidence.partition(": ")[0]
+    # A verdict begins with one line for each expectation.
+    check = dict(enumerate(scenario.expect)).get(lines[0])
+    if isinstance(check, MetricCheck):
+        value = stored.result.metrics.get(summary_name(check))
+        is_open = isinstance(value, AtLeast) or check.metric == "longest_commit_gap"
+        if value is not None and not isinstance(value, Between):
+            # The wait so far may still be within the bound, which would read like a contradiction.
+            is_endless = is_open and "halted" in found
+            seen = "the wait can never end" if is_endless else f"the value was {seen}"
     more = f", and {len(lines) - 1} more" if len(lines) > 1 else ""
     return f"the run {_VERDICTS[verdict]}: “{what}” ({seen}){more}"
 

@@ -49,7 +49,8 @@ def absent(resolved: ResolvedScenario) -> dict[str, str]:
             for index in _idle_rules(attack.rules, applied):
                 rule = f"adversaries.{place}.rules.{index} ({attack.rules[index].action})"
                 found[rule] = "it never selected a message"
-    late = (name for name in scenario.fallen_away() if not name.startswith(("expect", "record")))
+    items = scenario.late_items().items()
+    late = sorted(name for path, name in items if path[0] not in ("expect", "record"))
     return found | dict.fromkeys(late, "the run was shortened")
 
 

@@ -11,7 +11,6 @@ from sim.scenario.rules.rulebook import Finding, each, expecting, hint, needs
 from sim.scenario.rules.validators import unknown_labels
 from sim.scenario.sections.checks import (
     AGENT_METRICS,
-    HONEST,
     UTILISATIONS,
     Level,
     LivenessCheck,
@@ -22,6 +21,7 @@ from sim.scenario.sections.checks import (
     is_regional,
     listed_metric,
     needing,
+    traits_of,
 )
 from sim.scenario.sections.protocols import is_foreign
 from sim.scenario.sections.until import LEAST_PILOT, Until
@@ -71,8 +71,7 @@ def _rollouts_are_there(expect: Any, faults: Any) -> Iterator[Finding]:
 
 def _counted(path: Path, metric: str, agents: Any, clients: Any, record: Any) -> Iterator[Finding]:
     """Yield a finding if a metric about agents would not be measured."""
-    of_clients = ("transactions", "commit", "overloaded", "served_in_time")
-    submitted = clients is not None and metric.removeprefix(HONEST).startswith(of_clients)
+    submitted = clients is not None and traits_of(metric).subject in ("transactions", "requests")
     if agents is None and listed_metric(metric) in AGENT_METRICS and not submitted:
         yield (*path, "metric"), f"`{metric}` needs agents, and there are none"
     elif metric in needing("batches") and not record.batches:
@@ -124,10 +123,10 @@ def _regions_are_measured(
         where = (*path, "region")
         if region is None:
             continue
-        of_validators = metric in UTILISATIONS or metric.endswith("_bytes")
+        traits = traits_of(metric)
         who = "validators"
         group = validators
-        if agents is not None and not of_validators and not metric.startswith("directory"):
+        if agents is not None and traits.subject not in ("validators", "directory"):
             who = "agents"
             group = agents
         counts = zip(group.placement.regions, group.placement.counts(group.count), strict=True)
@@ -141,7 +140,7 @@ def _regions_are_measured(
         elif region not in homes:
             meant = hint(region, homes, f"they are in {', '.join(homes)}", cutoff=0.6)
             yield where, f"there are no {who} in `{region}`; {meant}"
-        elif ("latency" in metric or "in_time" in metric) and record.step_s > 1:
+        elif traits.is_timed and record.step_s > 1:
             yield where, f"`{metric}` of one region needs rows per second: remove `record.step`"
 
 

@@ -10,6 +10,7 @@ from typing import Any
 from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.scenario.rules.rulebook import Finding, each, needs
 from sim.scenario.sections.chain import Consensus
+from sim.scenario.sections.checks import traits_of
 from sim.scenario.sections.protocols import ProgramSettings, Protocol
 from sim.settings.fields import yaml_key
 from sim.settings.input_files import as_input
@@ -90,6 +91,7 @@ def _opaque(protocol: Protocol, expect: Any, adversaries: Any) -> Iterator[Findi
             yield (*path, "kind"), message
     for path, check in each("expect", expect):
         metric = getattr(check, "metric", "")
-        if metric in map(yaml_key, UNMEASURED) or metric.startswith("block_latency"):
+        traits = traits_of(metric)
+        if metric in map(yaml_key, UNMEASURED) or (traits.subject == "blocks" and traits.is_timed):
             message = f"`{metric}` cannot be measured, since a program reports only its commits"
             yield (*path, "metric"), message

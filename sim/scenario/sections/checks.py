@@ -1,8 +1,9 @@
 """The `expect` section: what a run is expected to show.
 
-`metrics.csv` lists the metrics that an expectation may name, the dimension of each, and the part of
-a scenario that it needs. An expectation may also name a utilisation, any percentile of a latency,
-or a region. Such a metric is measured only in runs whose expectations name it.
+`metrics.csv` lists the metrics that an expectation may name. Each has a dimension, the part of a
+scenario that it needs, and its `MetricTraits`. An expectation may also name a utilisation, any
+percentile of a latency, or a region. Such a metric is measured only in runs whose expectations
+name it.
 """
 
 from __future__ import annotations
@@ -59,15 +60,45 @@ UTILISATIONS: Mapping[str, tuple[str, tuple[str, ...]]] = {
 }
 """For each utilisation: the resource in words, and its classes in the table `stations`. The first
 lists none, because it covers all."""
-_LATENCIES = tuple(name.removesuffix("_p50") for name in METRICS if name.endswith("_latency_p50"))
-_PERCENTILE = rf"({'|'.join(_LATENCIES)})_p(100|[1-9][0-9]?(?:\.[0-9]{{0,3}}[1-9])?)"
-_REGIONAL = re.compile(
-    r"(transactions|messages|lookups|registrations)_"
-    r"(offered|served|committed|delivered|waiting|pending|refused|refused_share|failed|dropped)"
-    r"|.*served_in_time|(commit|delivery)_share|retries|(consensus|network|cross_region)_bytes"
-    r"|(commit|delivery|lookup|registration|directory|directory_region)_latency_p.*"
-    r"|agent_(availability|minutes_lost|recovery_time)|agents_(cut_off|stranded)|.*utilisation"
+
+
+@dataclass(frozen=True, slots=True)
+class MetricTraits:
+    """What a metric is about, and how it behaves. No decision may rest on its name instead."""
+
+    subject: str = ""
+    """A group of requests, `requests` for all, `directory`, `blocks`, `agents` or `validators`."""
+    is_achieved: bool = False
+    """A fault can only lower it. A fault can only raise the others."""
+    is_unserved: bool = False
+    """It counts requests that were not served."""
+    is_wait: bool = False
+    """It is a time that somebody waits, and not a moment of the run."""
+    is_final: bool = False
+    """It describes the state at the end of a run, and so may fall while the run goes on."""
+    is_statistic: bool = False
+    """It is a share, a mean or a percentile, which may move either way."""
+    is_timed: bool = False
+    """It rests on the latencies of single requests or blocks."""
+    is_regional: bool = False
+    """It can be measured for one region."""
+    is_service: bool = False
+    """It says how well the network serves, also in a part of a run."""
+    is_damage: bool = False
+    """It says what a disturbance has cost, however long the run goes on afterwards."""
+
+
+_TRAITS = {
+    row["metric"]: MetricTraits(
+        row["subject"], **{f"is_{trait}": True for trait in row["traits"].split()}
+    )
+    for row in _TABLE
+}
+_OF_UTILISATIONS = MetricTraits("validators", is_statistic=True, is_regional=True, is_service=True)
+_LATENCIES = tuple(
+    name.removesuffix("_p50") for name in METRICS if _TRAITS[name].is_timed and "_p50" in name
 )
+_PERCENTILE = rf"({'|'.join(_LATENCIES)})_p(100|[1-9][0-9]?(?:\.[0-9]{{0,3}}[1-9])?)"
 
 
 def percentile_of(metric: str) -> tuple[str, int] | None:
@@ -83,9 +114,16 @@ def dimension_of(metric: str) -> str:
     return "duration" if percentile_of(metric) else DIMENSION.get(metric, "")
 
 
+def traits_of(metric: str) -> MetricTraits:
+    """Return the traits of a metric that an expectation may name. Any other text has none."""
+    if metric in UTILISATIONS:
+        return _OF_UTILISATIONS
+    return _TRAITS.get(listed_metric(metric), MetricTraits())
+
+
 def is_regional(metric: str) -> bool:
     """Return True if a metric can be measured for one region."""
-    return _REGIONAL.fullmatch(metric.removeprefix(HONEST)) is not None
+    return traits_of(metric).is_regional
 
 
 def listed_metric(metric: str) -> str:

@@ -121,7 +121,7 @@ MOVED = {
     "sim.study.baselines": "sim.experiments.protocols",
     "sim.study.bench": "sim.experiments.bench",
     "sim.study.capacity": "sim.search.capacity.search sim.search.capacity.result "
-    "sim.search.capacity.trials sim.search.capacity.trend sim.search.capacity.edge",
+    "sim.search.capacity.trials sim.search.capacity.edge sim.analysis.stats.lines",
     "sim.study.capacity_figures": "sim.search.capacity.plot",
     "sim.study.compare": "sim.analysis.compare",
     "sim.study.dashboards": "sim.export.deploy.dashboards",

@@ -287,7 +287,7 @@ def per_server(rows: pl.DataFrame, station: str, lane: str, servers: Servers) ->
 
 
 def never_idle(
-    run: Run, scenario: Scenario, point: int, replicate: int
+    account: MachineAccount, loads: Sequence[ClassLoad]
 ) -> Iterator[tuple[str, list[int]]]:
     """Yield the stations of agents' and clients' traffic that were busy all the time.
 
@@ -295,8 +295,7 @@ def never_idle(
     of a job in milliseconds for each second. Consensus is left out, because it slows down instead
     of building a queue.
     """
-    account = _account(run, scenario, point, replicate)
-    for load in machine_loads(account):
+    for load in loads:
         if not load.follows_load or load.sustained_ppm < NEVER_IDLE_PPM:
             continue
         kind = account.tables("stations").filter(

@@ -3,7 +3,7 @@
 A place is a zone, a region or a provider. Runs show whether the chain goes on without it, and when
 the agents have moved. Many losses are then drawn from the model of the stages of recovery.
 `confirm` loses regions in full simulations, to check that model. If a network has agents, it has
-recovered only when the chain commits and the agents have gateways again.
+recovered only when the chain commits and the agents are served again.
 """
 
 from __future__ import annotations
@@ -101,7 +101,9 @@ def recoveries(scenario: Scenario, draws: int, survivals: Survivals | None = Non
     rows = list[dict[str, object]]()
     for scope in SCOPES:
         some = {place: found for place, found in survivals.items() if place.scope == scope}
-        moves = dict.fromkeys(some, _Move(0, None)) if agents is None else _moves(agents, some)
+        if not some:
+            continue
+        moves = dict.fromkeys(some, _Move(0, 0)) if agents is None else _moves(agents, some)
         for number, (place, found) in enumerate(some.items()):
             count = draws // len(some) + (number < draws % len(some))
             rows += _draw(scenario, trials, place, found, moves[place], count)
@@ -109,10 +111,11 @@ def recoveries(scenario: Scenario, draws: int, survivals: Survivals | None = Non
 
 
 class _Move(NamedTuple):
-    """The agents that a loss cuts off, and when 99 % of them have failed over, if ever."""
+    """The agents that a loss cuts off, and when agents are served again without the place."""
 
     agents: int
     back_ns: int | None
+    """None if they wait for the lost validators, and 0 if they never notice."""
 
 
 def _moves(agents: AgentExposure, survivals: Survivals) -> dict[Loss, _Move]:
@@ -121,13 +124,14 @@ def _moves(agents: AgentExposure, survivals: Survivals) -> dict[Loss, _Move]:
     largest = max(survivals, key=lambda place: survivals[place].agents_cut_off)
     moves = {}
     for place, found in survivals.items():
-        back_ns = estimates[place]
-        if found.agents_cut_off:
-            back_ns = found.agents_back_ns
+        cut_off = agents.cut_off(place.validators).total()
+        back_ns = estimates[place] if cut_off else 0
+        if found.agents_cut_off or found.load:
+            back_ns = found.agents_recovery_ns
         elif back_ns and survivals[largest].agents_cut_off and (estimate_ns := estimates[largest]):
-            run_ns = survivals[largest].agents_back_ns
+            run_ns = survivals[largest].agents_recovery_ns
             back_ns = run_ns and back_ns * run_ns // estimate_ns
-        moves[place] = _Move(agents.cut_off(place.validators).total(), back_ns)
+        moves[place] = _Move(cut_off, back_ns)
     return moves
 
 
@@ -149,14 +153,16 @@ def _draw(
         ends_before_the_rise = survival.has_risen and length < (survival.stopped_ns or 0)
         quorum = trials.quorum if ends_before_the_rise else needed
         found = back = episode(stages, weights, lost, quorum, length, stream, uncopied)
-        if move.agents and found.how != BY_ITS_END and (found.how == BY_ITSELF or uncopied):
+        if move.back_ns != 0 and found.how != BY_ITS_END and (found.how == BY_ITSELF or uncopied):
             # The chain did not wait for all lost validators, but their agents do.
             back = episode(stages, weights, lost, sum(weights), length, restarts, uncopied)
         if uncopied or stages.recovery.standby == "none":
             # Records have no copy either if the chain waits for the outage to end.
             found = replace(found, records_lost_ns=-1)
-        waited_ns = min(back.rto_ns - back.consensus_ns, move.back_ns or FOREVER_NS)
-        of_agents = {"agents_cut_off": move.agents, "agents_rto_ns": waited_ns * (move.agents > 0)}
+        waited_ns = min(
+            back.rto_ns - back.consensus_ns, FOREVER_NS if move.back_ns is None else move.back_ns
+        )
+        of_agents = {"agents_cut_off": move.agents, "agents_rto_ns": waited_ns}
         yield _row(place.scope, place.name, length, found) | of_agents
 
 
@@ -185,7 +191,7 @@ def measure_recovery(
         One row per loss, with the time of each stage of recovery and their sum `rto_ns`.
         `chain_lost_ns` and `records_lost_ns` are the age of the data that is lost. The latter is
         -1 if no copy is left. `rto_ns` describes the chain. `agents_cut_off` counts the agents
-        that lose both gateways, and `agents_rto_ns` is the time until 99 % of them have one again.
+        that lose both gateways, and `agents_rto_ns` is the time until agents are served again.
     """
     named = by_name([scenario_of(each) for each in scenarios]).items()
     return pl.concat(recoveries(s, draws).with_columns(scenario=pl.lit(name)) for name, s in named)

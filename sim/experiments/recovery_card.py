@@ -97,7 +97,8 @@ def _survival_frame(survivals: Mapping[str, Survivals]) -> pl.DataFrame:
         for name, of_places in survivals.items()
         for place, found in of_places.items()
     ]
-    optional = {"stopped_ns": pl.Int64, "agents_back_ns": pl.Int64}
+    times = ("stopped_ns", "agents_back_ns", "served_again_ns", "cut_off_agents_back_ns")
+    optional = dict.fromkeys((*times, "cut_off_agents"), pl.Int64)
     return pl.DataFrame(rows, schema_overrides=optional)
 
 
@@ -126,10 +127,6 @@ def _tables(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> Ite
         notes = [
             note for scope, *_ in rows for note in _of_the_agents(scenario, survivals, data, scope)
         ]
-        notes.append(
-            "agents of a place that is cut off stay at its gateways, and reach nobody else until "
-            "the outage ends"
-        )
         title = "The RTO is the longer of the chain's time and the agents' time"
         yield TextTable(heads, parts, 1, _sentences(notes), title)
 
@@ -173,8 +170,11 @@ def _headline(survivals: Survivals) -> str:
         is_confirmed = worst.is_confirmed
     words += "." if is_confirmed else f" ({UNCONFIRMED})."
     if any(each.load == FALLS_BEHIND for each in found.values()):
-        words += " The load can then fall behind."
-    elif _with_unknown_load(found):
+        place = next(name for name, each in found.items() if each.load == FALLS_BEHIND)
+        words += f" Without {place}, the load is not carried{_why(found[place])}."
+    elif any(each.load == UNSETTLED for each in found.values()):
+        words += " It is unclear whether the load is then carried."
+    if _with_unknown_load(found):
         words += " The load was not tested for every region."
     if slowest := _slowest_agents(found):
         place, each = slowest
@@ -198,11 +198,16 @@ def notes_on(survivals: Survivals, scope: str) -> Iterator[str]:
     if apart:
         yield f"  if {_names(apart)} is cut off and not down, the chain halts for that time"
     if behind := [name for name, each in found.items() if each.load == FALLS_BEHIND]:
-        yield f"  without {_names(behind)}, the backlog grows or requests are refused"
+        yield f"  without {_names(behind)}, the load is not carried{_why(found[behind[0]])}"
     if unsettled := [name for name, each in found.items() if each.load == UNSETTLED]:
-        yield f"  without {_names(unsettled)}, the run ended before the backlog had settled"
+        why = found[unsettled[0]].load_reason
+        yield f"  without {_names(unsettled)}, it is unclear whether the load is carried: {why}"
     if unknown := _with_unknown_load(found):
         yield f"  without {_names(unknown)}, no run tested whether the load is carried"
+
+
+def _why(found: LossSurvival) -> str:
+    return f" ({found.load_reason})" if found.load_reason else ""
 
 
 def _with_unknown_load(found: Mapping[str, LossSurvival]) -> list[str]:
@@ -226,10 +231,14 @@ def _of_the_agents(
     place, found = slowest
     words = f"without {place}, {_failover(found)}"
     if agents.failover is None:
-        words += "; they wait for their own gateways, unless `agents.failover` is set"
+        words += "; see `agents.failover`"
     elif agents.directory.registration_limits and (found.agents_back_ns or 0) > 2 * _MINUTE_NS:
         words += "; see `agents.directory.registration_limits`"
     yield words
+    for name, each in _in_scope(survivals, scope).items():
+        if each.cut_off_agents:
+            apart = _moving(each.cut_off_agents, each.cut_off_agents_back_ns)
+            yield f"if {name} is cut off and not down, {apart}"
 
 
 def _slowest_agents(found: Mapping[str, LossSurvival]) -> tuple[str, LossSurvival] | None:
@@ -239,11 +248,14 @@ def _slowest_agents(found: Mapping[str, LossSurvival]) -> tuple[str, LossSurviva
 
 
 def _failover(found: LossSurvival) -> str:
-    agents = f"{found.agents_cut_off:,} agents"
-    if found.agents_back_ns is None:
-        return f"{agents} lose their gateways, and had found no others when the run ended"
     how = " (extrapolated from a shorter run)" if found.is_extrapolated else ""
-    return f"{agents} need {_minutes(found.agents_back_ns)} to fail over{how}"
+    return _moving(found.agents_cut_off, found.agents_back_ns) + how
+
+
+def _moving(agents: int, back_ns: int | None) -> str:
+    if back_ns is None:
+        return f"{agents:,} agents lose their gateways, and had found no others when the run ended"
+    return f"{agents:,} agents need {_minutes(back_ns)} to fail over"
 
 
 def _names(places: Sequence[str]) -> str:

@@ -438,8 +438,8 @@ class Resilience(Answer):
                 "place is cut off and not down."
             )
         troubles: dict[str, Callable[[LossSurvival], bool]] = {
-            "The backlog grows, or requests are refused": lambda e: e.load == FALLS_BEHIND,
-            "The backlog had not settled when the run ended": lambda e: e.load == UNSETTLED,
+            "The load is not carried": lambda e: e.load == FALLS_BEHIND,
+            "It is unclear whether the load is carried": lambda e: e.load == UNSETTLED,
             "Agents had no gateway yet when the run ended": lambda e: e.are_agents_waiting,
         }
         for words, applies in troubles.items():

@@ -20,6 +20,7 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import amount, time_text
+from sim.analysis.load.judge import judge_study
 from sim.analysis.lookup_times import lookup_times
 from sim.analysis.results import results_of
 from sim.analysis.stats.intervals import quantile_interval
@@ -259,8 +260,8 @@ def _lookup_row(row: TargetRow, own_region: bool, run: Run, scenario: Scenario) 
 def _capacity_row(row: TargetRow, run: Run, scenario: Scenario) -> TargetRow:
     """Judge whether a run carried a million agents on 150 validators.
 
-    The run must be complete, have at least that many agents on at most that many validators, and
-    meet all its expectations.
+    The run must be complete, have at least that many agents on at most that many validators,
+    meet all its expectations, and carry its load.
     """
     agents = 0 if scenario.agents is None else scenario.agents.count
     validators = scenario.validators.count
@@ -269,6 +270,11 @@ def _capacity_row(row: TargetRow, run: Run, scenario: Scenario) -> TargetRow:
     verdict: Verdict = "met" if run.verdict == "met" and fits else "missed"
     if fits and run.verdict in ("not tested", "inconclusive"):
         verdict = "open"
+    if verdict == "met" and run.state == "complete":
+        load = judge_study(run, scenario)
+        if load.state != "carried":
+            verdict = "missed" if load.state == "overloaded" else "open"
+            note = f"{load}: {scenario.name}"
     if run.state != "complete":
         verdict = "open"
         note = f"{run.state}: {scenario.name}"

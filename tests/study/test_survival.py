@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import networkx as nx
+import polars as pl
 import pytest
 
 import sim
-from sim.experiments.recovery import simulate_losses
-from sim.experiments.recovery_card import notes_on
+from sim.experiments.recovery import recoveries, simulate_losses
+from sim.experiments.recovery_card import notes_on, recovery_answer
 from sim.study.survival import budget
 from sim.study.survival.losses import Loss, places
 from sim.study.survival.trials import Trials
+from tests.analysis.load.networks import four_regions, poisson
 
 REGIONS = [
     f"aws:eu-{each}" for each in ("north-1", "south-1", "west-3", "west-1", "west-2", "central-1")
@@ -84,11 +86,40 @@ def test_the_loss_of_a_hub_halts_a_graph_that_has_weight_to_spare(tmp_path):
     assert found.frame().select("chain", "basis").row(1) == ("halts", "run")
 
 
-@pytest.mark.parametrize(("rate", "load"), [("50 /s", "carried"), ("700 /s", "falls behind")])
+@pytest.mark.parametrize(("rate", "load"), [(50, "carried"), (700, "falls behind")])
 def test_the_backlog_is_followed(rate, load):
-    consensus = QUICK | {"max_block_transactions": 100, "timer_base": "300 ms"}
-    found = without_first_region(network(6, 6, consensus=consensus, clients={"rate": rate}))
+    changes = {"consensus.max_block_transactions": 100, "agents.transaction_batch.count": 10}
+    changes |= {"agents.workload": {"transactions": poisson(rate / 800)}}
+    found = without_first_region(four_regions(changes))
     assert (found.chain, found.load) == ("goes on", load)
+
+
+def test_the_clients_of_a_lost_validator_are_a_load_that_is_not_carried():
+    """They do not fail over, so a sixth of the transactions waits for good."""
+    consensus = {"timer_base": "500 ms", "min_block_interval": "250 ms", "leader_reputation": {}}
+    found = without_first_region(network(6, 6, consensus=consensus, clients={"rate": "50 /s"}))
+    assert (found.chain, found.load) == ("goes on", "falls behind")
+
+
+def test_records_that_were_lost_with_a_region_leave_agents_unserved():
+    scenario = four_regions({"agents.directory.replicas": 1})
+    place = next(each for each in places(scenario) if each.scope == "region")
+    found = Trials(scenario).survives(place)
+    assert found.load == "falls behind"
+    assert "most often as `lookup_failed`" in found.load_reason
+    assert found.agents_back_ns < 10**10
+    assert recoveries(scenario, 20, {place: found})["agents_rto_ns"].min() > MINUTE_NS
+
+
+def test_what_the_agents_of_a_place_that_is_cut_off_do_comes_from_a_run():
+    scenario = four_regions()
+    place = next(each for each in places(scenario) if each.scope == "region")
+    found = Trials(scenario).survives(place)
+    assert (found.load, found.cut_off_agents) == ("carried", 200)
+    assert 3e9 < found.cut_off_agents_back_ns < 12e9
+    drawn = recoveries(scenario, 20, {place: found}).with_columns(scenario=pl.lit("ours"))
+    answer = said(recovery_answer({"ours": scenario}, {"ours": {place: found}}, [], drawn))
+    assert f"If {place.name} is cut off and not down, 200 agents need" in answer
 
 
 def test_beyond_the_budget_the_answer_says_that_no_run_confirms_it(monkeypatch):

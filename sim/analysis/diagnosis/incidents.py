@@ -24,6 +24,7 @@ from sim.analysis.diagnosis.wording import (
     sentence,
 )
 from sim.analysis.formatting import DIGITS, plural, time_text
+from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.analysis.replicate import RunData
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
@@ -108,6 +109,16 @@ class Diagnosis:
     def limits(self) -> RunLimits:
         """What limits the replicate."""
         return RunLimits.of(self.run, self.scenario, self.result)
+
+    @cached_property
+    def load(self) -> LoadJudgement:
+        """Whether the replicate carries its load after its warm-up, without any margin."""
+        from sim.analysis.load.judge import judge_load
+
+        try:
+            return judge_load(self.limits, margin=0)
+        except RunError:
+            return LoadJudgement(doubts=(LoadFinding("short", to_ns=self.result.simulated_ns),))
 
     @cached_property
     def course(self) -> RunCourse:

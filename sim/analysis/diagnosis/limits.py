@@ -24,7 +24,7 @@ from sim.analysis.utilisation import (
     records_batches,
     resource_name,
 )
-from sim.engine.judging.machine_use import MachineAccount, MachineUse
+from sim.engine.judging.machine_use import MachineAccount, MachineOverload, MachineUse
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
@@ -47,7 +47,7 @@ class RunLimits:
         self, account: MachineAccount, first: int | None = None, end: int | None = None
     ) -> None:
         self.account = account
-        self._first = first
+        self.first = first
         self._end = end
 
     @classmethod
@@ -70,9 +70,9 @@ class RunLimits:
         """The load of every kind of resource, space in blocks included, the busiest first."""
         if not self._is_readable:
             return []
-        found = machine_loads(self.account, self._first, self._end)
-        found += block_loads(self.account, self._first) + mempool_loads(self.account, self._first)
-        found += cut_loads(self.account, self._first)
+        found = machine_loads(self.account, self.first, self._end)
+        found += block_loads(self.account, self.first) + mempool_loads(self.account, self.first)
+        found += cut_loads(self.account, self.first)
         # Full uplinks fill the downlinks too, but the backlog is at the senders.
         return sorted(found, key=lambda load: (-load.sustained_ppm, load.station != "uplink"))
 
@@ -203,20 +203,22 @@ class RunLimits:
         """A clause about the first machine that was asked for more than it has; empty if none."""
         if not self._is_readable or not (overloads := self.account.overloads):
             return ""
-        first = overloads[0]
-        regions = self.account.regions
-        owner = f"validator {first.node} ({regions[first.node]})"
-        others = len(dict.fromkeys(each.node for each in overloads)) - 1
-        if first.station == "disk":
-            owner = "every validator"
-        more = f", as one of {others + 1:,} overloaded machines"
         effect = "it does not catch up, so a longer run at this load would be worse"
         if self.is_too_good:
             effect = "the run does not slow down for that, so its results are too optimistic"
+        return f"{self.overload_text(overloads[0])}; {effect}"
+
+    def overload_text(self, overload: MachineOverload) -> str:
+        """Return a clause that says when which machine needed how much."""
+        owner = f"validator {overload.node} ({self.account.regions[overload.node]})"
+        if overload.station == "disk":
+            owner = "every validator"
+        machines = len(dict.fromkeys(each.node for each in self.account.overloads))
+        more = f", as one of {machines:,} overloaded machines" if machines > 1 else ""
         return (
-            f"from {moment_text(first.from_ns)} to {time_text(first.to_ns)}, {owner} needs "
-            f"{SHARE.approximate(first.used_ppm, DIGITS)} of its "
-            f"{resource_name(first.station, WHOLE)}{more if others else ''}; {effect}"
+            f"from {moment_text(overload.from_ns)} to {time_text(overload.to_ns)}, {owner} needs "
+            f"{SHARE.approximate(overload.used_ppm, DIGITS)} of its "
+            f"{resource_name(overload.station, WHOLE)}{more}"
         )
 
     @property
@@ -240,13 +242,13 @@ class RunLimits:
         """
         if not self._is_readable:
             return []
-        rate = self.account.between_clouds_bits_per_s(self._first)
+        rate = self.account.between_clouds_bits_per_s(self.first)
         return [unlimited_link(self.account.scenario, rate)] if rate else []
 
     @cached_property
     def needed(self) -> MachineUse | None:
         """The most that any validator uses of each part of its machine; None if not recorded."""
-        uses = self.account.machines(self._first).values() if self._is_readable else ()
+        uses = self.account.machines(self.first).values() if self._is_readable else ()
         if not any(use.sent_bits_per_s for use in uses):
             return None
         return MachineUse._make(map(max, zip(*uses, strict=True)))

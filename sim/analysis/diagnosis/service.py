@@ -9,9 +9,11 @@ from typing import TYPE_CHECKING
 
 from sim.analysis.diagnosis.recorded import stop_of
 from sim.analysis.formatting import DIGITS, join, moment_text
+from sim.analysis.load.judgement import LoadFinding
+from sim.analysis.load.requests import LOST
 from sim.analysis.story.agent_outages import has_stranded, stranded_text
 from sim.analysis.utilisation import SATURATED_PPM
-from sim.protocol.units import PPM
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.record.metrics.outcomes import GROUPS, Outcomes, RequestCounts, has_attack_traffic
 from sim.settings.quantities import SHARE, AtLeast
@@ -19,19 +21,10 @@ from sim.settings.quantities import SHARE, AtLeast
 if TYPE_CHECKING:
     from sim.analysis.diagnosis.incidents import Diagnosis
 
-_REFUSED_PPM = 10_000
-"""A run is overloaded if limits refuse at least this share of one group of requests. Users are
-unserved if this share of their transactions is stuck beyond the deadline."""
+_REFUSED_PPM = round(LOST * PPM)
+"""Users are unserved if this share of their transactions is refused, or stuck past the deadline."""
 _MACHINE_OVERLOADED = "machine_overloaded_since_ns"
 _LATENCIES = ("commit", "delivery", "lookup", "registration")
-_LIMITS = {
-    "rate_limited": "agents.admission",
-    "ingress_full": "agents.ingress",
-    **dict.fromkeys(
-        ("gateway_registrations", "all_registrations"), "agents.directory.registration_limits"
-    ),
-}
-"""The keys that set the limits at which agents' requests are refused, by the recorded reason."""
 
 Metrics = Mapping[str, int | None]
 
@@ -115,41 +108,35 @@ def _is_idle(diagnosis: Diagnosis) -> bool:
 def overload_text(diagnosis: Diagnosis) -> str:
     """Return a line for each way in which honest users' requests or a machine are overloaded."""
     outcomes, whose = honest_outcomes(diagnosis.run, diagnosis.result)
-    lines = [
-        line
-        for group, kinds in GROUPS.items()
-        if outcomes is not None
-        for line in _group_overloads(group, whose, outcomes.of(*kinds), diagnosis)
-    ]
+    load = diagnosis.load
+    lines = []
+    for group, kinds in GROUPS.items():
+        for backlog in load.findings:
+            is_ours = (backlog.reason, backlog.requests) == ("backlog", group)
+            if is_ours and outcomes and _is_due_to_load(backlog, diagnosis):
+                text = _backlog_text(backlog.from_ns, outcomes.of(*kinds), group + whose)
+                lines.append(join(text, diagnosis.limits.summary, by="; "))
+        lines += [_refusals_text(each, whose) for each in load.refusals if each.requests == group]
     # Earlier releases lack the metric, and their tables may still show an overloaded machine.
     if diagnosis.result.metrics.get(_MACHINE_OVERLOADED, 0) is not None:
         lines += filter(None, [diagnosis.limits.overload])
     return ";\n".join(lines)
 
 
-def _group_overloads(
-    group: str, whose: str, requests: RequestCounts, diagnosis: Diagnosis
-) -> Iterator[str]:
-    """Yield a line if a group's backlog grows to the end, and one if limits refuse requests."""
-    if (since_ns := requests.behind_since_ns) is not None:
-        # A queue behind a stopped chain, or behind a gateway that is down, is no overload.
-        limits = diagnosis.limits
-        busy_ppm = 0 if limits.busiest is None else limits.busiest.sustained_ppm
-        if group == "transactions":
-            is_running = stop_of(diagnosis.result.metrics)[1] is None
-            is_load = busy_ppm >= SATURATED_PPM or (is_running and not unserved_text(diagnosis))
-        else:
-            is_load = busy_ppm > PPM // 2
-        # In a short run, a backlog also grows until the first requests have been served.
-        if is_load and (requests.overloaded_since_ns is not None or limits.limit is not None):
-            yield join(_backlog_text(since_ns, requests, group + whose), limits.summary, by="; ")
-    refused = requests.over_a_limit
-    share_ppm = int(refused.sum()) * PPM // max(1, requests.count("offered"))
-    if share_ppm >= _REFUSED_PPM:
-        seconds = refused.nonzero()[0].tolist()
-        reason = max(_LIMITS, key=lambda each: sum(requests.dropped.get(each, ())))
-        key = _LIMITS[reason] if diagnosis.scenario.agents else "clients.mempool"
-        yield (
-            f"from {min(seconds):,} s to {max(seconds) + 1:,} s, limits refused "
-            f"{SHARE.approximate(share_ppm, DIGITS)} of all {group}{whose.rstrip(',')} (`{key}`)"
-        )
+def _is_due_to_load(backlog: LoadFinding, diagnosis: Diagnosis) -> bool:
+    """Return False for a queue behind a stopped chain, or behind a gateway that is down."""
+    busiest = diagnosis.limits.busiest
+    busy_ppm = 0 if busiest is None else busiest.sustained_ppm
+    if busy_ppm >= SATURATED_PPM or not backlog.is_steep:
+        return busy_ppm >= SATURATED_PPM
+    if backlog.requests != "transactions":
+        return busy_ppm > PPM // 2
+    return stop_of(diagnosis.result.metrics)[1] is None and not unserved_text(diagnosis)
+
+
+def _refusals_text(refusals: LoadFinding, whose: str) -> str:
+    share = SHARE.approximate(int(refusals.share * PPM), DIGITS)
+    return (
+        f"from {refusals.from_ns // SECOND_NS:,} s to {refusals.to_ns // SECOND_NS:,} s, limits "
+        f"refused {share} of all {refusals.requests}{whose.rstrip(',')} (`{refusals.setting}`)"
+    )

@@ -14,10 +14,8 @@ from sim.analysis.results import readable_scenario, settings_text, shown_replica
 from sim.analysis.story.headlines import Headlines
 from sim.analysis.story.peaks import missed_peak
 from sim.analysis.story.requests import in_time_shares, share_text
-from sim.analysis.utilisation import NEVER_IDLE_PPM
 from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import Run, RunError, StoredResult
-from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import LivenessCheck, MetricCheck, summary_name
 from sim.settings.quantities import AtLeast, Between
@@ -176,18 +174,11 @@ def _limit(lines: Headlines) -> str:
     if "unserved" in found:
         return f"transactions wait, but {limits.summary}"
     # If limits refuse requests, the busiest resource is not the cause.
-    is_refused = "limits refused" in found.get("overloaded", "")
-    if not found and _is_at_its_limit(lines):
+    load = lines.diagnosis.load
+    is_refused = bool(load.refusals)
+    if not found and load.state == "unclear" and any(e.reason == "full" for e in load.doubts):
         return f"{limits.summary}, so this run cannot tell whether a longer one would be overloaded"
     return "" if is_refused and limits.limit is None else limits.summary
-
-
-def _is_at_its_limit(lines: Headlines) -> bool:
-    """Return whether open arrivals never leave a resource idle, which hides a slight overload."""
-    limit = lines.diagnosis.limits.limit
-    if limit is None or not limit.follows_load or closed_loop_kinds(lines.scenario):
-        return False
-    return limit.sustained_ppm >= NEVER_IDLE_PPM
 
 
 def _events(run: Run, stored: StoredResult) -> str:

@@ -74,6 +74,7 @@ class Headlines:
             troubles[0] = label, text
         lines = [
             *troubles,
+            self._load,
             ("in time", in_time_text(metrics, self.scenario.deadline_ns, _GROUPS_AT_A_GLANCE)),
             *((label, text.partition("\n")[0]) for label, text in figures),
             self._attackers,
@@ -89,6 +90,7 @@ class Headlines:
         outcomes = honest_outcomes(self.run, self.result)[0]
         lines = [
             *self.troubles,
+            self._load,
             ("in time", in_time_text(metrics, self.scenario.deadline_ns)),
             ("blocks", _blocks(metrics, lasted_ns)),
             ("state sync", "" if metrics.get("rejoin_time_ns") is None else _state_sync(metrics)),
@@ -118,6 +120,13 @@ class Headlines:
             if text := group_text(metrics, group, self.result.simulated_ns, requests):
                 found.append((group, text))
         return found
+
+    @property
+    def _load(self) -> Line:
+        """Why the load is not carried, unless a trouble has said so."""
+        if self.troubles or self.diagnosis.load.state != "overloaded":
+            return "load", ""
+        return "load", f"not carried, because of {self.diagnosis.load}"
 
     @property
     def _busiest(self) -> str:

@@ -25,13 +25,15 @@ def asked_metrics(account: MachineAccount, known: Container[str]) -> Metrics:
             if measure is not None:
                 found[name] = measure(account.tables)
             elif check.metric in UTILISATIONS:
-                found[name] = _utilisation_ppm(account, check)
+                found[name] = utilisation_ppm(account, check)
     return found
 
 
-def _utilisation_ppm(account: MachineAccount, check: MetricCheck) -> int | None:
+def utilisation_ppm(
+    account: MachineAccount, check: MetricCheck, first: int | None = None
+) -> int | None:
     """Return the highest sustained utilisation among the resources that a check names."""
-    if not account.seconds()[1]:
+    if not account.seconds(first)[1]:
         return None
     classes = UTILISATIONS[check.metric][1]
     nodes = {node for node, region in enumerate(account.regions) if check.region in (None, region)}
@@ -39,7 +41,7 @@ def _utilisation_ppm(account: MachineAccount, check: MetricCheck) -> int | None:
         nodes = set(labelled(check.label, account.scenario.validators.labels))
     shares = (
         use.sustained_ppm
-        for use in account.uses()
+        for use in account.uses(first)
         if use.station in (classes or (use.station,)) and use.station not in _NO_SERVERS
         if use.lane != LEADER and (use.node in nodes or use.station == "disk")
     )

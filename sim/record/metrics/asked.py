@@ -58,7 +58,7 @@ def asked_metric(
     measure = _FROM_REQUESTS.get(metric, whole.measure)
     if isinstance(measure, SharedFigure):
         measure = partial(measure, deadline_ns=deadline_ns)
-    regional = None if measure is None else partial(_in_region, measure, region)
+    regional = None if measure is None else partial(in_region, measure, region)
     return replace(
         whole,
         name=name,
@@ -99,7 +99,7 @@ def described(name: str) -> RunMetric | None:
     return None
 
 
-def _in_region(measure: Measure, region: str, tables: Tables) -> int | None:
+def in_region(measure: Measure, region: str, tables: Tables) -> int | None:
     """Apply a measure to the rows whose sender is in one region."""
 
     def rows_of(name: str) -> pl.LazyFrame:

@@ -15,6 +15,7 @@ import polars as pl
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.diagnosis.limits import OF_EDGES, lane_remark, unlimited_link
 from sim.analysis.formatting import amount, in_words, plural, rounded, time_text
+from sim.analysis.load.judgement import NOUNS
 from sim.analysis.utilisation import ClassLoad, limited_graph
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.scenario import demand, sizing, spikes
@@ -31,7 +32,7 @@ from sim.search.capacity.resources import (
 )
 from sim.search.capacity.result import Relieved, SearchResult
 from sim.search.capacity.tables import SIMULATOR, forecast_table, trial_table, utilisation_table
-from sim.search.capacity.trials import GROWING, MOST_MISSED, predicted_limit
+from sim.search.capacity.trials import MOST_MISSED, predicted_limit
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -45,8 +46,6 @@ _SOUGHT = {
 }
 _LABELS = {"knee": "capacity", "fails by": "why it fails", "odd": "unexpected"}
 """The labels of `facts`, which programs read, that a card shows in plainer words."""
-_OVERLOADS = (GROWING, "a full resource", "an overloaded machine", "refusals at a limit")
-"""The beginnings of the reasons for which a trial fails although it meets its expectations."""
 
 
 class Capacity(SearchResult, Answer):
@@ -76,7 +75,7 @@ class Capacity(SearchResult, Answer):
             "of": self.plan.of,
             **{k: e / WHOLE if e and self.plan.of == "load" else e for k, e in ends.items()},
             "headroom": self.headroom,
-            "bottleneck": self.reliefs[-1].load.resource if self.confirmed else None,
+            "bottleneck": " and ".join(load.resource for load in self.bottlenecks) or None,
         }
 
     @property
@@ -96,12 +95,16 @@ class Capacity(SearchResult, Answer):
             limit = self._holds(edge.held) + self._in_requests(edge.held)
         failure = cause = ""
         if (failed := self.trial(edge.failed)) is not None and failed.missed:
-            kind = failed.missed[0].partition(":")[0]
-            why = f" because of {kind}" if kind in _OVERLOADS else f": {in_words(failed.missed[0])}"
+            why = f": {in_words(failed.missed[0])}"
+            if failed.reason in NOUNS:
+                why = f" because of {NOUNS[failed.reason]}"
             failure = f"At {amount_text(of, failed.amount)}, the network fails{why}"
         if self.bottleneck is not None and self.confirmed:
             relief = self._relief(self.reliefs[-1])
             cause = f"The bottleneck is the {self.bottleneck.located}. "
+            if self.bottlenecks[1:]:
+                names = " and the ".join(load.located for load in self.bottlenecks)
+                cause = f"The {names} fill together, and are the joint bottleneck. "
             cause += relief[0].upper() + relief[1:] + self._lane_remark()
         elif self.bottleneck is not None:
             busiest = self._described(self.bottleneck)
@@ -342,7 +345,7 @@ class Capacity(SearchResult, Answer):
         if self.bottleneck is None:
             return
         if self.confirmed:
-            yield "bottleneck", self._described(self.bottleneck)
+            yield "bottleneck", "; together with ".join(map(self._described, self.bottlenecks))
             yield "confirmed", self._relief(self.reliefs[-1])
         elif self.bracket.failed is None:
             yield "bottleneck", "unknown, because no trial failed"
@@ -350,7 +353,8 @@ class Capacity(SearchResult, Answer):
         else:
             yield "bottleneck", "none confirmed: no resource that was doubled moved the capacity"
         for each in self.reliefs:
-            if not each.moved:
+            # One of several resources that bind together does not help alone, but is not ruled out.
+            if not each.moved and not each.others and each.load not in self.bottlenecks:
                 label = "not tried" if each.bracket.why else "ruled out"
                 yield label, f"{self._described(each.load)}; {self._relief(each)}"
 

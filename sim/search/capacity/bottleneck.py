@@ -1,7 +1,8 @@
 """Confirm a bottleneck by relieving it, for `capacity`, `curve` and `plan`.
 
 A resource is the bottleneck if doubling it helps a load that was too much. Each search says what
-helps: a trial holds, or more transactions commit.
+helps: a trial holds, or more transactions commit. Resources that fill together are the joint
+bottleneck if no single doubling helps, and doubling them all does.
 """
 
 from __future__ import annotations
@@ -15,6 +16,10 @@ from sim.search.capacity.resources import Relief, relief
 
 MOST_RELIEFS = 3
 """A search doubles at most this many resources in turn to confirm a bottleneck."""
+_MOST_TOGETHER = 5
+"""A gateway's four stages and one part of its machine may all be sized for the same load."""
+_MAY_BIND = 0.5
+"""A resource that is less busy still has room when the load doubles."""
 
 
 class Suspect(Protocol):
@@ -41,18 +46,44 @@ T = TypeVar("T", bound=ReliefOutcome)
 
 
 def relieve_in_turn(
-    overloaded: Scenario, suspects: Iterable[S], attempt: Callable[[S, Relief], T]
+    overloaded: Scenario,
+    suspects: Iterable[S],
+    attempt: Callable[[tuple[S, ...], Relief], T],
+    used: Callable[[S], float],
 ) -> Iterator[T]:
-    """Double one suspect after another until that helps, and yield what each `attempt` found."""
-    settings = set[str]()
+    """Double suspects until that helps, and yield what each `attempt` found.
+
+    They are doubled one at a time, and then ever more of the busy ones together. `used` returns a
+    suspect's utilisation from 0 to 1.
+    """
+    by_setting: dict[str, S] = {}
     for suspect in suspects:
-        doubled = relief(overloaded, suspect.station, suspect.lane, suspect.node)
-        if doubled is None or doubled.setting in settings:
-            continue
-        settings.add(doubled.setting)
-        yield (outcome := attempt(suspect, doubled))
-        if outcome.moved or len(settings) == MOST_RELIEFS:
+        if doubled := relief(overloaded, suspect.station, suspect.lane, suspect.node):
+            by_setting.setdefault(doubled.setting, suspect)
+    distinct = list(by_setting.values())
+    busy = [suspect for suspect in distinct if used(suspect) >= _MAY_BIND][:_MOST_TOGETHER]
+    alone = [(suspect,) for suspect in distinct[:MOST_RELIEFS]]
+    together = [tuple(busy[:count]) for count in range(2, len(busy) + 1)]
+    for group in (*alone, *together):
+        yield (outcome := attempt(group, joint_relief(overloaded, group)))
+        if outcome.moved:
             return
+
+
+def joint_relief(scenario: Scenario, suspects: Sequence[Suspect]) -> Relief:
+    """Double one or more resources, each of which has a setting that can."""
+    parts = []
+    for suspect in suspects:
+        part = relief(scenario, suspect.station, suspect.lane, suspect.node)
+        assert part is not None
+        parts.append(part)
+        scenario = part.scenario
+    if len(parts) == 1:
+        return parts[0]
+    setting = " and ".join(part.setting for part in parts)
+    before = " and ".join(part.before for part in parts)
+    after = " and ".join(part.after for part in parts)
+    return Relief(setting, before, after, scenario, parts=tuple(parts))
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +94,8 @@ class ReliefTest:
     step: str
     effect: str
     moved: bool
+    others: tuple[str, ...] = ()
+    """The resources that were doubled together with it."""
 
 
 def confirmed(tests: Sequence[ReliefTest]) -> ReliefTest | None:

@@ -281,10 +281,14 @@ class Relief:
     scenario: Scenario
     needs_cores: bool = False
     """Whether the machine's cores set these workers, so that raising the key would add none."""
+    parts: tuple[Relief, ...] = ()
+    """The single doublings, if several settings were doubled together."""
 
     @property
     def step(self) -> str:
         """The change in words."""
+        if self.parts:
+            return " together with ".join(part.step for part in self.parts)
         if self.needs_cores:
             workers = f"the CPU workers for {self.setting.rpartition('.')[2]}"
             change = f"from {self.before} to {self.after}"

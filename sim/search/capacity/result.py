@@ -10,9 +10,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from sim.analysis.load.trend import CALM
 from sim.analysis.stats.intervals import Interval
+from sim.analysis.stats.lines import FittedLine, line_through
 from sim.analysis.utilisation import (
     MEMPOOL,
+    NEVER_IDLE_PPM,
     ClassLoad,
     bottleneck,
 )
@@ -24,12 +27,6 @@ from sim.search.capacity import resources
 from sim.search.capacity.edge import Bracket
 from sim.search.capacity.recovery import RecoveryBracket
 from sim.search.capacity.resources import Resource, grows
-from sim.search.capacity.trend import (
-    CALM,
-    FULL_PPM,
-    FittedLine,
-    line_through,
-)
 from sim.search.capacity.trials import (
     Trial,
 )
@@ -79,6 +76,13 @@ class Relieved:
     bracket: Bracket
     load: ClassLoad
     moved: bool
+    others: tuple[ClassLoad, ...] = ()
+    """The resources that were doubled together with it."""
+
+    @property
+    def loads(self) -> tuple[ClassLoad, ...]:
+        """All resources that were doubled."""
+        return self.load, *self.others
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -131,6 +135,17 @@ class SearchResult:
             busy = sum(load.sustained_ppm >= CALM * PPM for load in loads)
             loads[busy:busy] = [load for load in failed.loads if load.lane == MEMPOOL]
         return loads
+
+    def pressure(self, load: ClassLoad) -> float:
+        """Return how near a suspect is to limiting the varied amount, from 0 to 1."""
+        if grows(self.plan.of) and not load.follows_load and load.station != "connections":
+            return 0.0
+        return (load.peak_ppm if spikes_of(self.scenario) else load.sustained_ppm) / PPM
+
+    @property
+    def bottlenecks(self) -> tuple[ClassLoad, ...]:
+        """The confirmed bottleneck, or all resources that bind together; empty if unconfirmed."""
+        return self.reliefs[-1].loads if self.confirmed else ()
 
     @property
     def relieved(self) -> Relieved | None:
@@ -193,7 +208,9 @@ class SearchResult:
             if not trial.setting
             and trial.held
             and trial.amount <= (self.bracket.held or 0)
-            and all(load.sustained_ppm < FULL_PPM or load.lane == LEADER for load in trial.loads)
+            and all(
+                load.sustained_ppm < NEVER_IDLE_PPM or load.lane == LEADER for load in trial.loads
+            )
         ]
 
     @property

@@ -17,8 +17,13 @@ from functools import partial
 from itertools import islice, starmap
 from math import inf
 from pathlib import Path
+from typing import TypeAlias
 
 from sim.analysis.card import title_of
+from sim.analysis.load.judge import is_full, judge_study
+from sim.analysis.load.judgement import GROWING, LoadJudgement
+from sim.analysis.load.trend import QUEUE_GROWTH
+from sim.analysis.stats.lines import LEAST_POINTS
 from sim.analysis.utilisation import (
     ClassLoad,
 )
@@ -28,10 +33,8 @@ from sim.answers.work import Callbacks, SearchProgress, Work, Workers, folder_fo
 from sim.engine.judging.machine_use import WARM_UP_SHARE
 from sim.engine.judging.untested import foreseen
 from sim.engine.run import is_large
-from sim.engine.validators.servers import LEADER
 from sim.monitor.verdict import NOT_TESTED
-from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import Run
+from sim.protocol.units import SECOND_NS
 from sim.record.machine import source_digest
 from sim.scenario.demand import closed_loop_kinds, peak_words
 from sim.scenario.loading.load import scenario_of
@@ -39,25 +42,17 @@ from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.estimate import memory_shortage
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
-from sim.search.capacity.bottleneck import relieve_in_turn
+from sim.search.capacity.bottleneck import joint_relief, relieve_in_turn
 from sim.search.capacity.edge import Bracket, find_edge
 from sim.search.capacity.guesses import Guess, GuessingSearch
 from sim.search.capacity.recovery import Disturbance, RecoveryTrial, find_recovery, recovery_trial
 from sim.search.capacity.resources import grows
 from sim.search.capacity.result import CapacityRequest, Relieved
 from sim.search.capacity.store import open_capacity, write_capacity, write_request
-from sim.search.capacity.trend import (
-    CALM,
-    FULL_PPM,
-    LEAST_POINTS,
-    QUEUE_GROWTH,
-)
 from sim.search.capacity.trials import (
-    GROWING,
     Trial,
-    full_resource,
-    growing_backlog,
     has_settled,
+    judged,
     overruled,
     predicted_limit,
     trial_of,
@@ -83,6 +78,8 @@ _LONG_NS = 80 * 10**9
 _SHORT_NS = 15 * SECOND_NS
 """The length of the short runs that may stand in for trials that are at least twice as long."""
 _TRIALS = "trials"
+_Doubled: TypeAlias = tuple[ClassLoad, ...]
+"""The resources that a trial doubles."""
 
 # A typical search, for the estimate of its time: the trials after the pilot, and their load.
 _USUAL_HEADROOM = 3
@@ -233,8 +230,8 @@ class _CapacitySearch:
         """Return the result of the trials so far."""
         return Capacity(self.work.path, self.scenario, self.plan, bracket, tuple(self.trials))
 
-    def edge(self, start: int, relieve: ClassLoad | None = None) -> Bracket:
-        """Bracket the limit from an amount on, with the resource `relieve` doubled."""
+    def edge(self, start: int, relieve: _Doubled = ()) -> Bracket:
+        """Bracket the limit from an amount on, with the resources `relieve` doubled."""
         plan = self.plan
         search = partial(
             find_edge,
@@ -253,23 +250,21 @@ class _CapacitySearch:
     def usual_studies(self, own: int) -> list[Scenario]:
         """Return studies like those of a search whose prediction is right, to estimate its time."""
         amount = own * _USUAL_HEADROOM if grows(self.plan.of) else own
-        found = [self._asked(peak, own, None, self.plan.duration_ns)[0] for peak in self.peaks]
+        found = [self._asked(peak, own, (), self.plan.duration_ns)[0] for peak in self.peaks]
         with suppress(Unworkable):
-            near = [
-                self._asked(peak, amount, None, self.plan.duration_ns)[0] for peak in self.peaks
-            ]
-            short = self._short_study(self.peaks[0], amount, None, is_aside=True)
+            near = [self._asked(peak, amount, (), self.plan.duration_ns)[0] for peak in self.peaks]
+            short = self._short_study(self.peaks[0], amount, (), is_aside=True)
             found += [*near, *[short] * _SHORT_RUNS] if short else near * _FURTHER_TRIALS
             if self.plan.recover_from:
                 found += [Disturbance.parse(self.plan.recover_from).applied(near[0])] * _RECOVERIES
         return found
 
-    def _studies(self, guesses: Iterable[Guess], relieve: ClassLoad | None) -> Iterator[Scenario]:
+    def _studies(self, guesses: Iterable[Guess], relieve: _Doubled) -> Iterator[Scenario]:
         """Yield the studies with which some guessed steps of the search begin."""
         for guess in guesses:
             if not isinstance(guess, Bracket):
                 yield from self._first_studies(guess, relieve, is_aside=False)
-            elif relieve is None:
+            elif not relieve:
                 yield from self._last_studies(guess)
 
     def _last_studies(self, bracket: Bracket) -> Iterator[Scenario]:
@@ -281,14 +276,14 @@ class _CapacitySearch:
         growing = (load for load in nearest.loads if load.follows_load or not grows(self.plan.of))
         busiest = next(growing, None)
         if busiest and resources.relief(failing, busiest.station, busiest.lane):
-            short = self._short_study(self.peaks[0], bracket.failed, None, is_aside=False)
-            yield from self._first_studies(bracket.failed, busiest, is_aside=short is not None)
+            short = self._short_study(self.peaks[0], bracket.failed, (), is_aside=False)
+            yield from self._first_studies(bracket.failed, (busiest,), is_aside=short is not None)
         if grows(self.plan.of) and len(self.found(bracket).unsaturated) < LEAST_POINTS:
             for amount in islice(self._points(bracket.held), 1):
-                yield from self._first_studies(amount, None, is_aside=True)
+                yield from self._first_studies(amount, (), is_aside=True)
 
     def _first_studies(
-        self, amount: int, relieve: ClassLoad | None, *, is_aside: bool
+        self, amount: int, relieve: _Doubled, *, is_aside: bool
     ) -> Iterator[Scenario]:
         """Yield the first study of a trial at each busiest time, unless it cannot be run."""
         with suppress(Unworkable):
@@ -297,10 +292,8 @@ class _CapacitySearch:
                 if memory_shortage(asked, machine_memory_bytes()) is None:
                     yield self._short_study(peak, amount, relieve, is_aside=is_aside) or asked
 
-    def attempt(
-        self, amount: int, relieve: ClassLoad | None = None, *, is_aside: bool = False
-    ) -> Trial:
-        """Run the trial of an amount, unless it has run, with the resource `relieve` doubled.
+    def attempt(self, amount: int, relieve: _Doubled = (), *, is_aside: bool = False) -> Trial:
+        """Run the trial of an amount, unless it has run, with the resources `relieve` doubled.
 
         A trial `is_aside` if it does not decide the limit, so that a short run may pass it.
         Raises Unworkable if that amount cannot be tried.
@@ -338,7 +331,7 @@ class _CapacitySearch:
         self.work.so_far(f"{text(nearest.amount)} holds{beyond}")
 
     def _disturbed(self, amount: int, is_calm: bool) -> Scenario:
-        usual = self._asked(self.peaks[0], amount, None, self.plan.duration_ns)[0]
+        usual = self._asked(self.peaks[0], amount, (), self.plan.duration_ns)[0]
         asked = Disturbance.parse(self.plan.recover_from).applied(usual, is_calm=is_calm)
         if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
             raise Unworkable(shortage)
@@ -360,9 +353,7 @@ class _CapacitySearch:
             self.work.say(f"{words}: {verdict}")
         return trial
 
-    def _run(
-        self, peak: Scenario, amount: int, relieve: ClassLoad | None, *, is_aside: bool
-    ) -> Trial:
+    def _run(self, peak: Scenario, amount: int, relieve: _Doubled, *, is_aside: bool) -> Trial:
         """Run the trial of an amount at one busiest time."""
         asked, setting = self._asked(peak, amount, relieve, self.plan.duration_ns)
         if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
@@ -372,44 +363,48 @@ class _CapacitySearch:
         short = self._short_study(peak, amount, relieve, is_aside=is_aside)
         if short and (decided := self._short(short, amount, setting, is_aside=is_aside)):
             return decided
-        run = self.work.study(asked, _TRIALS)
-        trial = trial_of(run, asked, amount, setting, self.work.path)
-        if closed_loop_kinds(asked):
-            trial, run, asked = self._settled(trial, run, asked)
-        return self._sustained(trial, run, asked) if trial.verdict in ("met", NOT_TESTED) else trial
+        trial, judgement, asked = self._settled(asked, amount, setting)
+        if trial.verdict not in ("met", NOT_TESTED):
+            return trial
+        return judged(trial, self._decided(judgement, asked))
 
-    def _settled(self, trial: Trial, run: Run, asked: Scenario) -> tuple[Trial, Run, Scenario]:
-        """Repeat the trial of a closed loop for longer until its waits have stopped growing.
+    @property
+    def _longest_ns(self) -> int:
+        return max(_LONG_NS, 4 * self.plan.duration_ns)
+
+    def _settled(
+        self, asked: Scenario, amount: int, setting: str
+    ) -> tuple[Trial, LoadJudgement, Scenario]:
+        """Run a trial, and repeat that of a closed loop for longer until its waits stop growing.
 
         Its agents all begin by thinking, so a short run has latencies that are too low.
         """
-        longest_ns = max(_LONG_NS, 4 * self.plan.duration_ns)
-        while trial.verdict in ("met", NOT_TESTED) and not has_settled(run, asked, trial):
-            if asked.duration_ns >= longest_ns:
-                reason = (
-                    f"the closed loop has not settled after {DURATION.format(asked.duration_ns)}"
-                )
-                return overruled(trial, "inconclusive", reason), run, asked
+        while True:
+            run = self.work.study(asked, _TRIALS)
+            trial, judgement = trial_of(run, asked, amount, setting, self.work.path)
+            may_change = closed_loop_kinds(asked) and trial.verdict in ("met", NOT_TESTED)
+            if not may_change or has_settled(run, asked, trial):
+                return trial, judgement, asked
+            if asked.duration_ns >= self._longest_ns:
+                length = DURATION.format(asked.duration_ns)
+                reason = f"the closed loop has not settled after {length}"
+                return overruled(trial, "inconclusive", reason), judgement, asked
             longer_ns = 2 * asked.duration_ns
             checks = resources.expectations(asked, 1.0, longer_ns).checks
             longer = replace(asked, duration_ns=longer_ns, expect=checks)
             asked = resources.checked(longer, DURATION.format(longer_ns))
-            run = self.work.study(asked, _TRIALS)
-            trial = trial_of(run, asked, trial.amount, trial.setting, self.work.path)
-        return trial, run, asked
 
     def _asked(
-        self, peak: Scenario, amount: int, relieve: ClassLoad | None, duration_ns: int
+        self, peak: Scenario, amount: int, relieve: _Doubled, duration_ns: int
     ) -> tuple[Scenario, str]:
         """Return the scenario of a trial, and the name of the setting that it doubles, if any."""
         plan = self.plan
         asked = resources.trial_scenario(
             peak, plan.of, amount, duration_ns=duration_ns, replicates=plan.replicates
         )
-        if relieve is None:
+        if not relieve:
             return asked, ""
-        relief = resources.relief(asked, relieve.station, relieve.lane)
-        assert relief is not None
+        relief = joint_relief(asked, relieve)
         return resources.checked(
             relief.scenario, f"{relief.setting} {relief.after}"
         ), relief.setting
@@ -433,7 +428,7 @@ class _CapacitySearch:
         return min((max(trial.latency_s(name) or 0 for name in names) for trial in held), default=0)
 
     def _short_study(
-        self, peak: Scenario, amount: int, relieve: ClassLoad | None, *, is_aside: bool
+        self, peak: Scenario, amount: int, relieve: _Doubled, *, is_aside: bool
     ) -> Scenario | None:
         """Return the short run with which a trial begins, or None if it needs its full length.
 
@@ -464,67 +459,55 @@ class _CapacitySearch:
         if (run := self.work.study(short, _TRIALS)).state != "complete":
             return None
         demand = self._demand(amount, setting)
-        trial = trial_of(run, short, amount, setting, self.work.path)
+        trial, judgement = trial_of(run, short, amount, setting, self.work.path)
         if trial.is_overloaded:
             return trial
-        words = growing_backlog(run, short, calm=False)
-        full = [e for e in trial.loads if e.sustained_ppm >= FULL_PPM and e.follows_load]
-        if not words and full and demand > 1 + QUEUE_GROWTH:
-            busiest = f"{full[0].resource} of {full[0].where}"
-            words = f"{GROWING}: the {busiest} is never idle, as predicted"
-        if words:
-            return overruled(replace(trial, missed=()), "missed", words)
-        return trial if is_aside and trial.held and not full else None
+        if judgement.state == "overloaded" and judgement.reason != "full":
+            return judged(replace(trial, missed=()), judgement)
+        full = next(filter(is_full, trial.loads), None)
+        if full and demand > 1 + QUEUE_GROWTH:
+            words = f"{GROWING}: the {full.resource} of {full.where} is never idle, as predicted"
+            return overruled(replace(trial, missed=(), reason="backlog"), "missed", words)
+        return trial if is_aside and trial.held and not full and not judgement.is_suspect else None
 
-    def _sustained(self, trial: Trial, run: Run, asked: Scenario) -> Trial:
-        """Fail a trial with a growing backlog or a full resource; repeat it while that is unclear.
+    def _decided(self, judgement: LoadJudgement, asked: Scenario) -> LoadJudgement:
+        """Repeat a trial for longer while it is unclear whether its load is carried.
 
         The longer runs decide only this, since the expectations are written for the trial's own
         length.
         """
-        calm = all(e.sustained_ppm < CALM * PPM or e.lane == LEADER for e in trial.loads)
-        while True:
-            last = asked.duration_ns >= max(_LONG_NS, 4 * self.plan.duration_ns)
-            length = DURATION.format(asked.duration_ns)
-            words = growing_backlog(run, asked, calm=calm or last)
-            if words == "" or (words is None and last):
-                words = full_resource(run, asked) or words
-            if words is not None:
-                return overruled(trial, "missed", words) if words else trial
+        while judgement.state == "unclear" and asked.duration_ns < self._longest_ns:
             asked = replace(asked, duration_ns=2 * asked.duration_ns)
-            if (
-                last
-                or validate(to_plain(asked))[1]
-                or (run := self.work.study(asked, _TRIALS)).state != "complete"
-            ):
-                reason = f"{GROWING}: a trial of {length} is too short to tell"
-                return overruled(trial, NOT_TESTED, reason)
+            if validate(to_plain(asked))[1]:
+                break
+            if (run := self.work.study(asked, _TRIALS)).state != "complete":
+                break
+            judgement = judge_study(run, asked)
+        return judgement
 
     def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:
-        """Double one resource after another, the busiest first, until the capacity limit moves."""
+        """Double the busiest resources, alone and then together, until the capacity limit moves."""
         if bracket.failed is None:
             return
         failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
-        suspects = self.found(bracket).suspects
-        yield from relieve_in_turn(failing, suspects, partial(self._relieved, bracket))
+        found = self.found(bracket)
+        attempt = partial(self._relieved, bracket)
+        yield from relieve_in_turn(failing, found.suspects, attempt, found.pressure)
 
-    def _relieved(self, bracket: Bracket, load: ClassLoad, relief: resources.Relief) -> Relieved:
-        """Try the amount that failed with a resource doubled, and search on if it holds now."""
+    def _relieved(self, bracket: Bracket, loads: _Doubled, relief: resources.Relief) -> Relieved:
+        """Try the amount that failed with some resources doubled, and search on if it holds now."""
         assert bracket.failed is not None
         # An overload that a short run has shown is tested again by a short run.
         is_aside = self.attempt(bracket.failed).is_short(self.plan.duration_ns)
+        outcome = partial(Relieved, relief, load=loads[0], others=loads[1:])
         try:
-            trial = self.attempt(bracket.failed, load, is_aside=is_aside)
-            moved = trial.held
-            why = ""
+            if not self.attempt(bracket.failed, loads, is_aside=is_aside).held:
+                return outcome(replace(bracket, why=""), moved=False)
         except Unworkable as error:
-            moved = False
-            why = str(error)
-        if not moved:
-            return Relieved(relief, replace(bracket, why=why), load, moved=False)
+            return outcome(replace(bracket, why=str(error)), moved=False)
         if is_aside:
-            return Relieved(relief, Bracket(bracket.failed, None), load, moved=True)
-        return Relieved(relief, self.edge(bracket.failed, load), load, moved=True)
+            return outcome(Bracket(bracket.failed, None), moved=True)
+        return outcome(self.edge(bracket.failed, loads), moved=True)
 
     def add_points(self, bracket: Bracket) -> None:
         """Try smaller amounts until enough trials have passed to extrapolate from them."""

@@ -22,6 +22,7 @@ from typing import Any
 
 import polars as pl
 
+from sim.analysis.load.judgement import NOUNS, LoadReason
 from sim.analysis.utilisation import (
     ClassLoad,
 )
@@ -30,6 +31,7 @@ from sim.record.folder.store import write_frame, write_json, write_text
 from sim.scenario.loading.load import load_scenario
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
+from sim.search.capacity.bottleneck import joint_relief
 from sim.search.capacity.edge import Bracket
 from sim.search.capacity.recovery import RecoveryBracket, RecoveryTrial, ServiceRates
 from sim.search.capacity.result import CapacityRequest, Forecast, Relieved
@@ -109,14 +111,22 @@ def _recovery_of(where: Path) -> RecoveryBracket:
 
 def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
     assert found.bracket.failed is not None
-    place = row["station"], row["lane"]
-    load = next(load for load in found.suspects if (load.station, load.lane) == place)
+    suspects = {(load.station, load.lane): load for load in reversed(found.suspects)}
+    places = [(row["station"], row["lane"]), *map(tuple, row.get("others", ()))]
+    load, *others = (suspects[place] for place in places)
     failing = resources.turned(found.scenario, found.plan.of, found.bracket.failed)
-    doubled = resources.relief(failing, *place, load.node)
-    assert doubled is not None
+    doubled = joint_relief(failing, [load, *others])
     relief = replace(doubled, setting=row["setting"], before=row["from"], after=row["to"])
     bracket = Bracket(row["held"], row["failed"], row.get("why", ""))
-    return Relieved(relief, bracket, load, moved=bracket.held != found.bracket.held)
+    return Relieved(relief, bracket, load, bracket.held != found.bracket.held, tuple(others))
+
+
+def _reason_of(row: dict[str, Any]) -> LoadReason | None:
+    """Return why a trial's load was not carried. Earlier releases stored that only in words."""
+    if "reason" in row:
+        return row["reason"] or None
+    noun = row["missed"].partition(":")[0]
+    return next((reason for reason in NOUNS if NOUNS[reason] == noun), None)
 
 
 def _trials_of(path: Path) -> Iterator[Trial]:
@@ -142,6 +152,7 @@ def _trials_of(path: Path) -> Iterator[Trial]:
             replicates,
             tuple(loads),
             first["folder"],
+            _reason_of(first),
         )
 
 
@@ -185,7 +196,9 @@ def _relief_row(relieved: Relieved) -> dict[str, Any]:
     relief = relieved.relief
     load = relieved.load
     doubled = {"setting": relief.setting, "from": relief.before, "to": relief.after}
-    return {"station": load.station, "lane": load.lane, **doubled, **asdict(relieved.bracket)}
+    others = [(each.station, each.lane) for each in relieved.others]
+    places = {"station": load.station, "lane": load.lane, "others": others}
+    return places | doubled | asdict(relieved.bracket)
 
 
 def _trial_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:
@@ -193,7 +206,7 @@ def _trial_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:
         place = {"setting": trial.setting, "amount": trial.amount}
         for each in trial.runs:
             more = {"missed": "\n".join(trial.missed), "folder": trial.folder}
-            yield place | asdict(each) | more
+            yield place | asdict(each) | more | {"reason": trial.reason or ""}
 
 
 def _station_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:

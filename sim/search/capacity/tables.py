@@ -101,7 +101,7 @@ def trial_table(found: SearchResult) -> TextTable:
     ]
     heads = (found.plan.of, "doubled setting", "verdict", "busiest resource", "why it failed")
     note = (
-        "A trial holds if all its runs meet the scenario's expectations and no backlog grows. The "
+        "A trial holds if all its runs meet the scenario's expectations and carry their load. The "
         "capacity lies between the hardest trial that held and the easiest one that failed."
     )
     return TextTable(heads, rows, len(heads), [note], "trials")

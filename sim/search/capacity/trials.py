@@ -1,22 +1,14 @@
 """Read the result of one trial of a capacity search from its stored study.
 
 A trial runs the scenario with one amount of the varied resource. A study is the folder of its
-replicates. It holds if it meets the expectations, and none of these is found after its warm-up:
+replicates. It holds if it meets the expectations, and `sim.analysis.load` finds its load carried.
 
-- An overloaded machine. A spike that its link or cores work off only adds to the latencies.
-- A growing backlog: more than `trend.GROWTH` of a kind of request stays behind or is refused at a
-  limit, with 95 % confidence. In the longest run, or if every station is below `trend.CALM`, the
-  estimate alone can clear a trial.
-- A growing queue at one station that is never idle: see `growing_queue`.
-- A full resource: see `full_resource`.
-
-The agents of a closed loop wait for their commits, so only expectations and refusals limit them.
-Their trial runs until `has_settled`.
+The agents of a closed loop wait for their commits, so only expectations and lost requests limit
+them. Their trial runs until `has_settled`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -24,34 +16,26 @@ from pathlib import Path
 import polars as pl
 
 from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.judge import judge_load
+from sim.analysis.load.judgement import LoadJudgement, LoadReason, worst_of
+from sim.analysis.load.trend import CALM
 from sim.analysis.results import results_of
 from sim.analysis.stats.steady import NoSteadyState, steady_mean
 from sim.analysis.utilisation import (
-    MEMPOOL,
     ClassLoad,
-    class_loads,
-    never_idle,
 )
+from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
-from sim.record.metrics.outcomes import Outcomes, has_attack_traffic
+from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import exceeded
 from sim.search.capacity import resources
 from sim.search.capacity.resources import Resource
-from sim.search.capacity.trend import (
-    CALM,
-    FULL_PPM,
-    QUEUE_GROWTH,
-    growth,
-)
-from sim.settings.quantities import DURATION
 
 MOST_MISSED = 2
 """A sentence names at most this many missed expectations of a trial. The tables have them all."""
-GROWING = "a growing backlog"
-_OVERLOADED = "an overloaded machine"
 _SETTLED = 1.05
 """A closed loop has settled if its backlog rises by less than this factor in a run's last third."""
 
@@ -88,7 +72,9 @@ class TrialRun:
     """The requests of a closed loop that were served per second, in the run's second half."""
 
 
-LATENCIES = tuple(name for name in TrialRun.__dataclass_fields__ if name.endswith(("0_ns", "9_ns")))
+LATENCIES = tuple(
+    f"{kind}_latency_p{rank}_ns" for kind in ("commit", "delivery", "block") for rank in (50, 99)
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +94,8 @@ class Trial:
     runs: tuple[TrialRun, ...]
     loads: tuple[ClassLoad, ...]
     folder: str
+    reason: LoadReason | None = None
+    """Why its load is not carried, if that and not an expectation has decided the trial."""
 
     @property
     def held(self) -> bool:
@@ -116,7 +104,7 @@ class Trial:
     @property
     def is_overloaded(self) -> bool:
         """Whether the trial failed because a machine was asked for more than it has."""
-        return any(words.startswith(_OVERLOADED) for words in self.missed)
+        return self.reason == "machine"
 
     def is_short(self, planned_ns: int) -> bool:
         """Return True if a run that was shorter than planned has decided the trial."""
@@ -150,10 +138,13 @@ def predicted_limit(trial: Trial, scenario: Scenario) -> float | None:
     return min(limits, default=None)
 
 
-def trial_of(run: Run, asked: Scenario, amount: int, setting: str, root: Path) -> Trial:
-    """Summarise `run`, a stored study of the scenario `asked`, as one trial of the search.
+def trial_of(
+    run: Run, asked: Scenario, amount: int, setting: str, root: Path
+) -> tuple[Trial, LoadJudgement]:
+    """Summarise `run`, a stored study of the scenario `asked`, as a trial, and judge its load.
 
-    The trial's `folder` is the study's path relative to `root`.
+    The trial's `folder` is the study's path relative to `root`. An overloaded machine fails it at
+    once, because the expectations of such a run say nothing.
     """
     results = results_of(run)
     stored = [results.by_place[place] for place in sorted(results.by_place)]
@@ -191,10 +182,10 @@ def trial_of(run: Run, asked: Scenario, amount: int, setting: str, root: Path) -
         _loads(limits),
         run.path.relative_to(root).as_posix(),
     )
-    overload = next((own.overload for own in limits if own.overload), "")
-    if overload and whole and run.verdict != "violated":
-        return overruled(trial, "missed", f"{_OVERLOADED}: {overload.partition(';')[0]}")
-    return trial
+    if not whole or run.verdict == "violated":
+        return trial, LoadJudgement()
+    judgement = worst_of([judge_load(own) for own in limits])
+    return (judged(trial, judgement) if judgement.reason == "machine" else trial), judgement
 
 
 def _closed_loop_per_s(run: Run, scenario: Scenario, replicate: int) -> float | None:
@@ -262,94 +253,12 @@ def has_settled(run: Run, scenario: Scenario, trial: Trial) -> bool:
     return True
 
 
-def full_resource(run: Run, scenario: Scenario) -> str:
-    """Describe a resource that open arrivals never leave idle, or return "" if there is none.
-
-    The load is then about what the resource can do or more, however slowly its queue grows. A
-    closed loop or a flood may keep a resource busy while the honest users are served.
-    """
-    for point, number in run.replicates():
-        tables = partial(run.table, point=point, replicate=number)
-        if closed_loop_kinds(scenario) or has_attack_traffic(tables):
-            continue
-        for load in class_loads(run, scenario, point, number):
-            if is_full(load):
-                return f"a full resource: the {load.description}"
-    return ""
-
-
-def is_full(load: ClassLoad) -> bool:
-    """Return whether a resource whose work grows with the load is never idle.
-
-    A mempool counts as full in every second with a refusal, so its refusals decide instead.
-    """
-    return load.follows_load and load.lane != MEMPOOL and load.sustained_ppm >= FULL_PPM
-
-
-def backlog_growths(
-    run: Run, *, calm: bool, closed: Collection[str] = ()
-) -> Iterator[tuple[str, float | None, bool]]:
-    """Yield each kind of agent request with the `growth` of its backlog, for every replicate.
-
-    The third value says whether refusals at a limit, and not waits, make up most of that growth.
-    The `closed` kinds have at most one request per agent under way, so only their refusals count.
-    """
-    for point, number in run.replicates():
-        tables = partial(run.table, point=point, replicate=number)
-        outcomes = Outcomes(tables, honest=True)
-        kinds = tables("traffic").filter(lane="agents", outcome="offered").select("kind").unique()
-        for kind in sorted(kinds.collect()["kind"]):
-            requests = outcomes.of(kind)
-            # Latencies exclude requests that a limit refused, so count those as backlog here.
-            refused = requests.over_a_limit.cumsum().tolist()
-            waiting = [0] * len(requests.backlog) if kind in closed else requests.backlog
-            behind = [a + b for a, b in zip(waiting, refused, strict=False)]
-            offered = requests.count("offered")
-            share = growth(offered, behind, calm=calm)
-            if kind in closed and not any(refused):
-                share = 0
-            elif share != 0 and not any(refused):
-                # A backlog also grows with a rising load that is served, but its age does not.
-                aged = [round(age_s * offered / len(behind)) for age_s in requests.backlog_ages_s]
-                share = share if growth(offered, aged, calm=calm) != 0 else 0
-            half = len(behind) // 2
-            last = len(behind) - 1
-            # A backlog that swings with the blocks may end below its value at half time.
-            is_refused = bool(share) and (
-                2 * (refused[last] - refused[half]) > max(0, behind[last] - behind[half])
-            )
-            yield kind, share, is_refused
-
-
-def growing_queue(run: Run, scenario: Scenario) -> str:
-    """Describe a resource whose queue grows, or return an empty string if there is none.
-
-    One overloaded gateway among many holds back too little traffic for `backlog_growths` to see.
-    """
-    for point, number in run.replicates():
-        for station, waits_ms in never_idle(run, scenario, point, number):
-            # A wait is a backlog in units of time. A station does 1,000 ms of work per second.
-            work_ms = 1_000 * len(waits_ms)
-            if share := growth(work_ms, waits_ms, calm=False, tolerance=QUEUE_GROWTH):
-                return f"the wait for the {station} grows by {share * 1_000:.0f} ms per second"
-    return ""
-
-
-def growing_backlog(run: Run, scenario: Scenario, *, calm: bool) -> str | None:
-    """Describe lasting refusals, or a growing backlog or queue: "" if none, None if unclear."""
-    closed = closed_loop_kinds(scenario)
-    found = list(backlog_growths(run, calm=calm, closed=closed))
-    for kind, share, is_refused in found:
-        if share:
-            part = f"{share * 100:.1f} % of {kind} traffic"
-            length = DURATION.format(scenario.duration_ns)
-            if is_refused:
-                return f"refusals at a limit: {part} is not served over {length}"
-            return f"{GROWING}: {part} stays behind over {length}"
-    is_all_closed = bool(closed) and all(kind in closed for kind, _, _ in found)
-    if not is_all_closed and (queue := growing_queue(run, scenario)):
-        return f"{GROWING}: {queue}"
-    return "" if all(share is not None for _, share, _ in found) else None
+def judged(trial: Trial, judgement: LoadJudgement) -> Trial:
+    """Return the trial as missed if its load is not carried, or as not tested if unclear."""
+    if judgement.state == "carried":
+        return trial
+    verdict = "missed" if judgement.state == "overloaded" else NOT_TESTED
+    return replace(overruled(trial, verdict, str(judgement)), reason=judgement.reason)
 
 
 def overruled(trial: Trial, verdict: str, reason: str) -> Trial:

@@ -49,6 +49,7 @@ _COLUMNS = {
     "busiest": pl.String,
     "utilisation_percent": pl.Float64,
     "replicates": pl.Int64,
+    "judgement": pl.String,
 }
 
 
@@ -139,7 +140,10 @@ class Curves(Answer):
     def bottlenecks(self) -> dict[str, str | None]:
         """The resource whose doubling lifted each curve; None if none was confirmed."""
         found = {label: confirmed(self.reliefs.get(label, ())) for label in self.points}
-        return {label: test.resource if test else None for label, test in found.items()}
+        return {
+            label: " and ".join((test.resource, *test.others)) if test else None
+            for label, test in found.items()
+        }
 
     @property
     def knees(self) -> dict[str, float | None]:
@@ -165,7 +169,7 @@ class Curves(Answer):
         """Return the frame `curve`, with one row for each simulated or measured point.
 
         The columns `low` and `high` hold the 95 % confidence interval of a simulated point, and the
-        range of the runs of a measured one.
+        range of the runs of a measured one. `judgement` is `carried`, `overloaded` or `unclear`.
         """
         rows: list[tuple[object, ...]] = []
         for label, points in self.points.items():
@@ -176,12 +180,12 @@ class Curves(Answer):
                 times = (self.statistic, mark.ms, *mark.ms_range, *all_ms)
                 used = (point.busiest.busiest, 100 * point.busiest.utilisation, len(point.samples))
                 flags = (point is knee_of(points), behind)
-                rows.append((label, "simulated", *rates, *times, *flags, *used))
+                rows.append((label, "simulated", *rates, *times, *flags, *used, point.judgement))
         for series in self.beside:
             for each in series.points:
                 head = (_name(series), "measured", each.offered, each.committed, None, None)
                 times = (series.statistic, each.latency_ms, each.lowest_ms, each.highest_ms)
-                rows.append((*head, *times, *[None] * 3, each is series.knee, *[None] * 4))
+                rows.append((*head, *times, *[None] * 3, each is series.knee, *[None] * 5))
         frame = pl.DataFrame(rows, _COLUMNS, orient="row").fill_nan(None)
         return {"curve": frame.with_columns(pl.col(pl.Float64).round(3))}
 
@@ -265,7 +269,8 @@ def _knee_text(points: Sequence[CurvePoint], tests: Sequence[ReliefTest]) -> str
 def _bottleneck_text(highest: CurvePoint, tests: Sequence[ReliefTest]) -> str:
     """Name the confirmed bottleneck, or say that there is none, and what is busiest."""
     if (found := confirmed(tests)) is not None:
-        return f"The limit is the {found.resource}: {tests_text(tests)}."
+        names = " together with the ".join((found.resource, *found.others))
+        return f"The limit is the {names}: {tests_text(tests)}."
     if not (suspects := highest.samples[0].suspects):
         return ""
     why = tests_text(tests)

@@ -13,8 +13,9 @@ from math import sqrt
 from statistics import fmean
 from typing import Protocol, TypeVar
 
+from sim.analysis.load.judge import is_full
+from sim.analysis.load.judgement import LoadState
 from sim.analysis.stats.intervals import Interval, mean_interval
-from sim.search.capacity.trials import is_full
 from sim.search.curve.samples import MOST_PER_S, Sample, Statistic
 
 _IDLE = 0.05
@@ -102,18 +103,33 @@ class CurvePoint:
         return all(any(map(is_full, each.suspects)) for each in self.samples)
 
     @property
+    def judgement(self) -> LoadState:
+        """Whether the load is carried. The gravest judgement of the replicates counts."""
+        states: tuple[LoadState, ...] = ("carried", "unclear", "overloaded")
+        return max((each.judgement for each in self.samples), key=states.index)
+
+    @property
     def busiest(self) -> Sample:
         """The replicate in which a resource came nearest to saturation."""
         return max(self.samples, key=lambda each: each.utilisation)
 
 
 def saturated(points: Sequence[CurvePoint]) -> list[bool]:
-    """Return for each point, in order of load, whether it fills a resource or falls behind."""
-    return [point.is_full or behind for point, behind in zip(points, _behind(points), strict=True)]
+    """Return for each point, in order of load, whether more load could not be served.
+
+    The judge of the load says so where a resource is used up. Where it sees none, a load that it
+    does not call carried may lack a validator instead, so the throughput must have levelled off.
+    """
+    found = []
+    for point, has_levelled in zip(points, _levelled_off(points), strict=True):
+        may_be_full = point.judgement != "carried" or point.samples[0].is_closed_loop
+        is_used_up = all(each.is_saturated for each in point.samples)
+        found.append(is_used_up or (may_be_full and has_levelled))
+    return found
 
 
-def _behind(points: Sequence[CurvePoint]) -> list[bool]:
-    """Return for each point whether it is clearly beyond the capacity, which a search must find.
+def _levelled_off(points: Sequence[CurvePoint]) -> list[bool]:
+    """Return for each point whether its throughput no longer follows the load.
 
     The clients of a crashed validator are unserved at any load, so the share of the load that a
     point commits is compared with the share at the lower loads. A closed loop offers no more than
@@ -151,7 +167,7 @@ def next_loads(points: Sequence[CurvePoint], wanted: int) -> list[float]:
 
     if not peak:
         return fresh([loads[0] / 100], 2)
-    behind = _behind(points)
+    behind = _levelled_off(points)
     # The load per committed transaction is above 1 if some clients are never served.
     served = max(point.served for point in points)
     full = peak / served
@@ -188,7 +204,9 @@ def is_knee_coarse(points: Sequence[CurvePoint]) -> bool:
 def _is_vague(points: Sequence[CurvePoint]) -> bool:
     """Return whether no point lies just below the highest throughput."""
     peak = max(point.committed for point in points)
-    kept = (point for point, behind in zip(points, _behind(points), strict=True) if not behind)
+    kept = (
+        point for point, behind in zip(points, _levelled_off(points), strict=True) if not behind
+    )
     return all(point.committed < 0.93 * peak for point in kept)
 
 

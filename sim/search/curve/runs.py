@@ -10,15 +10,16 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 from sim.analysis.formatting import amount, plural
+from sim.analysis.load.judge import is_full
 from sim.analysis.utilisation import ClassLoad
 from sim.answers.errors import Unworkable
 from sim.answers.journal import JobJournal
 from sim.answers.work import Work, digest_of
+from sim.protocol.units import PPM
 from sim.record.machine import versions
 from sim.scenario.model import Scenario
 from sim.search.capacity.bottleneck import ReliefTest, relieve_in_turn
 from sim.search.capacity.resources import Relief, checked
-from sim.search.capacity.trials import is_full
 from sim.search.curve.knee import CurvePoint, knee_of, next_loads
 from sim.search.curve.samples import Sample, Statistic, at_load, significant, simulate
 
@@ -96,11 +97,12 @@ class CurveRuns(JobJournal[_Job, Sample]):
         point = trace.points[-1]
         before = point.samples[0]
 
-        def attempt(load: ClassLoad, relief: Relief) -> ReliefTest:
+        def attempt(loads: tuple[ClassLoad, ...], relief: Relief) -> ReliefTest:
+            first, *others = (load.located for load in loads)
             try:
                 scenario = checked(relief.scenario, relief.after)
             except Unworkable as error:
-                return ReliefTest(load.located, relief.step, f"was not tried, as {error}", False)
+                return ReliefTest(first, relief.step, f"was not tried, as {error}", False)
             key = f"{digest_of(scenario)}/0"
             self.ask({key: _Job(scenario, 0, f"{trace.label} with {relief.setting} doubled")})
             self.finish()
@@ -110,11 +112,14 @@ class CurveRuns(JobJournal[_Job, Sample]):
             moved = after > factor * max(each.committed for each in point.samples)
             effect = f"lifts the throughput to {significant(after)}/s" if moved else "does not help"
             self.work.say(f"{trace.label}: {relief.step} {effect}")
-            return ReliefTest(load.located, relief.step, effect, moved)
+            return ReliefTest(first, relief.step, effect, moved, tuple(others))
 
         if knee_of(trace.points) is None or not before.committed:
             return ()
-        return tuple(relieve_in_turn(at_load(trace.scenario, point.load), before.suspects, attempt))
+        overloaded = at_load(trace.scenario, point.load)
+        return tuple(
+            relieve_in_turn(overloaded, before.suspects, attempt, lambda e: e.sustained_ppm / PPM)
+        )
 
     def _ask(self, trace: Trace, loads: Sequence[float]) -> None:
         for load in dict.fromkeys(loads):

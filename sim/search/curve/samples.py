@@ -12,6 +12,8 @@ import polars as pl
 
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import rounded
+from sim.analysis.load.judge import judge_load
+from sim.analysis.load.judgement import LoadState
 from sim.analysis.utilisation import ClassLoad
 from sim.answers.errors import Unworkable
 from sim.engine.judging.machine_use import MachineAccount
@@ -56,6 +58,10 @@ class Sample:
     suspects: tuple[ClassLoad, ...] = ()
     """The resources that may limit the run, the most likely first."""
     is_closed_loop: bool = False
+    judgement: LoadState = "unclear"
+    """Whether the run carries its load and keeps the scenario's service levels."""
+    is_saturated: bool = False
+    """Whether that is not so, or is in doubt, because a resource or a limit is used up."""
 
     @classmethod
     def read(cls, suspects: Sequence[dict[str, Any]] = (), **fields: Any) -> Sample:
@@ -110,7 +116,10 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
     limits = RunLimits(MachineAccount(scenario, probe.tables), first, seconds)
     busiest = limits.busiest
     share = 0.0 if busiest is None else busiest.sustained_ppm / PPM
-    suspects = sorted(limits.loads, key=lambda load: load is not busiest)
+    suspects = sorted(limits.loads, key=lambda each: each is not busiest)
+    load = judge_load(limits, checks=scenario.expect)
+    reasons = {each.reason for each in (*load.findings, *load.doubts)}
+    is_behind = load.resource is not None and load.reason in ("backlog", "queue")
     return Sample(
         offered=rates[0],
         # A part at which nothing waits, such as a disk, can still only do all that it has.
@@ -122,8 +131,10 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
         limit=limits.summary,
         overload=limits.overload,
         between_clouds_bits_per_s=limits.account.between_clouds_bits_per_s(first),
-        suspects=tuple(replace(load, by_region=()) for load in suspects),
+        suspects=tuple(replace(each, by_region=()) for each in suspects),
         is_closed_loop=bool(closed_loop_kinds(scenario)),
+        judgement=load.state,
+        is_saturated=is_behind or bool(reasons & {"machine", "refusals", "full"}),
     )
 
 

@@ -26,6 +26,8 @@ WORTH_EXTRAPOLATING = 0.15
 """Below this utilisation, fixed costs hide how a resource grows with the number of agents."""
 _BEYOND = 1.1
 """The test has so many agents that the suspect would be this busy."""
+_NEARLY_FULL = 0.9
+"""A resource behind a full one gets only what that lets through, and may bind together with it."""
 _ROOMY = 0.8
 """The limits that a plan sets itself are raised until the test would use less than this of them."""
 
@@ -49,7 +51,7 @@ def binding(option: Option) -> tuple[Limit, str]:
     found = [pair for pair in limits_of(option) if pair[0].is_bought]
     if (test := confirmed_relief(option)) is not None:
         found = [pair for pair in found if pair[0].resource == test.resource] or found
-    return next((pair for pair in found if "consensus" not in pair[0].resource), found[0])
+    return next((pair for pair in found if pair[0].lane != "consensus"), found[0])
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,16 +127,17 @@ class BindingTrial:
         """
         tests = list[TestedLoad]()
 
-        def attempt(suspect: Limit, doubled: Relief) -> ReliefTest:
+        def attempt(full: tuple[Limit, ...], doubled: Relief) -> ReliefTest:
             words = f"{self._more_agents():,} agents, {doubled.setting} doubled"
             tests.append(self._rehearse(doubled.scenario, words))
             missed = tests[-1].missed
             effect = f"does not suffice ({missed[0]})" if missed else "makes it hold"
-            return ReliefTest(suspect.resource, doubled.step, effect, moved=not missed)
+            first, *others = (limit.resource for limit in full)
+            return ReliefTest(first, doubled.step, effect, not missed, tuple(others))
 
-        suspects = [each for each in failed.limits if each.is_bought and each.used > FULL]
+        suspects = [each for each in failed.limits if each.is_bought and each.used > _NEARLY_FULL]
         reliefs = []
-        for outcome in relieve_in_turn(fuller, suspects, attempt):
+        for outcome in relieve_in_turn(fuller, suspects, attempt, lambda limit: limit.used):
             reliefs.append(outcome)
             if any(each.used > FULL and not each.station for each in tests[-1].limits):
                 break

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence, Sized
 from dataclasses import dataclass, field, replace
+from functools import partial
 from math import inf
 from typing import NamedTuple
 
@@ -23,7 +24,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes import estimate
 from sim.scenario.sizing import volume_shortage, volumes
 from sim.search.capacity.resources import checked
-from sim.search.plan import costs, pauses, tolerance
+from sim.search.plan import costs, obstacles, pauses, tolerance
 from sim.search.plan.connections import ConnectionNeeds, with_ample_edges
 from sim.search.plan.records import Deployment, Rejection, Stage
 from sim.search.plan.runs import PlanBench, TestedPoint
@@ -36,7 +37,6 @@ from sim.search.plan.sizing import (
     short_timer_ns,
 )
 from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders, with_coded_blocks
-from sim.study.survival.outcomes import UNCONFIRMED
 from sim.world.cloud.limits import provider_limit
 
 _WORTH_SLOWING = 0.01
@@ -61,10 +61,10 @@ class Shape(NamedTuple):
         options = " and ".join(["relays"] * self.relays + ["coded blocks"] * self.coded)
         return f"{self.validators} validators{options and f' with {options}'}"
 
-    def rejection(self, stage: Stage, reason: str) -> Rejection:
+    def rejection(self, stage: Stage, reason: str, setting: str) -> Rejection:
         """Return the record that no deployment of this shape can work."""
         words = f"with coded blocks, {reason}" if self.coded else reason
-        return Rejection(self.validators, self.relays, stage, words)
+        return Rejection(self.validators, self.relays, stage, words, setting)
 
 
 @dataclass(slots=True)
@@ -84,6 +84,8 @@ class Catalogue:
     skipping_from: int | None = None
     """The fewest validators that have needed leader reputation to outlive a loss."""
     may_add_edges: bool = False
+    is_lenient: bool = False
+    """Whether a shape gets candidates although it has failed, so that the nearest can be named."""
     candidates: list[Candidate] = field(default_factory=list)
     rejected: list[Rejection] = field(default_factory=list)
     usages: dict[tuple[Shape, int], Usage] = field(default_factory=dict)
@@ -96,13 +98,8 @@ class Catalogue:
         has_batches = agents_of(self.design).workload.transactions is not None
         for size in self.sizes:
             made = shaped(self.design, size, relays=False)
-            if why := self._obstacle(made):
-                self.rejected.append(Rejection(size, None, "arithmetic", why))
-                continue
-            if halt := tolerance.worst_halt(made, self.bench.survive, only_if_expected=True):
-                why = f"with {halt.place} lost, {halt.reason}"
-                stage: Stage = "arithmetic" if UNCONFIRMED in why else "pilot"
-                self.rejected.append(Rejection(size, None, stage, why))
+            if not self.is_lenient and (rejection := self._rejection(made)):
+                self.rejected.append(rejection)
                 continue
             cheapest = (min(each.values()) for each in offers(made, self.prices).values())
             self._machines_usd[size] = sum(cheapest)
@@ -111,17 +108,25 @@ class Catalogue:
                 self._floors[Shape(size, True)] = 0.0
             self._floors[Shape(size, False)] = 0.0
 
-    def _obstacle(self, scenario: Scenario) -> str:
-        """Return why a number of validators cannot work, without running it."""
+    def _rejection(self, scenario: Scenario) -> Rejection | None:
+        """Return why a number of validators cannot work, without any pilot."""
+        size = scenario.validators.count
+        rejection = partial(Rejection, size, None)
         try:
-            checked(scenario, f"{scenario.validators.count} validators")
+            checked(scenario, f"{size} validators")
         except Unworkable as error:
-            return str(error)
+            return rejection("arithmetic", str(error), "validators.count")
         for name, own in volumes(scenario).items():
             most = provider_limit(name, "volumes")
             if why := volume_shortage(own, most, f"a machine of {name}"):
-                return f"{why}; shorten `validators.disk.retention`, or set its `payload: false`"
-        return _lacking_memory(offers(scenario, self.prices))
+                why += "; shorten `validators.disk.retention`, or set its `payload: false`"
+                return rejection("arithmetic", why, obstacles.RETENTION)
+        if why := _lacking_memory(offers(scenario, self.prices)):
+            return rejection("arithmetic", why, obstacles.STORE)
+        if halt := tolerance.worst_halt(scenario, self.bench.survive, only_if_expected=True):
+            why = f"with {halt.place} lost, {halt.reason}"
+            return rejection("pilot" if halt.is_confirmed else "arithmetic", why, halt.setting)
+        return None
 
     def allows(self, validators: int) -> bool:
         """Return whether a number of validators was asked for, and passes the arithmetic."""
@@ -204,9 +209,10 @@ class Catalogue:
             if is_paused:
                 self.skip_leaders(shape)
             tests += self._lose(quick, shape, places)
-        why = next((each.evidence.reason for each in tests if each.evidence.missed), "")
-        if why or not usage.growth.blocks_per_s:
-            self.rejected.append(shape.rejection("pilot", why or "no block was committed"))
+        failed = next((each.evidence for each in tests if each.evidence.missed), None)
+        if (failed and not self.is_lenient) or not usage.growth.blocks_per_s:
+            why = failed.reason if failed else "no block was committed"
+            self.rejected.append(shape.rejection("pilot", why, failed.setting if failed else ""))
             full = {kind for test in tests for kind in test.evidence.full}
             if full & {"fixed", "connections"} and not self.design.clouds:
                 # Relays relieve links and tunnels, but not a gateway's rate limit or connections.
@@ -221,8 +227,10 @@ class Catalogue:
         needs = MachineNeeds(plain, works, view_s, has_losses=bool(places))
         types = offers(plain, self.prices, needs.memory_bytes)
         if why := _lacking_memory(types):
-            self.rejected.append(shape.rejection("arithmetic", why))
-            return
+            self.rejected.append(shape.rejection("arithmetic", why, obstacles.STORE))
+            if not self.is_lenient:
+                return
+            types = offers(plain, self.prices)
         last_usd = inf
         made = list[Candidate]()
         for pace_ns in needs.paces_ns():
@@ -241,7 +249,7 @@ class Catalogue:
             self._floors[shape._replace(coded=True)] = min(slow) - self._machines_usd[shape[0]]
         if all(each.shortage for each in made):
             why = f"no machine type is large enough: {made[-1].shortage}"
-            self.rejected.append(shape.rejection("arithmetic", why))
+            self.rejected.append(shape.rejection("arithmetic", why, made[-1].obstacle))
 
     def _measure(self, scenario: Scenario, shape: Shape) -> list[TestedPoint]:
         """Run the pilot without a loss. Only one of full length can rule a shape out."""
@@ -257,7 +265,8 @@ class Catalogue:
         """Run the pilots with places lost, and again if leader reputation could save them."""
         asked = skipping_lost_leaders(scenario) if self._skips(shape.validators) else scenario
         tests = self.bench.test(asked, "pilot", str(shape), places)
-        is_mended = any(test.evidence.blames_leaders for test in tests) and self.skip_leaders(shape)
+        is_asked = any(test.evidence.asks_for_reputation for test in tests)
+        is_mended = is_asked and self.skip_leaders(shape)
         return self._lose(scenario, shape, places) if is_mended else tests
 
     def skip_leaders(self, shape: Shape) -> bool:

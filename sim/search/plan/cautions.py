@@ -20,7 +20,6 @@ from sim.search.plan.variants import (
     last_measurable_second,
     lasting_starts,
     settled_second,
-    unreachable_share,
 )
 from sim.world.cloud.machines import GIB
 
@@ -31,6 +30,7 @@ _FEATURES = {
     "agents.failover": "agents move to another region when their gateways are down",
     "agents.failover.regions": "all agents fail over only to government regions",
     "agents.directory.replicas": "the directory has replicas in other regions",
+    "agents.directory.re_home": "agents leave a lost gateway even if their second one works",
     "agents.admission.rate": "gateways admit more requests per second",
     **{f"agents.{name}.servers": "gateways use more cores" for name in STAGES.values()},
     "consensus.dissemination.kind": "blocks travel as erasure-coded chunks",
@@ -39,6 +39,8 @@ _FEATURES = {
     "consensus.max_block_refs": "blocks hold more transactions",
 }
 """The changed settings that need more than renting machines, in words."""
+_NOTABLE_PPM = 5_000
+"""From this share on, a reader is told of requests that fail or are retried after a loss."""
 _MANY_CONNECTIONS = 100_000
 """From this number on, a reader is told of the agents per gateway."""
 
@@ -76,7 +78,7 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
 
 def too_late(made: Scenario) -> Iterator[str]:
     """Name the lasting faults and attacks that begin too late for their load to be measured."""
-    last = max(last_measurable_second(made), settled_second(made, ""))
+    last = max(last_measurable_second(made), settled_second(made))
     if late := [name for name, second in lasting_starts(made).items() if second > last]:
         yield (
             f"The plan cannot tell whether the deployment carries its load under "
@@ -103,23 +105,20 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
 
 
 def _of_agents(made: Scenario, losses: list[TestedLoad]) -> Iterator[str]:
-    """Say what a loss means for the agents of the lost place."""
-    agents = agents_of(made)
-    yield (
-        "The load was tested with a place down. If it is cut off instead, its agents stay at its "
-        "gateways, and reach nobody else until the outage ends."
-    )
-    moved = [test.lost for test in losses if test.metrics.get("agents_failed_over")]
-    if (away := max((unreachable_share(made, place) for place in moved), default=0)) >= 0.001:
+    """Say how the agents fared in the runs with a loss, once the disturbance was over."""
+    yield "The load was tested with a place down. `creto-sim recovery` also cuts places off."
+    failed_ppm = max(test.metrics.get("failed_afterwards_ppm", 0) for test in losses)
+    if failed_ppm >= _NOTABLE_PPM:
         yield (
-            f"After a loss, up to {away * 100:.1f} % of the messages fail, because they are for "
-            "offline agents, who move to another region only when they return."
+            f"After a loss, up to {failed_ppm / 1e4:.1f} % of the requests kept failing. The plan "
+            "allows for that where their receivers were offline in the lost place."
         )
-    if not agents.directory.re_home and any(test.lost not in moved for test in losses):
+    stayed = (test for test in losses if not test.metrics.get("agents_failed_over"))
+    retried_ppm = max((test.metrics.get("retried_afterwards_ppm", 0) for test in stayed), default=0)
+    if retried_ppm >= _NOTABLE_PPM and not agents_of(made).directory.re_home:
         yield (
-            "Agents whose second gateway outlives a loss do not move. Their traffic tries the "
-            f"lost gateway first, and takes {time_text(agents.retries.timeout_ns)} longer; "
-            "`agents.directory.re_home` avoids that."
+            f"After a loss in which no agent moved, {retried_ppm / 1e4:.0f} in 100 requests kept "
+            "needing a retry; see `agents.directory.re_home`."
         )
     if _may_leave_government(made):
         yield (

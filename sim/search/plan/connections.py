@@ -16,6 +16,7 @@ from sim.analysis.cost.prices import Prices
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import edge_hardware, edge_machine
 from sim.search.plan.loads import MachineWork
+from sim.search.plan.obstacles import EDGES
 from sim.search.plan.records import Deployment
 from sim.search.plan.sizing import Candidate, provider_of
 from sim.search.plan.variants import deployed, with_edges
@@ -58,23 +59,21 @@ class ConnectionNeeds:
         own = candidate.deployment
         edges = dict(own.edges)
         held = {}
-        shortage = candidate.shortage
         for region in self._agents:
             count = edges.get(region, 0)
             while self._may_add_edges and count < _AMPLE_EDGES and self._lacks(own, region, count):
                 count += 1
                 edges[region] = count
-            if not shortage and self._lacks(own, region, count):
+            if not candidate.shortage and self._lacks(own, region, count):
                 shortage = f"the machines in {region} hold too few connections"
+                candidate = replace(candidate, shortage=shortage, obstacle=EDGES)
             held[region] = self._held(own, region, count)
         deployment = replace(own, edges=tuple(edges.items()))
         usd = candidate.usd
         if deployment != own:
             usd += self._edges_usd(deployed(self._scenario, deployment))
             usd -= self._edges_usd(self._scenario)
-        return replace(
-            candidate, deployment=deployment, usd=usd, shortage=shortage, connections=held
-        )
+        return replace(candidate, deployment=deployment, usd=usd, connections=held)
 
     def _lacks(self, deployment: Deployment, region: str, edges: int) -> bool:
         needed = self._agents[region] + (0 if edges else self._peers)

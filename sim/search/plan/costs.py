@@ -11,7 +11,7 @@ from sim.scenario import demand
 from sim.scenario.demand import peak_factor
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import Growth, edge_fleet
-from sim.search.plan.records import AS_EDGES, Cost
+from sim.search.plan.records import AS_EDGES, Cost, Deployment, Option, TestedLoad
 
 
 def at_demand(usage: Usage, design: Scenario, usual: Scenario, scale: float) -> Usage:
@@ -80,3 +80,12 @@ def fleet_of(bill: MonthlyCosts) -> dict[str, int]:
         for group in groups:
             counts[(group.machine.name if group.machine else "unknown") + role] += group.count
     return dict(sorted(counts.items()))
+
+
+def option_of(
+    deployment: Deployment, bill: MonthlyCosts, evidence: tuple[TestedLoad, ...]
+) -> Option:
+    """Return a deployment with the machines and the cost of its bill."""
+    return Option(
+        deployment=deployment, fleet=fleet_of(bill), cost=cost_of(bill), evidence=evidence
+    )

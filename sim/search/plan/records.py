@@ -14,8 +14,10 @@ Stage: TypeAlias = Literal["arithmetic", "pilot", "rehearsal", "full run"]
 AS_EDGES = " as edge gateways"
 """What follows the machine type of edge gateways in a fleet."""
 LimitKind: TypeAlias = Literal["cores", "bandwidth", "memory", "connections", "fixed"]
-FULL = 0.97
-"""A resource that uses more of its allowance than this has no room for chance, and fails a run."""
+MARGIN = 0.03
+"""The share of each resource that a plan leaves idle, as room for chance."""
+FULL = 1 - MARGIN
+"""A resource that uses more of its allowance than this fails a run."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -116,6 +118,14 @@ class TestedLoad:
     folder: str = ""
     stopped_after_s: int = 0
     """The length of the short run that has shown an overload, or 0 for runs of full length."""
+    setting: str = ""
+    """The key of the scenario that bears most on the first of `missed`, if that is known."""
+    spares_chain: bool = False
+    """Whether all that was missed concerns requests that do not wait for the chain."""
+    damage: tuple[str, ...] = ()
+    """The expectations that the loss breaks once, while it disturbs the service."""
+    pauses_too_long: bool = False
+    """Whether one of those bounds the time without a commit."""
 
     @property
     def full(self) -> set[str]:
@@ -126,6 +136,11 @@ class TestedLoad:
     def blames_leaders(self) -> bool:
         """Whether a loss was not survived although every resource had room."""
         return bool(self.lost and self.missed and not self.full)
+
+    @property
+    def asks_for_reputation(self) -> bool:
+        """Whether skipping the lost leaders might mend what went wrong."""
+        return self.pauses_too_long or (self.blames_leaders and not self.spares_chain)
 
     @property
     def reason(self) -> str:
@@ -189,6 +204,8 @@ class Rejection:
     relays: bool | None
     stage: Stage
     reason: str
+    setting: str = ""
+    """The key of the scenario that stands in the way, if that is known."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -218,6 +235,10 @@ class DemandPlan:
     """Whether spikes were tested as a lasting load. Earlier releases billed them as one instead."""
     sized_headroom_ppm: int | None = None
     """The headroom that it took to recover from `PlanRequest.recover_from`, if that was asked."""
+    nearest: Option | None = None
+    """The deployment that comes nearest to the demand, if there is no `best`."""
+    obstacle: str = ""
+    """The key of the scenario that then stands in the way."""
 
     def sized_for(self, request: PlanRequest) -> PlanRequest:
         """Return a request with the headroom for which this plan was made."""

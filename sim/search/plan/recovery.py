@@ -12,6 +12,7 @@ from sim.analysis.cost.prices import Prices
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.search.capacity.recovery import Disturbance, recovery_trial
+from sim.search.plan.obstacles import RETRIES
 from sim.search.plan.records import DemandPlan, Option, PlanRequest, TestedLoad
 from sim.search.plan.runs import PlanBench
 from sim.search.plan.search import label, plan_demand, scenarios_for
@@ -45,7 +46,9 @@ def plan_to_recover(
             return found
         bench.work.so_far(f"none, since {label(found.best.deployment)} does not recover")
         failed.insert(0, replace(found.best, evidence=(*found.best.evidence, evidence)))
-    return replace(found, best=None, failed=tuple(failed), changes=())
+    return replace(
+        found, best=None, failed=tuple(failed), changes=(), nearest=failed[0], obstacle=RETRIES
+    )
 
 
 def _tested(

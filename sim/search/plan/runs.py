@@ -4,53 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import NamedTuple
 
-import polars as pl
-
-from sim.analysis.formatting import in_words
 from sim.analysis.results import results_of
 from sim.answers.work import Callbacks, Work
-from sim.engine.judging.machine_use import MachineAccount
-from sim.monitor.verdict import NOT_TESTED, judge
-from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import Run, RunError
-from sim.record.metrics.asked import asked_metric
-from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables
-from sim.record.metrics.summary import Metrics
-from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Point, Scenario
-from sim.scenario.sections.checks import Check, MetricCheck
+from sim.scenario.sections.checks import Safety
 from sim.search.capacity.resources import at_peaks, checked
-from sim.search.capacity.trend import growth
 from sim.search.plan import short_runs
+from sim.search.plan.evidence import PointEvidence
 from sim.search.plan.loads import (
     MachineWork,
     busiest,
-    gateway_share,
-    limits_of,
-    provider_limits,
-    scaled_up,
-    work_of,
 )
-from sim.search.plan.records import FULL, Limit, Stage, Survive, TestedLoad
+from sim.search.plan.records import Stage, Survive, TestedLoad
 from sim.search.plan.variants import (
-    agents_of,
-    is_of_requests,
-    measured_seconds,
     thinned,
-    unreachable_share,
     with_losses,
 )
 
-UNSERVED = 0.01
-"""The largest share of requests that may fail or be refused at a limit in a run's last quarter."""
-SHOWN = (
-    *("commit_latency_p99_ns", "longest_commit_gap_ns", "level_max"),
-    *("agent_recovery_time_ns", "agents_failed_over"),
-)
-"""The metrics that are kept as evidence. For all of them, more is worse."""
+_MOST_STRETCH = 4
+"""A run that cannot tell is repeated with twice the length, up to this many times the first."""
 _RUNS = "runs"
 PlanCallbacks = Callbacks
 """The earlier name of a form of the argument `progress`."""
@@ -70,6 +45,8 @@ class TestedPoint(NamedTuple):
     """The factor by which the run's population was thinned."""
     steady: frozenset[str] = frozenset()
     """The resources whose work did not fall after the first seconds of a run without a loss."""
+    may_improve: bool = False
+    """Whether it has failed only for reasons that a longer run may clear up."""
 
 
 def _sized(scenario: Scenario, stage: Stage) -> Scenario:
@@ -80,9 +57,20 @@ def _sized(scenario: Scenario, stage: Stage) -> Scenario:
 
 
 def _study(
-    sized: Scenario, stage: Stage, survive: Survive, places: Sequence[str], label: str
+    sized: Scenario,
+    stage: Stage,
+    survive: Survive,
+    places: Sequence[str],
+    label: str,
+    stretch: int = 1,
 ) -> Scenario:
-    asked = with_losses(sized, survive, places) if places else sized
+    asked = sized
+    if places:
+        asked = with_losses(sized, survive, places, stretch)
+    elif stretch > 1:
+        # The run of the scenario's own length has judged its expectations.
+        longer_ns = stretch * sized.duration_ns
+        asked = replace(sized, duration_ns=longer_ns, expect=(Safety(safety="held"),))
     name = f"{stage.split()[0]}-{sized.validators.count}{'-loss' if places else ''}"
     return checked(replace(asked, name=name), label)
 
@@ -93,10 +81,8 @@ class PlanBench:
 
     A test is not run again if it is stored there, or in another plan of the same scenario.
 
-    A run holds if it meets the expectations, no resource is above `FULL` in its second half or
-    under a lasting fault that begins later, no backlog grows, and at most `UNSERVED` of each kind
-    of request fails in its last quarter. With a loss, safety, liveness and expected utilisations
-    must hold throughout, and loads, latencies and shares of requests are judged in the last third.
+    A run holds if it meets the expectations, and `sim.analysis.load` finds its load carried with
+    the plan's margin. That is judged in the second half of a run, or after a loss's disturbance.
     """
 
     work: Work
@@ -133,7 +119,7 @@ class PlanBench:
         words = f"{stage}, {label}"
         run = self.run(short, f"{words}, first {short_runs.SHORT_S} s")
         blank = TestedLoad(stage=stage, stopped_after_s=short_runs.SHORT_S)
-        found = self._judged(run, short.points()[0], blank, (), whole)
+        found = self._judged(run, short.points()[0], blank, whole)
         if not short_runs.is_clear(run, short, found.evidence, steady):
             return None
         self.work.say(f"{words}: fails within {short_runs.SHORT_S} s: {found.evidence.missed[0]}")
@@ -163,19 +149,37 @@ class PlanBench:
         self, scenario: Scenario, stage: Stage, label: str, places: Sequence[str]
     ) -> list[TestedPoint]:
         sized = _sized(scenario, stage)
-        settled = [check for check in sized.expect if places and is_of_requests(check)]
         asked = _study(sized, stage, self.survive, places, label)
         lost = ", ".join(places) if len(places) < 3 else f"each of {len(places)} {self.survive}s"
         words = f"{stage}, {label}" + (f", {lost} lost" if places else "")
         run = self.run(asked, words)
-        found = [
-            self._judged(run, point, TestedLoad(stage=stage, lost=place), settled, scenario)
-            for point, place in zip(asked.points(), places or [""], strict=True)
-        ]
+        found = list[TestedPoint]()
+        for point, place in zip(asked.points(), places or [""], strict=True):
+            test = self._judged(run, point, TestedLoad(stage=stage, lost=place), scenario)
+            if test.may_improve and any(each.evidence.missed for each in found):
+                break  # The deployment has failed anyway, so no longer run is worth its time.
+            found.append(self._cleared_up(test, sized, scenario, label))
         failed = next((each.evidence for each in found if each.evidence.missed), None)
         why = failed and (failed.reason if len(places) > 1 else failed.missed[0])
-        self.work.say(f"{words}: {f'fails: {why}' if why else 'holds'}")
+        damage = next(
+            (f", but once misses {d}" for each in found for d in each.evidence.damage), ""
+        )
+        self.work.say(f"{words}: {f'fails: {why}' if why else f'holds{damage}'}")
         return found
+
+    def _cleared_up(
+        self, test: TestedPoint, sized: Scenario, whole: Scenario, label: str
+    ) -> TestedPoint:
+        """Repeat a test for longer, as long as that may change its outcome."""
+        blank = TestedLoad(stage=test.evidence.stage, lost=test.evidence.lost)
+        places = [blank.lost] if blank.lost else []
+        stretch = 2
+        while test.may_improve and stretch <= _MOST_STRETCH:
+            longer = _study(sized, blank.stage, self.survive, places, label, stretch)
+            run = self.run(longer, f"{blank.stage}, {label}, {stretch} times as long")
+            test = self._judged(run, longer.points()[0], blank, whole)
+            stretch *= 2
+        return test
 
     def run(self, scenario: Scenario, words: str) -> Run:
         """Return the complete study of a scenario. Raises RunError if a replicate cannot finish."""
@@ -186,61 +190,16 @@ class PlanBench:
             raise RunError(f"{words}: {why}; repeat the command to continue the plan")
         return run
 
-    def _judged(
-        self, run: Run, point: Point, blank: TestedLoad, settled: Sequence[Check], whole: Scenario
-    ) -> TestedPoint:
-        """Fill in the evidence of one point of a run that stands for the scenario `whole`.
-
-        The `settled` checks are about the last third of a run with a loss.
-        """
+    def _judged(self, run: Run, point: Point, blank: TestedLoad, whole: Scenario) -> TestedPoint:
+        """Fill in the evidence of one point of a run that stands for the scenario `whole`."""
+        found = PointEvidence(point.scenario, whole, blank)
         results = results_of(run)
-        scenario = point.scenario
-        scale = agents_of(whole).count / agents_of(scenario).count
-        starts = measured_seconds(scenario, blank.lost)
-        first = starts[0]
-        unthinned = replace(whole, record=scenario.record)
-        limits = list[Limit]()
-        missed = list[str]()
-        works = []
-        steady = list[frozenset[str]]()
-        metrics = dict[str, int]()
-        for number, result in results.of_point(point.index).items():
-            tables = partial(run.table, point=point.index, replicate=number)
-            account = MachineAccount(unthinned, scaled_up(tables, scale), scenario.duration_ns)
-            works.append([work_of(account, start) for start in starts])
-            for start in starts:
-                limits += [*limits_of(account, start), *provider_limits(account, start)]
-            if blank.stage == "rehearsal" and not blank.lost:
-                steady.append(short_runs.steady_resources(account, first))
-            lines = list(results.by_place[point.index, number].lines)
-            values = result.metrics
-            if blank.lost:
-                values = {**values, **_measured_from(first, tables, settled)}
-                lines += judge(
-                    settled, violations=(), metrics=values, levels=(), complete=True
-                ).lines
-            # With leaders lost, a run often ends in a pause, which leaves bounds that it has
-            # kept so far not tested. A chain that has halted misses them.
-            passing = ("met", NOT_TESTED) if blank.lost else ("met",)
-            missed += [f"{words}: {found}" for words, how, found in lines if how not in passing]
-            missed += _unserved(tables, unreachable_share(scenario, blank.lost), scenario)
-            kept = {name: values.get(name) for name in SHOWN}
-            kept["connections"] = max(use.connections for use in account.machines(first).values())
-            for name, value in kept.items():
-                if value is not None:
-                    metrics[name] = max(int(value), metrics.get(name, 0))
-        top = busiest(limits)
-        full = [overloaded(limit) for limit in top if limit.used > FULL]
-        evidence = replace(
-            blank,
-            runs=len(works),
-            missed=tuple(dict.fromkeys([*full, *map(in_words, missed)])),
-            limits=top,
-            metrics=metrics,
-            gateway_share=max(gateway_share(work) for periods in works for work in periods),
-            folder=run.path.relative_to(self.work.path).as_posix(),
+        for number in results.of_point(point.index):
+            found.add(run, results.by_place[point.index, number])
+        evidence = found.tested(run.path.relative_to(self.work.path).as_posix())
+        return TestedPoint(
+            evidence, found.works[0], run, found.scale, found.steady, found.may_improve
         )
-        return TestedPoint(evidence, works[0], run, scale, next(iter(steady), frozenset()))
 
 
 def _merged(earlier: TestedPoint, later: TestedPoint) -> TestedPoint:
@@ -253,51 +212,8 @@ def _merged(earlier: TestedPoint, later: TestedPoint) -> TestedPoint:
         limits=busiest([*old.limits, *new.limits]),
         metrics=old.metrics | {k: max(v, old.metrics.get(k, 0)) for k, v in new.metrics.items()},
         gateway_share=max(old.gateway_share, new.gateway_share),
+        damage=old.damage or new.damage,
+        pauses_too_long=old.pauses_too_long or new.pauses_too_long,
     )
     works = earlier.works + later.works
     return earlier._replace(evidence=evidence, works=works, steady=earlier.steady & later.steady)
-
-
-def _measured_from(first: int, tables: Tables, checks: Sequence[Check]) -> Metrics:
-    """Measure the metrics of some checks, and the commit latency, from the second `first` on."""
-
-    def later(name: str) -> pl.LazyFrame:
-        table = tables(name)
-        if name == "blocks":
-            return table.filter(pl.col("proposed_ns") >= first * SECOND_NS)
-        return (
-            table.filter(pl.col("second") >= first) if "second" in table.collect_schema() else table
-        )
-
-    named = [(check.metric, check.region) for check in checks if isinstance(check, MetricCheck)]
-    wanted = (asked_metric(*each) for each in dict.fromkeys([*named, ("commit_latency_p99", None)]))
-    return {metric.name: metric.measure(later) for metric in wanted if metric.measure}
-
-
-def overloaded(limit: Limit) -> str:
-    """Describe a resource that has no room left."""
-    return f"{limit.resource} in {limit.region}: {limit.used * 100:.0f} % in use"
-
-
-def _unserved(tables: Tables, unreachable: float, scenario: Scenario) -> Iterator[str]:
-    """Describe the requests that still fail at the end of a run, or whose backlog grows.
-
-    No deployment can deliver the share of the messages whose receivers are `unreachable`. The
-    backlog of a closed loop is bounded by its agents.
-    """
-    outcomes = Outcomes(tables, honest=True)
-    for group, kinds in GROUPS.items():
-        requests = outcomes.of(*kinds)
-        last = slice(len(requests.offered) * 3 // 4, None)
-        unserved = int(requests.entered["failed"][last].sum() + requests.over_a_limit[last].sum())
-        offered = int(requests.offered[last].sum())
-        allowed = UNSERVED + unreachable * (group == "messages")
-        if offered and unserved > max(1, allowed * offered):
-            dropped = {reason: int(each[last].sum()) for reason, each in requests.dropped.items()}
-            cause = f", most often as `{max(dropped, key=dropped.__getitem__)}`" if dropped else ""
-            percent = unserved / offered * 100
-            yield f"{percent:.1f} % of the {group} fail at the end of the run{cause}"
-        elif set(kinds) <= set(closed_loop_kinds(scenario)):
-            continue
-        elif offered and (share := growth(requests.count("offered"), requests.backlog, calm=True)):
-            yield f"a growing backlog: {share * 100:.1f} % of the {group} stay behind"

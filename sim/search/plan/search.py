@@ -17,7 +17,7 @@ from itertools import chain
 from math import inf
 from typing import TypeAlias
 
-from sim.analysis.cost.bill import MonthlyCosts, bill, priced
+from sim.analysis.cost.bill import bill, priced
 from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import Usage, measured
 from sim.analysis.formatting import time_text
@@ -29,6 +29,7 @@ from sim.search.capacity.resources import at_peaks, with_load_of
 from sim.search.plan import costs, tolerance
 from sim.search.plan.binding import BindingTrial
 from sim.search.plan.candidates import Catalogue, Shape
+from sim.search.plan.nearest import nearest_of
 from sim.search.plan.ranges import bill_ranges
 from sim.search.plan.records import (
     FULL,
@@ -50,6 +51,8 @@ from sim.search.plan.variants import (
     changes,
     deployed,
     prepared,
+    re_homing,
+    skipping_lost_leaders,
     with_disk_size_of,
     with_disk_speed_of,
     within_government,
@@ -66,6 +69,7 @@ def scenarios_for(scenario: Scenario, request: PlanRequest, name: str) -> tuple[
     """Return the scenario at a demand, and at its peak plus the headroom, with equal settings."""
     agents = request.demands[name]
     scenario = within_government(scenario) if request.keep_government else scenario
+    scenario = re_homing(scenario, request.survive, request.validators[0])
     fuller = at_demand(scenario, with_headroom(request, agents))
     busiest = at_peaks(with_load_of(fuller, spikes.at_peak(fuller)))[0]
     design = prepared(with_disk_size_of(busiest, fuller), request.survive)
@@ -99,6 +103,7 @@ def plan_demand(
         ranges = bill_ranges(scenario, request, deploy, search.usage, prices)
         best = replace(best, cost=replace(best.cost, ranges=ranges))
     failed = [option for option in search.options.values() if option.reason]
+    nearest, obstacle = (None, "") if best else nearest_of(search.catalogue, failed)
     places = {each.lost for each in best.evidence if each.lost} if best else set()
     return DemandPlan(
         name=name,
@@ -112,6 +117,8 @@ def plan_demand(
         peaks=tuple(peak_words(scenario)),
         holds_spikes=bool(spikes.spiked_kinds(scenario)),
         is_exhaustive=best is not None or not search.is_spent,
+        nearest=nearest,
+        obstacle=obstacle,
     )
 
 
@@ -254,7 +261,7 @@ class _PlanSearch:
             payload = self.usage.growth.payload_bytes_per_s
             usage = replace(usage, growth=replace(usage.growth, payload_bytes_per_s=payload))
         predicted = priced(deployed(self.usual, deployment), usage, self.prices)
-        return _option(deployment, predicted, (TestedLoad(stage="arithmetic"),))
+        return costs.option_of(deployment, predicted, (TestedLoad(stage="arithmetic"),))
 
     def with_limits_tested(self, best: Option) -> Option:
         """Check the next cheaper deployment, and return the best one with what binds first."""
@@ -408,7 +415,7 @@ class _PlanSearch:
             # A pilot makes more blocks than real machines do, so it overstates their cost.
             self.catalogue.usages[kind] = usage
         predicted = priced(deployed(self.usual, deployment), usage, self.prices)
-        self.options[deployment] = _option(deployment, predicted, ())
+        self.options[deployment] = costs.option_of(deployment, predicted, ())
         return self._record(found, [each.evidence for each in tests])
 
     def _lose_each_place(self, found: Candidate) -> bool:
@@ -416,7 +423,9 @@ class _PlanSearch:
         scenario = deployed(self.design, found.deployment)
         # The runs below end before the quorum has settled, and cut no place off.
         if halt := tolerance.worst_halt(scenario, self.request.survive):
-            failure = TestedLoad(stage="rehearsal", lost=halt.place, missed=(halt.reason,))
+            failure = TestedLoad(
+                stage="rehearsal", lost=halt.place, missed=(halt.reason,), setting=halt.setting
+            )
             return self._record(found, [failure])
         rest = self._other_places(scenario)
         tests = (
@@ -451,21 +460,38 @@ class _PlanSearch:
         billed = replace(priced(usual, usage, self.prices), warnings=billed.warnings)
         # The notes of the bill name the spikes as the scenario states them.
         billed = replace(billed, scenario=replace(usual, faults=self.usual.faults))
-        option = _option(deployment, billed, self.options[deployment].evidence)
+        option = costs.option_of(deployment, billed, self.options[deployment].evidence)
         self.options[deployment] = option
         self.usage = usage
         return True
 
     def _record(self, found: Candidate, evidence: Sequence[TestedLoad]) -> bool:
         """Add evidence to a candidate's option, and return True if it still holds."""
+        if self._may_pause_less(found):
+            evidence = [_failed_by_pause(each) for each in evidence]
         option = self.options[found.deployment]
         option = replace(option, evidence=(*option.evidence, *evidence))
         self.options[found.deployment] = option
-        blames_leaders = any(each.blames_leaders for each in evidence)
-        is_mended = blames_leaders and self.catalogue.skip_leaders(Shape.of(found.deployment))
+        is_asked = any(each.missed and each.asks_for_reputation for each in evidence)
+        is_mended = is_asked and self.catalogue.skip_leaders(Shape.of(found.deployment))
         if option.reason and not is_mended:
             self._failures.append(found)
         return not option.reason
+
+    def _may_pause_less(self, found: Candidate) -> bool:
+        """Return whether faster blocks or leader reputation could shorten the pause of a loss.
+
+        The damage of a loss rules out such choices of the plan's own, but never a machine.
+        """
+        own = found.deployment
+        is_slowed = own.block_interval_ns > self.design.consensus.min_block_interval_ns
+        may_skip = skipping_lost_leaders(self.design) is not self.design
+        is_candidate = found in self.catalogue.candidates
+        return is_slowed or (is_candidate and may_skip and not own.leader_reputation)
+
+
+def _failed_by_pause(test: TestedLoad) -> TestedLoad:
+    return replace(test, missed=test.damage) if test.pauses_too_long and not test.missed else test
 
 
 def _lost_in(test: TestedLoad) -> list[str]:
@@ -477,14 +503,6 @@ def _is_as_crowded(candidate: Candidate, failed: Candidate, tests: Sequence[Test
     limits = (limit for test in tests for limit in test.limits)
     regions = [each.region for each in limits if each.kind == "connections" and each.used > FULL]
     return any(candidate.connections[at] <= failed.connections.get(at, 0) for at in regions)
-
-
-def _option(
-    deployment: Deployment, billed: MonthlyCosts, evidence: tuple[TestedLoad, ...]
-) -> Option:
-    fleet = costs.fleet_of(billed)
-    cost = costs.cost_of(billed)
-    return Option(deployment=deployment, fleet=fleet, cost=cost, evidence=evidence)
 
 
 def _stress(evidence: TestedLoad) -> tuple[float, float]:

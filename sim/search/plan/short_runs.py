@@ -15,6 +15,8 @@ from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
 
+from sim.analysis.load.judge import judge_study
+from sim.analysis.load.trend import QUEUE_GROWTH
 from sim.analysis.utilisation import resource_name
 from sim.answers.errors import Unworkable
 from sim.engine.judging.machine_use import WARM_UP_SHARE, MachineAccount
@@ -25,8 +27,6 @@ from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import UTILISATIONS, Safety, ShareCheck
 from sim.scenario.spikes import spikes_of
 from sim.search.capacity.resources import has_passing_attack, trial_scenario
-from sim.search.capacity.trend import QUEUE_GROWTH
-from sim.search.capacity.trials import growing_backlog
 from sim.search.plan.records import FULL, TestedLoad
 from sim.search.plan.variants import agents_of
 
@@ -97,4 +97,5 @@ def is_clear(run: Run, short: Scenario, evidence: TestedLoad, steady: Collection
     full = [limit.resource for limit in evidence.limits if limit.used > FULL and limit.station]
     if not full or not all(resource in steady for resource in full):
         return False
-    return bool(growing_backlog(run, short, calm=False))
+    findings = judge_study(run, short).findings
+    return any(each.reason in ("backlog", "queue", "refusals") for each in findings)

@@ -27,6 +27,7 @@ from sim.scenario.notes.offered import offered
 from sim.scenario.sections.checks import CountCheck
 from sim.scenario.sizing import fleet, memory_bytes, volumes
 from sim.search.plan.loads import LINKS, MachineWork, gateway_share, memory_needed
+from sim.search.plan.obstacles import WORKLOAD
 from sim.search.plan.records import FULL, Deployment
 from sim.search.plan.variants import (
     STAGES,
@@ -165,6 +166,8 @@ class Candidate:
     view_s: float
     shortage: str
     connections: Mapping[str, float] = field(default_factory=dict)
+    obstacle: str = WORKLOAD
+    """The key of the scenario that is behind the `shortage`."""
 
 
 class MachineNeeds:

@@ -14,6 +14,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes, liveness_limit_ppm, safety_limit_ppm
 from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.validators import DEALT_STAKES
+from sim.search.plan import obstacles
 from sim.search.plan.records import Survive
 from sim.study.survival import losses
 from sim.study.survival.chain import highest_level
@@ -62,6 +63,9 @@ class HaltingLoss(NamedTuple):
 
     place: str
     reason: str
+    setting: str
+    """The key of the scenario that stands in the way."""
+    is_confirmed: bool
 
 
 def worst_halt(
@@ -82,7 +86,11 @@ def worst_halt(
         place, found = stopping
         remedy = "; `quorum.adaptive: false` avoids this, but changes the design"
         reason = f"the chain {found.verb}: {found.reason()}"
-        return HaltingLoss(place.name, reason + remedy if found.has_risen else reason)
+        if found.has_risen:
+            return HaltingLoss(
+                place.name, reason + remedy, obstacles.ADAPTIVE_QUORUM, found.is_confirmed
+            )
+        return HaltingLoss(place.name, reason, obstacles.PLACEMENT, found.is_confirmed)
     return _halt_with_another_deal(scenario, survive)
 
 
@@ -99,7 +107,7 @@ def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> HaltingLoss
         f"the chain may halt: another seed can deal that place {share * 100:.0f} % of the voting "
         f"weight, too much for a quorum of {_quorum(level)} ({UNCONFIRMED})"
     )
-    return HaltingLoss(place, reason)
+    return HaltingLoss(place, reason, obstacles.STAKE, is_confirmed=False)
 
 
 def tolerated(scenario: Scenario, validators: int) -> tuple[int, int]:

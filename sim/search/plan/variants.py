@@ -2,30 +2,29 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from math import ceil, floor, log10
+from math import ceil, floor, inf, log10
 from typing import Any
 
+from sim.analysis.load.disturbance import retry_horizon_ns
+from sim.analysis.load.service_levels import bounds_damage, is_service_level, needs_whole_run
 from sim.answers.errors import Unworkable
 from sim.attacks.base import ValidatorAttack
 from sim.faults.base import TimedFault
-from sim.protocol.units import PPM, SECOND_NS
+from sim.protocol.units import SECOND_NS
+from sim.record.metrics.outcomes import GROUPS
 from sim.scenario.demand import at_mean
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario
-from sim.scenario.notes.offered import offered, online_share
+from sim.scenario.notes.offered import offered
 from sim.scenario.rules.clouds import placed_regions
 from sim.scenario.sections.chain import LeaderReputation
 from sim.scenario.sections.checks import (
-    UTILISATIONS,
-    Check,
-    CountCheck,
     DurationCheck,
-    LivenessCheck,
     Safety,
-    ShareCheck,
-    needing,
+    traits_of,
 )
 from sim.scenario.sections.dissemination import Coded
 from sim.scenario.sections.sweep import Zip
@@ -46,8 +45,8 @@ THIN_AGENTS = 100_000
 """The population of a pilot or a rehearsal."""
 LOSS_AT = 1 / 15
 """The part of a run after which a place is lost."""
-SETTLED_AT = 2 / 3
-"""The part of a run after which loads are then measured."""
+_LEFT_TO_JUDGE = 1 / 3
+"""A run with a loss is first made so long that this part should follow the disturbance."""
 LEAST_MEASURED_S = 5
 """The load under a fault or an attack is measured only if the run goes on for so long."""
 STAGES = {"ingress": "ingress", "egress": "egress", "shard": "directory", "relay": "next_hop"}
@@ -143,6 +142,28 @@ def prepared(scenario: Scenario, survive: Survive) -> Scenario:
         agents = replace(agents, failover=agents.failover or Failover(), directory=directory)
     consensus = replace(consensus, max_block_transactions=most, max_block_refs=refs)
     return replace(scenario, consensus=consensus, agents=agents)
+
+
+def re_homing(scenario: Scenario, survive: Survive, fewest: int) -> Scenario:
+    """Return the scenario with `re_home`, if agents could otherwise not keep to its latencies.
+
+    An agent whose second gateway outlives a loss has no reason to fail over, so each request waits
+    for one timeout. That happens in a zone's loss, and where a region has a single validator.
+    """
+    agents = agents_of(scenario)
+    per_region = Counter(resized(scenario, fewest).validators.regions())
+    may_stay = survive == "zone" or (survive != "none" and 1 in per_region.values())
+    waits_ns = [
+        check.at_most_ns
+        for check in scenario.expect
+        if isinstance(check, DurationCheck) and is_service_level(check) and check.at_most_ns
+        if traits_of(check.metric).subject in GROUPS
+    ]
+    # The request still needs its usual time after that timeout.
+    if not may_stay or min(waits_ns, default=inf) > 2 * agents.retries.timeout_ns:
+        return scenario
+    directory = replace(agents.directory, re_home=True)
+    return replace(scenario, agents=replace(agents, directory=directory))
 
 
 def shaped(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
@@ -253,7 +274,7 @@ def thinned(scenario: Scenario) -> Scenario:
     flow = resources.scaled(few.workload.transactions, factor * resources.WHOLE)
     fewer = resources.expectations(scenario, 1 / factor, scenario.duration_ns).checks
     expect = (
-        whole if getattr(whole, "metric", "").startswith("transactions") else thin
+        whole if traits_of(getattr(whole, "metric", "")).subject == "transactions" else thin
         for whole, thin in zip(scenario.expect, fewer, strict=True)
     )
     directory = replace(
@@ -270,49 +291,46 @@ def thinned(scenario: Scenario) -> Scenario:
         return scenario
 
 
-def with_losses(scenario: Scenario, survive: Survive, places: Sequence[str]) -> Scenario:
-    """Return a sweep in which each point loses one place for good.
+def with_losses(
+    scenario: Scenario, survive: Survive, places: Sequence[str], stretch: int = 1
+) -> Scenario:
+    """Return a sweep in which each point loses one place for good, `stretch` times as long.
 
     The loss replaces the scenario's own faults, attacks and operations, and the expectations about
-    them. Spikes are load, and stay. The checks that `is_of_requests` are left out too, because they
-    are judged on the last third of the run alone. Expected counts of events are dropped, and no
-    pause may last for half of the time after the loss.
+    them. Spikes are load, and stay. So do the bounds on the damage of the loss. Service levels are
+    left out, because they are judged only after the disturbance.
     """
     seconds = _seconds_with_a_loss(scenario)
     at_ns = ceil(10 * seconds * LOSS_AT) * SECOND_NS // 10
     key = f"{survive}s"
     outage = OUTAGES[survive](kind=f"{survive}_outage", at_ns=at_ns, **{key: (places[0],)})
-    kept = (c for c in scenario.expect if _is_service_level(c) and not is_of_requests(c))
-    gap = DurationCheck(metric="longest_commit_gap", at_most_ns=(seconds * SECOND_NS - at_ns) // 2)
+    kept = (check for check in scenario.expect if bounds_damage(check) or needs_whole_run(check))
     return replace(
         scenario,
-        duration_ns=seconds * SECOND_NS,
+        duration_ns=stretch * seconds * SECOND_NS,
         faults=(outage, *spikes_of(scenario)),
         adversaries=(),
         operations=(),
-        expect=(Safety(safety="held"), *kept, gap),
+        expect=(Safety(safety="held"), *kept),
         sweep=Zip(zip=((f"faults.0.{key}.0", tuple(places)),)),
     )
 
 
 def _seconds_with_a_loss(scenario: Scenario) -> int:
-    """Return how long a run must be for agents to fail over and to retry before its last third."""
+    """Return how long a run should be, by the agents' timers. One that is too short is repeated."""
     agents = agents_of(scenario)
     failover = agents.failover or Failover()
-    retries = agents.retries
     moved_ns = failover.detection_ns + failover.jitter_ns + failover.timeout_ns
-    waits = (retries.timeout_ns * (retries.backoff_micro / 1e6) ** n for n in range(retries.limit))
-    retried_ns = sum(min(wait_ns, retries.max_ns) + retries.jitter_ns for wait_ns in waits)
     least_ns = max(
-        (moved_ns + retried_ns) / (SETTLED_AT - LOSS_AT),
+        (moved_ns + retry_horizon_ns(agents)) / (1 - _LEFT_TO_JUDGE - LOSS_AT),
         _LEAST_TIMERS * scenario.consensus.timer_base_ns,
     )
     return ceil(least_ns / SECOND_NS)
 
 
-def settled_second(scenario: Scenario, lost: str) -> int:
-    """Return the second from which loads are measured: later if a place is lost."""
-    return int(scenario.duration_ns // SECOND_NS * (SETTLED_AT if lost else 0.5) + 1e-9)
+def settled_second(scenario: Scenario) -> int:
+    """Return the second from which the loads of a run without a loss are measured."""
+    return scenario.duration_ns // SECOND_NS // 2
 
 
 def lasting_starts(scenario: Scenario) -> dict[str, int]:
@@ -335,46 +353,16 @@ def last_measurable_second(scenario: Scenario) -> int:
     return scenario.duration_ns // SECOND_NS - LEAST_MEASURED_S
 
 
-def measured_seconds(scenario: Scenario, lost: str) -> list[int]:
+def measured_seconds(scenario: Scenario) -> list[int]:
     """Return the first second of each period in which loads are measured. All end with the run.
 
     A lasting fault or attack that begins late has a period of its own, since a mean that includes
     the time before it would hide an overload.
     """
-    settled = settled_second(scenario, lost)
+    settled = settled_second(scenario)
     last = last_measurable_second(scenario)
     late = [second for second in lasting_starts(scenario).values() if settled < second <= last]
     return [settled, max(late)] if late else [settled]
-
-
-def unreachable_share(scenario: Scenario, lost: str) -> float:
-    """Return the share of all agents that are offline in a lost place, and so do not fail over."""
-    agents = agents_of(scenario)
-    region = lost.partition("/")[0]
-    living = zip(agents.placement.regions, agents.placement.counts(PPM), strict=True)
-    there = sum(count for home, count in living if region in (home, home.partition(":")[0]))
-    return there / PPM * (1 - online_share(agents))
-
-
-def is_of_requests(check: Check) -> bool:
-    """Return True if an expectation bounds a latency from above, or a share of the requests.
-
-    Over a run with an outage, such a value would depend on how long the run is.
-    """
-    if isinstance(check, DurationCheck):
-        return check.at_least_ns is None and "_latency_" in check.metric
-    return isinstance(check, ShareCheck) and check.metric.endswith("_share")
-
-
-def _is_service_level(check: Check) -> bool:
-    """Return True if an expectation says how well the network serves, and not what happens."""
-    if isinstance(check, DurationCheck):
-        return check.at_least_ns is None and check.metric not in needing("rollout", "compliance")
-    if isinstance(check, ShareCheck):
-        return check.metric in UTILISATIONS or check.metric in needing("agents")
-    if isinstance(check, CountCheck):
-        return check.at_least is None and check.metric in needing("agents")
-    return isinstance(check, LivenessCheck)
 
 
 def changes(before: Scenario, after: Scenario) -> Iterator[tuple[str, str, str]]:
@@ -409,13 +397,16 @@ _CHOSEN = (
     *("agents.admission.rate", "agents.edge_gateways"),
     *(f"agents.{name}.servers" for name in STAGES.values()),
     *("agents.failover", "agents.failover.regions", "agents.directory.replicas"),
+    "agents.directory.re_home",
 )
+_SWITCHED_ON = ("agents.transaction_relays", "agents.failover", "consensus.leader_reputation")
+"""The sections that a plan adds with their defaults."""
 
 
 def _text(key: str, value: Any) -> str:
     if value is None:
         return "none"
-    if key.endswith(("relays", "failover", "reputation")):
+    if key in _SWITCHED_ON:
         return "on"
     if isinstance(value, dict):
         return ", ".join(f"{name}: {each}" for name, each in value.items())

@@ -15,9 +15,10 @@ from sim.search.capacity.bottleneck import tests_text
 from sim.search.capacity.recovery import Disturbance
 from sim.search.capacity.resize import resized
 from sim.search.capacity.resources import peaks_text
-from sim.search.plan import tolerance
+from sim.search.plan import obstacles, tolerance
 from sim.search.plan.binding import WORTH_EXTRAPOLATING, binding, confirmed_relief
 from sim.search.plan.cautions import cautions
+from sim.search.plan.nearest import deciding
 from sim.search.plan.ranges import range_words
 from sim.search.plan.records import (
     AS_EDGES,
@@ -51,6 +52,22 @@ def _why_not(option: Option) -> str:
         when = f"the first {last.stopped_after_s} s of " if last.stopped_after_s else ""
         return f"{words} fails in {when}a {last.stage}: {option.reason}"
     return f"{words} is a close call: it held in a full run, but failed before: {option.reason}"
+
+
+def _time(test: TestedLoad, words: str, name: str) -> str:
+    return f"{words} {time_text(test.metrics[name], 3)}" if test.metrics.get(name) else ""
+
+
+def _damage(test: TestedLoad) -> str:
+    """Say what a loss has cost until the service had settled."""
+    lost = test.metrics.get("requests_lost")
+    return join(
+        _time(test, "service settled after", "disturbance_ns"),
+        _time(test, "longest pause", "longest_commit_gap_ns"),
+        _time(test, "agents back after", "agent_recovery_time_ns"),
+        "" if lost is None else f"{plural(lost, 'request')} failed",
+        by=", ",
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +105,7 @@ class Wording:
             return [
                 f"No deployment was found that {carried}.",
                 *self._why_none(),
+                *self._nearest(),
             ]
         machines = sum(best.fleet.values())
         count = best.deployment.validators
@@ -117,6 +135,11 @@ class Wording:
             sentences.append(
                 "It adds leader reputation, which changes the protocol, and a view timer that "
                 "grows more slowly. Otherwise, lost leaders pause the chain for too long."
+            )
+        if damaged := next((test for test in reversed(best.evidence) if test.damage), None):
+            sentences.append(
+                f"While the loss of {damaged.lost} disturbs the service, it misses an expectation "
+                f"once ({damaged.damage[0]}). That damage does not decide the machines."
             )
         if count < own:
             down, bad = tolerance.tolerated(self.scenario, count)
@@ -155,22 +178,33 @@ class Wording:
         own = self.scenario.validators.count
         reasons = {each.validators: each.reason for each in self.plan.rejected}
         reasons |= {each.deployment.validators: each.reason for each in reversed(self.plan.failed)}
-        if reasons:
-            count = own if own in reasons else max(reasons)
+        if (nearest := self.plan.nearest) is not None and nearest.reason:
+            reasons[nearest.deployment.validators] = nearest.reason
+        if (count := deciding(own, self.plan.failed, self.plan.rejected)) is not None:
             yield f"{count} validators fail: {reasons[count]}."
-            if "connection" in reasons[count] and not self.request.edge_gateways:
-                yield "`--edge-gateways` adds machines that hold the agents' connections."
+        if self.plan.obstacle in obstacles.CONNECTIONS and not self.request.edge_gateways:
+            yield "`--edge-gateways` adds machines that hold the agents' connections."
         if not self.plan.is_exhaustive:
             yield "The search gave up after too many candidates had failed."
+
+    def _nearest(self) -> Iterator[str]:
+        """Name the setting that stands in the way, and the deployment that comes nearest."""
+        if self.plan.obstacle:
+            yield f"The setting that stands in the way is `{self.plan.obstacle}`."
+        if (nearest := self.plan.nearest) is not None:
+            basis = ", by pilot runs and arithmetic" if nearest.is_untested else ""
+            what = f"{label(nearest.deployment)}, at {money(nearest.cost)} per month"
+            yield f"The nearest deployment is {what}{basis}."
+
+    def _edge_gateways(self, option: Option) -> int:
+        return sum(each.count for each in edge_fleet(deployed(self.scenario, option.deployment)))
 
     def facts(self) -> list[tuple[str, str]]:
         """Return the findings about the best deployment as (label, text)."""
         if (best := self.plan.best) is None:
             return []
         deployment = best.deployment
-        extra = (
-            sum(n for name, n in best.fleet.items() if AS_EDGES not in name) - deployment.validators
-        )
+        extra = sum(best.fleet.values()) - self._edge_gateways(best) - deployment.validators
         items = sorted(best.cost.items.items(), key=lambda item: -item[1])
         facts = [
             (
@@ -187,6 +221,7 @@ class Wording:
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.plan.peaks)))
         facts += [(self._case(test), self._outcome(test)) for test in self._full_runs(best)]
+        facts += [("one-off damage", _damage(test)) for test in self._full_runs(best) if test.lost]
         if (cheaper := self.plan.next_cheaper) is not None:
             facts.append(("next cheaper", _why_not(cheaper)))
         return facts
@@ -225,20 +260,14 @@ class Wording:
         return f"{self.request.survive} lost" if test.lost else "confirmed"
 
     def _outcome(self, test: TestedLoad) -> str:
-        def at_most(words: str, name: str) -> str:
-            return f"{words} {time_text(test.metrics[name], 3)}" if test.metrics.get(name) else ""
-
-        found = join(
-            at_most(
-                f"p99 commit latency{' after the first seconds' if test.lost else ''}",
-                "commit_latency_p99_ns",
-            ),
-            at_most("longest pause", "longest_commit_gap_ns"),
-            at_most("agents back after", "agent_recovery_time_ns") if test.lost else "",
-            by=", ",
-        )
         without = f" without {test.lost}, which is the worst loss" if test.lost else ""
-        return f"held in {plural(test.runs, 'full run')}{without}; worst results: {found}"
+        found = _time(test, "p99 commit latency", "commit_latency_p99_ns")
+        if test.lost:
+            found = found and f"{found} after the disturbance"
+        else:
+            found = join(found, _time(test, "longest pause", "longest_commit_gap_ns"), by=", ")
+        held = f"held in {plural(test.runs, 'full run')}{without}"
+        return join(held, found and f"worst results: {found}", by="; ")
 
     def options(self) -> TextTable:
         """Return the best deployment and the next best ones, with a column for each."""
@@ -280,8 +309,7 @@ class Wording:
             for provider, name in deployment.machines
         }
         if self.request.edge_gateways or deployment.edges:
-            edges = sum(n for name, n in option.fleet.items() if AS_EDGES in name)
-            machines["edge gateways"] = str(edges)
+            machines["edge gateways"] = str(self._edge_gateways(option))
         pace_ns = deployment.block_interval_ns
         relays = "yes" if deployment.relays else "no"
         limit = None if option.is_untested else binding(option)[0]

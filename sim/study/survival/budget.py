@@ -22,15 +22,16 @@ _PER_OTHER_MESSAGE = 3
 
 
 class Budget:
-    """The work that runs may still do."""
+    """The work that runs may still do. It has so many `spares` for runs without a reason."""
 
-    def __init__(self) -> None:
+    def __init__(self, spares: int = 1) -> None:
         self._spent = 0
+        self._spares = spares
 
     @property
     def is_ample(self) -> bool:
         """Whether the runs have been so cheap that further ones need no reason."""
-        return self._spent < _SPARE
+        return self._spent < self._spares * _SPARE
 
     def affords(self, scenario: Scenario, timeouts: float) -> bool:
         """Return whether so many views may time out, in each of which all validators broadcast."""

@@ -1,18 +1,25 @@
-"""Follow the whole load through one loss, until the agents have moved and the backlog is clear."""
+"""Follow the load at its peak through one loss, and have the service afterwards judged."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
+from sim.analysis.formatting import in_words
+from sim.analysis.load.disturbance import after_loss, retry_horizon_ns
+from sim.analysis.load.judge import LONG_S
+from sim.analysis.load.judgement import LoadJudgement, LoadState, worst_of
 from sim.engine.build import Replicate
+from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.protocol.units import SECOND_NS
-from sim.record.metrics.availability import LEFT_BEHIND
-from sim.record.metrics.outcomes import GROUPS, Outcomes
+from sim.record.metrics.availability import LEFT_BEHIND, overall
+from sim.scenario.demand import busiest_times
 from sim.scenario.model import Scenario
+from sim.scenario.sections.checks import Check
+from sim.settings.quantities import AtLeast
 from sim.study.survival.budget import Budget
 from sim.study.survival.losses import Loss
 from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND, GOES_ON, UNSETTLED, LossSurvival
@@ -22,71 +29,125 @@ _TIMERS = 30
 """The backlog is watched for this many view timers, so that one pause does not fill the run."""
 _SHORTEST_NS = 10 * SECOND_NS
 _LONGEST_NS = 60 * SECOND_NS
+_AFTER_RETRIES_NS = 4 * SECOND_NS
+"""With the agents' retries, this leaves enough time after a failover to judge the service."""
 _AGAIN = 4
-"""A load that falls behind gets a run that is this many times as long, in which to catch up."""
+"""A run that cannot tell is repeated for this many times as long, and for at least `_AGAIN_NS`."""
+_AGAIN_NS = (LONG_S + 45) * SECOND_NS
+"""This leaves a long period after a failover and the expiry of the agents' caches."""
 _AGENTS_NS = 300 * SECOND_NS
 """Agents are followed for this long after they have noticed the loss."""
-_REFUSED = 0.01
-"""The largest share of requests that may be refused at a limit in a run's last quarter."""
+_WORDS: dict[LoadState, str] = {
+    "carried": CARRIED,
+    "overloaded": FALLS_BEHIND,
+    "unclear": UNSETTLED,
+}
 
 
-def follow_load(
-    scenario: Scenario, loss: Loss, budget: Budget, found: LossSurvival
-) -> LossSurvival:
-    """Add to what the chain does the agents' recovery and, if it goes on, the state of the load."""
-    span_ns = min(max(_TIMERS * scenario.consensus.timer_base_ns, _SHORTEST_NS), _LONGEST_NS)
-    goes_on = found.chain == GOES_ON
-    probe, agents = _run(scenario, loss, budget, span_ns if goes_on else 0)
-    found = replace(
+class _LossRun(NamedTuple):
+    """What one run with a loss has shown."""
+
+    agents: _Agents
+    judgement: LoadJudgement
+    recovery_ns: int
+    """The time until the agents were served again; an `AtLeast` if they never were."""
+
+
+class LoadTrials:
+    """The runs with load of a scenario, whose service levels are the `checks`."""
+
+    def __init__(self, scenario: Scenario, checks: Sequence[Check], budget: Budget) -> None:
+        self._peaks = [each.scenario for each in busiest_times(scenario)]
+        self._checks = checks
+        self._budget = budget
+        span_ns = _TIMERS * scenario.consensus.timer_base_ns
+        self._span_ns = min(max(span_ns, _SHORTEST_NS), _LONGEST_NS)
+
+    def follow(self, loss: Loss, found: LossSurvival, *, also_cut_off: bool) -> LossSurvival:
+        """Add to what the chain does the agents' recovery and, if it goes on, the load's state."""
+        first, *later = self._peaks
+        goes_on = found.chain == GOES_ON
+        down = self._decided(first, loss, cut_off=False, is_judged=goes_on)
+        found = _with_agents(found, down)
+        if not goes_on:
+            return found
+        judgements = [down.judgement]
+        # A failover that has outlasted its long run would do so again.
+        is_wanted = also_cut_off and first.agents is not None and not found.is_extrapolated
+        if is_wanted and self._budget.affords(first, 0):
+            apart = self._decided(first, loss, cut_off=True)
+            judgements.append(apart.judgement)
+            back_ns = apart.agents.back_ns()
+            found = replace(found, cut_off_agents=apart.agents.peak, cut_off_agents_back_ns=back_ns)
+        for peak in later:
+            if worst_of(judgements).state != "carried":
+                break
+            if not self._budget.affords(peak, 0):
+                why = "not every busiest time was tested"
+                return replace(found, load=UNSETTLED, load_reason=why)
+            judgements.append(self._decided(peak, loss, cut_off=False).judgement)
+        worst = worst_of(judgements)
+        why = "" if worst.state == "carried" else in_words(str(worst))
+        return replace(found, load=_WORDS[worst.state], load_reason=why)
+
+    def _decided(
+        self, scenario: Scenario, loss: Loss, *, cut_off: bool, is_judged: bool = True
+    ) -> _LossRun:
+        """Run a loss, and again for longer if that may change the judgement."""
+        faults = loss.faults(_LOSS_NS, cut_off=cut_off)
+        lossy = replace(scenario, faults=faults)
+        if not is_judged:
+            probe, agents = self._run(lossy, 0)
+            probe.world.end_program()
+            return _LossRun(agents, LoadJudgement(), 0)
+        longer_ns = max(_AGAIN * self._span_ns, _AGAIN_NS)
+        for span_ns in (self._span_ns, longer_ns):
+            probe, agents = self._run(lossy, span_ns)
+            end_ns = probe.world.now_ns
+            account = MachineAccount(lossy, probe.tables, end_ns)
+            after = after_loss(account, _LOSS_NS, self._checks)
+            if not after.may_improve or end_ns >= longer_ns or not self._budget.affords(lossy, 0):
+                break
+        recovery_ns = overall(probe.tables).recovery_ns if scenario.agents else 0
+        return _LossRun(agents, after.judgement, recovery_ns)
+
+    def _run(self, scenario: Scenario, span_ns: int) -> tuple[Probe, _Agents]:
+        """Run for `span_ns` after the loss, and further until the agents have moved and retried."""
+        failover = scenario.agents and scenario.agents.failover
+        moving_ns = failover.detection_ns + failover.jitter_ns + _AGENTS_NS if failover else 0
+        retrying_ns = 0
+        if span_ns and scenario.agents is not None:
+            retrying_ns = min(retry_horizon_ns(scenario.agents), _LONGEST_NS) + _AFTER_RETRIES_NS
+        least_ns = _LOSS_NS + max(span_ns, retrying_ns, SECOND_NS)
+        probe = Probe(replace(scenario, duration_ns=max(least_ns, _LOSS_NS + moving_ns)))
+        agents = _Agents()
+        probe.world.rows.on_columns["availability"].append(agents.count)
+
+        def may_end(world: Replicate) -> bool:
+            back_ns = agents.back_ns() if agents.peak else 0
+            has_retried = back_ns is not None and world.now_ns >= _LOSS_NS + back_ns + retrying_ns
+            return (world.now_ns >= least_ns and has_retried) or self._budget.is_spent_by(world)
+
+        probe.run(may_end, every_ns=SECOND_NS)
+        self._budget.charge(probe.world)
+        return probe, agents
+
+
+def _with_agents(found: LossSurvival, run: _LossRun) -> LossSurvival:
+    """Add when the agents had gateways again, and whether they were then served."""
+    agents = run.agents
+    keeps_failing = any(
+        each.reason not in ("full", "expectation") for each in run.judgement.findings
+    )
+    is_open = isinstance(run.recovery_ns, AtLeast)
+    return replace(
         found,
         agents_cut_off=agents.peak,
         agents_back_ns=agents.back_ns() or agents.extrapolated_ns(),
         is_extrapolated=agents.back_ns() is None and agents.extrapolated_ns() is not None,
+        served_again_ns=None if is_open else int(run.recovery_ns),
+        stays_unserved=run.judgement.state != "carried" and (keeps_failing or is_open),
     )
-    if not goes_on:
-        probe.world.end_program()
-        return found
-    load = _load(probe, span_ns)
-    if load == FALLS_BEHIND and probe.world.now_ns < _AGAIN * span_ns:
-        longer, _ = _run(scenario, loss, budget, _AGAIN * span_ns)
-        load = _load(longer, 2 * span_ns)
-    return replace(found, load=load)
-
-
-def _run(scenario: Scenario, loss: Loss, budget: Budget, span_ns: int) -> tuple[Probe, _Agents]:
-    """Run for `span_ns` after the loss, and further while agents look for a gateway."""
-    failover = scenario.agents and scenario.agents.failover
-    moving_ns = failover.detection_ns + failover.jitter_ns + _AGENTS_NS if failover else 0
-    duration_ns = _LOSS_NS + max(span_ns, moving_ns, SECOND_NS)
-    probe = Probe(replace(scenario, faults=loss.faults(_LOSS_NS), duration_ns=duration_ns))
-    agents = _Agents()
-    probe.world.rows.on_columns["availability"].append(agents.count)
-
-    def may_end(world: Replicate) -> bool:
-        has_watched = world.now_ns >= _LOSS_NS + max(span_ns, SECOND_NS)
-        have_moved = not agents.peak or agents.back_ns() is not None
-        return (has_watched and have_moved) or budget.is_spent_by(world)
-
-    probe.run(may_end, every_ns=SECOND_NS)
-    budget.charge(probe.world)
-    return probe, agents
-
-
-def _load(probe: Probe, least_ns: int) -> str:
-    """End a run, and return whether its load is carried. A run under `least_ns` cannot tell."""
-    end_ns = probe.world.now_ns
-    outcomes = Outcomes(probe.tables, end_ns=end_ns)
-    if end_ns < least_ns:
-        return UNSETTLED
-    for group, kinds in GROUPS.items():
-        requests = outcomes.of(*kinds)
-        last = slice(len(requests.offered) * 3 // 4, None)
-        allowed = max(1, _REFUSED * requests.offered[last].sum())
-        # Refused registrations are those of the failover, and show in the agents' time.
-        is_refused = group != "registrations" and requests.over_a_limit[last].sum() > allowed
-        if is_refused or requests.overloaded_since_ns is not None:
-            return FALLS_BEHIND
-    return CARRIED
 
 
 class _Agents:

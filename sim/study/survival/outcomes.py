@@ -24,7 +24,7 @@ UNCONFIRMED = "not confirmed by a run"
 
 CARRIED = "carried"
 FALLS_BEHIND = "falls behind"
-"""The backlog keeps growing, or requests are refused at a limit."""
+"""The judge of the load finds it not carried, for any reason."""
 UNSETTLED = "not settled"
 
 
@@ -52,6 +52,16 @@ class LossSurvival:
     """When 99 % of those agents had a gateway again. None if a run could not tell."""
     is_extrapolated: bool = False
     """Whether the run ended before that time, which then rests on the agents' latest rate."""
+    load_reason: str = ""
+    """Why the load is not carried, or why that is unclear, in words."""
+    served_again_ns: int | None = None
+    """The metric `agent_recovery_time` of the run, if the agents were served again."""
+    stays_unserved: bool = False
+    """Whether agents were still not served when the run ended."""
+    cut_off_agents: int | None = None
+    """The agents that lose their gateways if the place is cut off. None if no run tested that."""
+    cut_off_agents_back_ns: int | None = None
+    """When 99 % of those had a gateway again, if they had."""
 
     @property
     def chain(self) -> str:
@@ -84,6 +94,15 @@ class LossSurvival:
     def are_agents_waiting(self) -> bool:
         """Whether the run ended before 99 % of the agents had a gateway again."""
         return self.is_extrapolated or (self.agents_cut_off > 0 and self.agents_back_ns is None)
+
+    @property
+    def agents_recovery_ns(self) -> int | None:
+        """When the agents had gateways and were served again. None if a run did not show that."""
+        if self.is_extrapolated:
+            return self.agents_back_ns
+        if self.stays_unserved or self.are_agents_waiting:
+            return None
+        return max(self.agents_back_ns or 0, self.served_again_ns or 0)
 
     def reason(self) -> str:
         """Return why the chain does what `chain` says, and whether a run has shown that."""

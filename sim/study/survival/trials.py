@@ -17,7 +17,7 @@ from sim.scenario.geography import peers_of
 from sim.scenario.model import Scenario
 from sim.study.survival.budget import Budget
 from sim.study.survival.chain import follow_chain, highest_level, time_within_epoch_ns
-from sim.study.survival.load import follow_load
+from sim.study.survival.load import LoadTrials
 from sim.study.survival.losses import Loss, undisturbed, unloaded
 from sim.study.survival.outcomes import (
     BY_ARITHMETIC,
@@ -32,6 +32,8 @@ from sim.world.chance import Chance
 
 _FEW_TIMEOUTS = 3
 """No run is begun unless the budget has room for this many views that time out."""
+_LOAD_SPARES = 4
+"""Runs with load are longer than those of the chain. A small network should still get all."""
 
 
 class Trials:
@@ -49,7 +51,9 @@ class Trials:
         self.quorum = first.quorum
         """The weight of a certificate at genesis."""
         self._budget = Budget()
-        self._load_budget = Budget()
+        self._load_budget = Budget(_LOAD_SPARES)
+        self._checks = scenario.expect
+        self._has_cut_off = False
 
     def expected(self, loss: Loss) -> LossSurvival:
         """Return what arithmetic on the weights at genesis expects, without any run."""
@@ -166,7 +170,11 @@ class Trials:
         is_total = len(loss.validators) == len(self.weights)
         if is_total or not self._load_budget.affords(scenario, _FEW_TIMEOUTS):
             return found
-        return follow_load(scenario, loss, self._load_budget, found)
+        # Only the heaviest loss through which the chain goes on is also cut off with its load.
+        trials = LoadTrials(scenario, self._checks, self._load_budget)
+        found = trials.follow(loss, found, also_cut_off=not self._has_cut_off)
+        self._has_cut_off = self._has_cut_off or found.cut_off_agents is not None
+        return found
 
     def _weight(self, loss: Loss) -> int:
         return sum(self.weights[each] for each in loss.validators)

@@ -230,6 +230,30 @@ def test_no_bottleneck_is_claimed_if_no_relief_moves_the_knee(tmp_path: Path) ->
     assert said.count("does not move the capacity") == said.count("ruled out") == 3
 
 
+@pytest.mark.parametrize("egress_ms", [10, 9])
+def test_two_limits_that_bind_together_are_both_named(egress_ms: int, tmp_path: Path) -> None:
+    """Ingress and egress each serve about 100 messages per second, and a gateway gets 75."""
+    agents = {
+        "count": 1_500,
+        "placement": [WEST],
+        "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "0.2 /s"}}},
+        "ingress": {"servers": 1, "service": "10 ms"},
+        "egress": {"servers": 1, "service": f"{egress_ms} ms"},
+    }
+    settings = {
+        "duration": "10 s",
+        "validators": {"count": 4, "placement": [WEST]},
+        "consensus": {"min_block_interval": "1 s", "timer_base": "3 s"},
+        "agents": agents,
+    }
+    found = sim.capacity(settings, precision=100, out=tmp_path, workers=0, progress=False)
+    assert {load.station for load in found.bottlenecks} == {"ingress", "egress"}
+    assert found.relieved.bracket.held == pytest.approx(2 * found.bracket.held, rel=0.3)
+    assert not [text for label, text in found.facts() if label == "ruled out" and "gress s" in text]
+    assert "fill together, and are the joint bottleneck" in found.answer()[-1]
+    assert open_capacity(found.path).facts() == found.facts()
+
+
 def test_a_full_mempool_is_named_and_its_refusals_are_no_backlog(tmp_path: Path) -> None:
     """Four mempools of 50 are emptied within about 1.5 s, so they carry about 130 per second."""
     net = {

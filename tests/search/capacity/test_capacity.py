@@ -13,6 +13,8 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, open_run
+from sim.analysis.load.trend import growth
+from sim.analysis.stats.lines import line_through
 from sim.analysis.utilisation import WARM_UP_SHARE, class_loads
 from sim.cli.main import main
 from sim.plots.style import save_figure
@@ -40,7 +42,6 @@ from sim.search.capacity.search import (
     measure_capacity,
     open_capacity,
 )
-from sim.search.capacity.trend import growth, line_through
 from sim.search.capacity.trials import Trial, predicted_limit
 from sim.study.runner import WorkerPool
 

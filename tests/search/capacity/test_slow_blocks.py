@@ -1,8 +1,8 @@
 """A backlog that only fills up and swings with slow blocks is neither an overload nor a refusal."""
 
 import sim
+from sim.analysis.load.judge import judge_study
 from sim.record.folder.runs import open_run
-from sim.search.capacity.trials import GROWING, growing_backlog
 
 
 def slow_blocks(interval_s, refs, rate, duration):
@@ -34,4 +34,4 @@ def test_no_short_run_judges_requests_that_outlast_its_warm_up(tmp_path):
 def test_a_backlog_without_refusals_is_not_called_refused(tmp_path):
     asked = slow_blocks(2, refs=18, rate="52.2 /s", duration="15 s")
     run = open_run(sim.run(asked, out=tmp_path, progress=False).path)
-    assert growing_backlog(run, asked, calm=False).startswith(GROWING)
+    assert judge_study(run, asked).reason == "backlog"

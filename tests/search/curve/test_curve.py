@@ -315,7 +315,7 @@ def test_two_resources_that_run_out_together_are_no_confirmed_bottleneck(tmp_pat
 
 def test_a_point_that_fills_a_resource_is_saturated() -> None:
     full = ClassLoad("uplink", "batches", 10**6, 10**6, 10**6, 0, "here")
-    samples = queue(500, 1_000), replace(queue(1_030, 1_000), suspects=(full,))
+    samples = queue(500, 1_000), replace(queue(1_030, 1_000), suspects=(full,), is_saturated=True)
     assert saturated([CurvePoint(each.offered, (each,)) for each in samples]) == [False, True]
 
 

@@ -89,7 +89,8 @@ def test_a_history_that_no_machine_can_attach_has_no_plan(tmp_path) -> None:
     scenario = network(["az:eastus"], 3_000, "10 /s").set({"validators.disk.retention": "90 d"})
     plan = planned(scenario, tmp_path)
     assert "a machine of az attaches at most 32 volumes" in plan.answer()[1]
-    assert not (plan.path / "runs").exists()
+    assert plan.demands["expected"].obstacle == "validators.disk.retention"
+    assert plan.demands["expected"].nearest.is_untested
 
 
 @pytest.mark.slow

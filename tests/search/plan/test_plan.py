@@ -12,6 +12,8 @@ import pytest
 
 import sim
 from sim.analysis.cost.prices import price_table
+from sim.analysis.load.requests import unreachable_share
+from sim.analysis.load.service_levels import is_service_level
 from sim.cli.main import main
 from sim.engine.judging.machine_use import MachineAccount
 from sim.record.folder.runs import RunError
@@ -27,11 +29,9 @@ from sim.search.plan.variants import (
     at_demand,
     changes,
     deployed,
-    is_of_requests,
     prepared,
     shaped,
     thinned,
-    unreachable_share,
     with_losses,
 )
 from sim.world.cloud.machines import machine_types
@@ -264,16 +264,18 @@ def test_a_loss_keeps_the_service_levels_and_drops_the_story(job):
     assert first.scenario.duration_ns == 60e9, "30 view timers"
     quick = replace(ready, consensus=replace(ready.consensus, timer_base_ns=500_000_000))
     short = with_losses(quick, "region", ["az:eastus"])
-    # Moving takes 6 s and the retries 14 s, between 1/15 and 2/3 of the run.
+    # Moving takes 6 s and the retries 14 s, and should leave a third of the run.
     assert (short.duration_ns, short.faults[0].at_ns) == (34e9, 2.3e9)
-    kept = {getattr(each, "metric", "") for each in first.scenario.expect}
-    settled = {each.metric for each in ready.expect if is_of_requests(each)}
-    assert {"longest_commit_gap", "lost_messages"} <= kept
-    assert settled == {"commit_latency_p99", "directory_region_latency_p99"} - kept
+    kept = {getattr(each, "metric", "liveness") for each in first.scenario.expect[1:]}
+    levels = {
+        getattr(each, "metric", "liveness") for each in ready.expect if is_service_level(each)
+    }
+    assert kept == {"liveness", "lost_messages"}
+    assert levels - kept == {"commit_latency_p99", "directory_region_latency_p99"}
     assert not {"level_downs", "messages_delivered"} & kept
 
 
-def test_a_plan_that_the_adaptive_quorum_rules_out_says_so_before_any_pilot(
+def test_a_plan_that_the_adaptive_quorum_rules_out_says_so_and_names_the_nearest(
     file, tmp_path, monkeypatch, capsys
 ):
     words = ("plan", file, "--set", "quorum.adaptive=true", "--keep-validators", "--out", tmp_path)
@@ -282,7 +284,11 @@ def test_a_plan_that_the_adaptive_quorum_rules_out_says_so_before_any_pilot(
     assert "No deployment was found that carries 150 agents through the loss of a region." in said
     assert "and the adaptive quorum rises to 82 %; a run stopped" in said
     (folder,) = tmp_path.glob("small/plan-*")
-    assert not (folder / "runs").exists()
+    assert (
+        "The setting that stands in the way is `quorum.adaptive`." in sim.open_plan(folder).answer()
+    )
+    assert "The nearest deployment is 8 validators" in said
+    assert not list(folder.glob("runs/rehearsal-*"))
     assert "<code>quorum.adaptive: false</code>" in (folder / "report.html").read_text(
         encoding="utf-8"
     )

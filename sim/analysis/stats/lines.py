@@ -8,24 +8,7 @@ from math import sqrt
 from statistics import linear_regression
 
 from sim.analysis.stats.intervals import Interval, checked, t_quantile
-from sim.analysis.utilisation import (
-    WARM_UP_SHARE,
-)
 
-GROWTH = 0.01
-"""The share of the submitted traffic that must stay behind for a backlog to count as growing."""
-QUEUE_GROWTH = 0.03
-"""The share of its work that a single station must leave undone for its queue to count as growing.
-It is larger than `GROWTH` because the queue of a station just below saturation wanders, and the
-worst of many stations is judged."""
-_FEW = 10
-"""A backlog may grow by this many messages in a whole trial: with little traffic that is noise."""
-_LEAST_SECONDS = 6
-"""The fewest seconds after the warm-up from which a trend is estimated."""
-CALM = 0.8
-"""Below this utilisation, a backlog without a clear trend needs no longer trial."""
-FULL_PPM = 990_000
-"""From this utilisation on, a resource is never idle and hides how much more is asked of it."""
 LEAST_POINTS = 3
 """Two points fix a line and leave no residual from which to estimate its error."""
 
@@ -75,28 +58,3 @@ def line_through(points: Sequence[tuple[float, float]]) -> FittedLine | None:
     spread = sum((x - centre) ** 2 for x, _ in points)
     rest = sum((y - intercept - slope * x) ** 2 for x, y in points)
     return FittedLine(intercept, slope, sqrt(rest / (n - 2)), n, centre, spread)
-
-
-def growth(
-    submitted: int, waiting: Sequence[int], *, calm: bool, tolerance: float = GROWTH
-) -> float | None:
-    """Return the share of the submitted traffic that stays behind: 0 if none, None if unclear.
-
-    `waiting` is the backlog in each second. It grows if its slope lies above `tolerance` with 95 %
-    confidence and its minimum rises from each third of the run to the next, which a passing fault
-    does not cause. It is steady if the slope lies below `tolerance` with that confidence. If `calm`
-    is true, the estimate alone is enough for that.
-    """
-    settled = waiting[int(len(waiting) * WARM_UP_SHARE) :]
-    n = len(settled)
-    line = line_through(list(enumerate(settled)))
-    if line is None or n < _LEAST_SECONDS:
-        return 0 if calm and waiting and waiting[-1] <= (1 - CALM) * submitted else None
-    rate = submitted / len(waiting)
-    limit = max(tolerance * rate, _FEW / n)
-    doubt = line.slope_doubt()
-    first, second, third = (min(settled[n * i // 3 : n * (i + 1) // 3]) for i in range(3))
-    if line.slope - doubt > limit and first < second < third:
-        return line.slope / rate
-    steepest = line.slope if calm else line.slope + doubt
-    return 0 if steepest <= limit else None

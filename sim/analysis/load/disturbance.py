@@ -1,0 +1,180 @@
+"""Find in a run when the disturbance of a lasting loss is over, and what it has cost.
+
+What comes afterwards is the service that the remaining network gives for as long as the loss lasts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+import numpy as np
+import polars as pl
+
+from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.judge import LEAST_MARGIN, LONG_S, judge_load
+from sim.analysis.load.judgement import LoadFinding, LoadJudgement
+from sim.analysis.load.trend import FEW_WAITING
+from sim.engine.judging.machine_use import MachineAccount
+from sim.protocol.leader_reputation import LAG_VIEWS
+from sim.protocol.units import SECOND_NS
+from sim.record.metrics.availability import LEFT_BEHIND
+from sim.record.metrics.outcomes import GROUPS, Outcomes, few
+from sim.scenario.model import Scenario
+from sim.scenario.sections.checks import Check
+from sim.world.agents.settings import Agents
+from sim.world.chance import I64
+
+_SHORTEST_S = 6
+"""The service afterwards is judged over at least so many seconds, and the run's last quarter."""
+_COMMIT_DEPTH = 3
+"""A block is committed once so many blocks, itself included, have been proposed in a row."""
+_USUAL_SPREAD = 0.25
+"""Retries and failures are at their lasting level while they are at most this share above it."""
+_NEGLIGIBLE = 0.0005
+"""Retries or failures of this share of the requests move no percentile that is in common use."""
+_DRAINED_S = 0.1
+"""A backlog has drained once it exceeds its lasting level by only so many seconds of requests."""
+
+
+@dataclass(frozen=True, slots=True)
+class Aftermath:
+    """The judgement of a run from the second `first` on, and the damage before that second."""
+
+    first: int
+    has_settled: bool
+    """If False, the disturbance outlasted the run, and `first` begins the run's last part."""
+    judgement: LoadJudgement
+    lost_requests: int
+    """The honest requests that failed or were refused at a limit during the disturbance."""
+    retried_share: float
+    """The retries per request afterwards."""
+    failed_share: float
+    """The share of the requests that failed afterwards."""
+    may_improve: bool
+    """Whether a load that is not found to be carried may be in a longer run."""
+
+
+def after_loss(
+    account: MachineAccount, loss_ns: int, checks: Sequence[Check], margin: float = LEAST_MARGIN
+) -> Aftermath:
+    """Judge the service after a loss at `loss_ns`, apart from the disturbance that it causes."""
+    seconds = account.ended_ns // SECOND_NS
+    latest = max(0, seconds - max(_SHORTEST_S, seconds // 4))
+    outcomes = Outcomes(account.tables, honest=True, end_ns=account.ended_ns)
+    requests = outcomes.of(*(kind for kinds in GROUPS.values() for kind in kinds))
+    offered = requests.offered[:seconds]
+    lost = (requests.entered["failed"] + requests.over_a_limit)[:seconds]
+    retries = _retries(account, seconds)
+    repaired = -(-max(_chain_ns(account, loss_ns), _agents_ns(account, loss_ns)) // SECOND_NS)
+    first = repaired
+    if repaired <= latest:
+        ends = [_end_of_excess(each, offered, repaired, latest) for each in (retries, lost)]
+        for kinds in GROUPS.values():
+            group = outcomes.of(*kinds)
+            ends.append(_end_of_backlog(group.backlog, group.offered, repaired, latest))
+        first = max(ends)
+    has_settled = first <= latest
+    first = min(first, latest)
+    judgement = judge_load(RunLimits(account, first), margin=margin, checks=checks)
+    if not has_settled:
+        judgement = _doubted(judgement, account.ended_ns)
+    later = max(1, int(offered[first:].sum()))
+    retried_share = float(retries[first:].sum() / later)
+    may_fade = retried_share > _NEGLIGIBLE and latest < repaired + _memory_s(account.scenario)
+    return Aftermath(
+        first=first,
+        has_settled=has_settled,
+        judgement=judgement,
+        lost_requests=int(lost[loss_ns // SECOND_NS : first].sum()),
+        retried_share=retried_share,
+        failed_share=float(lost[first:].sum() / later),
+        may_improve=_may_improve(judgement, may_fade=may_fade, is_long=seconds - first >= LONG_S),
+    )
+
+
+def retry_horizon_ns(agents: Agents) -> int:
+    """Return the time from an agent's first attempt at a request to its last."""
+    retries = agents.retries
+    waits = (retries.timeout_ns * (retries.backoff_micro / 1e6) ** n for n in range(retries.limit))
+    return round(sum(min(wait_ns, retries.max_ns) + retries.jitter_ns for wait_ns in waits))
+
+
+def _memory_s(scenario: Scenario) -> float:
+    """Return for how long retries and caches can carry a disturbance on at an even level."""
+    if (agents := scenario.agents) is None:
+        return 0
+    return max(retry_horizon_ns(agents), agents.directory.cache_ttl_ns) / SECOND_NS
+
+
+def _may_improve(judgement: LoadJudgement, *, may_fade: bool, is_long: bool) -> bool:
+    if judgement.state != "overloaded":
+        return judgement.state == "unclear"
+    if _lacks_capacity(judgement) or any(each.reason == "full" for each in judgement.findings):
+        return False
+    # With room everywhere, one pause of the chain can look like a growing backlog.
+    return may_fade or (judgement.reason == "backlog" and not is_long)
+
+
+def _lacks_capacity(judgement: LoadJudgement) -> bool:
+    """Return whether a backlog grows at a saturated resource, which no further time will mend."""
+    grows = any(each.reason in ("backlog", "queue") for each in judgement.findings)
+    return grows and judgement.resource is not None
+
+
+def _doubted(judgement: LoadJudgement, end_ns: int) -> LoadJudgement:
+    """Return the judgement of a period that may still belong to the disturbance."""
+    if _lacks_capacity(judgement):
+        return judgement
+    doubts = (LoadFinding("unsettled", to_ns=end_ns), *judgement.findings)
+    return replace(judgement, findings=(), doubts=doubts)
+
+
+def _chain_ns(account: MachineAccount, loss_ns: int) -> int:
+    """Return when the chain had adapted to the loss, or else when the run ended.
+
+    That is its first commit of a later block. Leader reputation needs some more to take effect.
+    """
+    reputation = account.scenario.consensus.leader_reputation
+    needed = reputation.blocks + LAG_VIEWS + _COMMIT_DEPTH if reputation else 1
+    later = account.tables("blocks").filter(pl.col("proposed_ns") > loss_ns, status="committed")
+    commits_ns = few(later.select("committed_ns")).to_series().sort()
+    return int(commits_ns[needed - 1]) if len(commits_ns) >= needed else account.ended_ns
+
+
+def _agents_ns(account: MachineAccount, loss_ns: int) -> int:
+    """Return when nearly all agents that can fail over had done so, or else when the run ended."""
+    agents = account.scenario.agents
+    if agents is None or agents.failover is None:
+        return loss_ns
+    counts = account.tables("availability").group_by("time_ns").agg(pl.sum("cut_off"))
+    steps = few(counts.sort("time_ns")).rows()
+    if not steps:
+        return loss_ns
+    peak_ns, peak = max(steps, key=lambda step: step[1])
+    moved = (at_ns for at_ns, left in steps if at_ns >= peak_ns and left <= peak * LEFT_BEHIND)
+    return int(next(moved, account.ended_ns))
+
+
+def _retries(account: MachineAccount, seconds: int) -> I64:
+    rows = few(account.tables("traffic").filter(lane="agents", outcome="retried"))
+    sums = np.bincount(rows["second"].to_numpy(), rows["messages"].to_numpy(), minlength=seconds)
+    return sums[:seconds].astype(np.int64)
+
+
+def _end_of_excess(counts: I64, offered: I64, first: int, latest: int) -> int:
+    """Return the second from which some events are as rare as in the run's last part.
+
+    That is where the running sum of their excess peaks (Page, "Continuous inspection schemes",
+    1954). One more second lets the last retries arrive.
+    """
+    usual = counts[latest:].mean() * (1 + _USUAL_SPREAD) + _NEGLIGIBLE * offered[latest:].mean()
+    excess = np.concatenate(([0], np.cumsum(counts[first:latest] - usual)))
+    peak = int(excess.argmax())
+    return min(latest, first + peak + 1) if peak else first
+
+
+def _end_of_backlog(backlog: Sequence[int], offered: I64, first: int, latest: int) -> int:
+    """Return the first second that begins with a backlog as small as in the run's last part."""
+    usual = np.median(backlog[latest:]) + max(FEW_WAITING, _DRAINED_S * offered[latest:].mean())
+    return next(second for second in range(first, len(backlog) + 1) if backlog[second - 1] <= usual)

@@ -1,0 +1,206 @@
+"""Judge from the tables of one run whether it carries its load.
+
+Commands differ only in the period and the margin that they pass, and in whether they can repeat a
+run that is too short to tell.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property, partial
+
+from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.judgement import LoadFinding, LoadJudgement, worst_of
+from sim.analysis.load.requests import LostRequests, out_of_reach
+from sim.analysis.load.service_levels import missed_levels
+from sim.analysis.load.trend import CALM, GROWTH, QUEUE_GROWTH, growth
+from sim.analysis.results import results_of
+from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
+from sim.engine.validators.servers import LEADER
+from sim.protocol.units import PPM, SECOND_NS
+from sim.record.folder.runs import NotRecorded, Run
+from sim.record.metrics.outcomes import GROUPS, Outcomes, RequestCounts, has_attack_traffic
+from sim.scenario.demand import closed_loop_kinds
+from sim.scenario.model import Scenario
+from sim.scenario.sections.checks import Check
+
+LEAST_MARGIN = 0.01
+"""A resource with less idle time than this hides how much more is asked of it."""
+LONG_S = 60
+"""In a period of this length, the estimate of a trend decides without its confidence interval."""
+
+
+def judge_load(
+    limits: RunLimits, *, margin: float = LEAST_MARGIN, checks: Sequence[Check] = ()
+) -> LoadJudgement:
+    """Judge the period of some `limits`, which lasts until the end of their run.
+
+    `margin` is the share of each resource that must stay idle. Without a margin, a resource that is
+    never idle only leaves a doubt. The service levels among `checks` are measured in the period.
+    """
+    return _LoadJudge(limits, margin).judgement(checks)
+
+
+def judge_study(run: Run, scenario: Scenario) -> LoadJudgement:
+    """Return the gravest judgement of a stored study's replicates, each after its warm-up."""
+    results = (stored.result for stored in results_of(run).by_place.values())
+    points = scenario.points()
+    limits = (RunLimits.of(run, points[each.point].scenario, each) for each in results)
+    return worst_of([judge_load(each) for each in limits] or [LoadJudgement()])
+
+
+def is_full(load: ClassLoad, margin: float = LEAST_MARGIN) -> bool:
+    """Return whether a resource whose work grows with the load has less idle time than a margin.
+
+    A mempool counts as full in every second with a refusal, so its refusals decide instead.
+    """
+    return load.follows_load and load.lane != MEMPOOL and load.sustained_ppm >= PPM * (1 - margin)
+
+
+class _LoadJudge:
+    """Collects the findings and the doubts about one period."""
+
+    def __init__(self, limits: RunLimits, margin: float) -> None:
+        self._limits = limits
+        self._margin = margin
+        self._account = account = limits.account
+        self._first = account.first if limits.first is None else limits.first
+        self._seconds = account.ended_ns // SECOND_NS
+        self._is_long = self._seconds - self._first >= LONG_S
+        self._closed = closed_loop_kinds(account.scenario)
+        self._findings: list[LoadFinding] = []
+        self._doubts: list[LoadFinding] = []
+        try:
+            self._is_flooded = has_attack_traffic(account.tables)
+            self._outcomes = Outcomes(account.tables, honest=True, end_ns=account.ended_ns)
+        except NotRecorded:
+            # Earlier releases did not record the attackers' requests apart.
+            self._is_flooded = True
+            self._outcomes = Outcomes(account.tables, end_ns=account.ended_ns)
+
+    def judgement(self, checks: Sequence[Check]) -> LoadJudgement:
+        """Look at the requests, the resources and the expectations."""
+        refusals = []
+        has_open_loop = not self._closed
+        for group, kinds in GROUPS.items():
+            requests = self._outcomes.of(*kinds)
+            if not requests.count("offered"):
+                continue
+            lost = LostRequests(self._account, group, requests)
+            self._judge_losses(lost)
+            refusals += lost.many_refusals()
+            # The agents of a closed loop wait for their answers, which bounds its backlog.
+            if any(self._outcomes.of(k).count("offered") for k in kinds if k not in self._closed):
+                has_open_loop = True
+                self._judge_backlog(group, requests)
+        self._findings.sort(key=lambda each: -each.share)
+        self._findings[:0] = self._overloaded_machines()
+        if has_open_loop:
+            self._findings += self._growing_queues()
+        self._judge_full_resources()
+        self._findings += missed_levels(self._account, self._first, checks)
+        self._doubts.sort(key=lambda each: each.reason == "short")
+        found = tuple(self._findings), tuple(self._doubts)
+        return LoadJudgement(*found, self._limits.limit, tuple(refusals))
+
+    @cached_property
+    def _is_calm(self) -> bool:
+        return all(e.sustained_ppm < CALM * PPM or e.lane == LEADER for e in self._limits.loads)
+
+    def _judge_losses(self, lost: LostRequests) -> None:
+        """Count requests that are refused or fail in both of the period's last two thirds."""
+        length = self._seconds - self._first
+        middle = self._first + length // 3
+        late = self._first + 2 * length // 3
+        if not lost.are_many(late, self._seconds):
+            return
+        finding = lost.finding(late, self._seconds)
+        is_lasting = middle == late or lost.are_many(middle, late)
+        (self._findings if is_lasting else self._doubts).append(finding)
+
+    def _judge_backlog(self, group: str, requests: RequestCounts) -> None:
+        from_ns = self._first * SECOND_NS
+        blank = LoadFinding("backlog", group, from_ns=from_ns, to_ns=self._account.ended_ns)
+        share = self._growth(group, requests)
+        if (since_ns := self._steep_since_ns(requests)) is not None:
+            share = share or self._late_growth(requests)
+            self._findings.append(replace(blank, share=share, from_ns=since_ns, is_steep=True))
+        elif share is None:
+            self._doubts.append(replace(blank, reason="short"))
+        elif share:
+            # With room everywhere, a backlog also rises until the first requests are served.
+            is_sure = self._is_long or not self._is_calm
+            (self._findings if is_sure else self._doubts).append(replace(blank, share=share))
+
+    def _growth(self, group: str, requests: RequestCounts) -> float | None:
+        """Return the share of a group that stays behind: 0 if none, and None if that is unclear."""
+        offered = requests.count("offered")
+        if not requests.backlog:
+            return 0
+        trend = partial(
+            growth,
+            offered,
+            calm=self._is_calm,
+            tolerance=GROWTH + out_of_reach(self._account.scenario, group),
+            first=self._first,
+            is_long=self._is_long,
+        )
+        if (share := trend(requests.backlog)) == 0:
+            return 0
+        # A backlog also grows with a rising load that is served, but its age does not.
+        per_s = offered / len(requests.backlog)
+        aged = [round(age_s * per_s) for age_s in requests.backlog_ages_s]
+        return 0 if trend(aged) == 0 else share
+
+    def _steep_since_ns(self, requests: RequestCounts) -> int | None:
+        """Return when a backlog began that grows steeply throughout the run's second half.
+
+        This needs no trend, so it also finds an overload that begins late, or in a short run.
+        """
+        half = self._seconds // 2
+        if self._first > half or requests.behind_since_ns is None:
+            return None
+        if requests.overloaded_since_ns is not None:
+            return requests.overloaded_since_ns
+        # In a short run, a backlog also grows until the first requests have been served.
+        limit = self._limits.limit
+        has_served = requests.entered["served"][:half].any()
+        is_real = limit is not None and (has_served or limit.sustained_ppm >= NEVER_IDLE_PPM)
+        return requests.behind_since_ns if is_real else None
+
+    def _late_growth(self, requests: RequestCounts) -> float:
+        late = slice(self._seconds // 2, self._seconds)
+        return float(requests.entered["waiting"][late].sum() / max(1, requests.offered[late].sum()))
+
+    def _overloaded_machines(self) -> Iterator[LoadFinding]:
+        """Yield the first overload. One that was over before a stated period does not count."""
+        limits = self._limits
+        from_ns = (limits.first or 0) * SECOND_NS
+        overloads = self._account.overloads if limits.overload else []
+        if first := next((each for each in overloads if each.to_ns > from_ns), None):
+            words = limits.overload_text(first)
+            yield LoadFinding("machine", detail=words, from_ns=first.from_ns, to_ns=first.to_ns)
+
+    def _growing_queues(self) -> Iterator[LoadFinding]:
+        """Yield the stations whose waits grow. One among many holds back too little traffic."""
+        for station, waits_ms in never_idle(self._account, self._limits.loads):
+            # A wait is a backlog in units of time. A station does 1,000 ms of work per second.
+            work_ms = 1_000 * len(waits_ms)
+            share = growth(work_ms, waits_ms, calm=False, tolerance=QUEUE_GROWTH, first=self._first)
+            if share:
+                yield LoadFinding("queue", share=share, detail=station)
+
+    def _judge_full_resources(self) -> None:
+        """Count a resource without the margin, however slowly its queue grows.
+
+        A closed loop or a flood may keep a resource busy while the honest users are served.
+        """
+        if self._closed or self._is_flooded:
+            return
+        margin = max(self._margin, LEAST_MARGIN)
+        if full := next((load for load in self._limits.loads if is_full(load, margin)), None):
+            # In a run that is too short for a trend, the busiest of many may be full by chance.
+            is_sure = self._margin > 0 and (self._is_long or not self._doubts)
+            finding = LoadFinding("full", detail=f"the {full.description}")
+            (self._findings if is_sure else self._doubts).append(finding)

@@ -1,0 +1,119 @@
+"""What the judge of a load finds, as plain values, and the sentences that are made from them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal, TypeAlias
+
+from sim.analysis.utilisation import ClassLoad
+from sim.settings.quantities import DURATION
+
+LoadState: TypeAlias = Literal["carried", "overloaded", "unclear"]
+LoadReason: TypeAlias = Literal[
+    "machine",
+    "backlog",
+    "refusals",
+    "failures",
+    "queue",
+    "full",
+    "expectation",
+    "unsettled",
+    "short",
+]
+GROWING = "a growing backlog"
+NOUNS: dict[LoadReason, str] = {
+    "machine": "an overloaded machine",
+    "backlog": GROWING,
+    "queue": GROWING,
+    "refusals": "refusals at a limit",
+    "failures": "failed requests",
+    "full": "a full resource",
+}
+"""The reasons that a sentence can name after "because of"."""
+
+
+@dataclass(frozen=True, slots=True)
+class LoadFinding:
+    """One sign that a load is not carried, or one reason why a run cannot tell."""
+
+    reason: LoadReason
+    requests: str = ""
+    """The group of requests that it is about, such as `messages`; or an expectation's subject."""
+    share: float = 0.0
+    """The share of those requests that stays behind or is lost, or of a queue's work."""
+    detail: str = ""
+    """The machine, the queue, the expectation, or the most common cause of a loss, in words."""
+    setting: str = ""
+    """The key of the scenario that sets the limit or the expectation, if one does."""
+    from_ns: int = 0
+    to_ns: int = 0
+    is_steep: bool = False
+    """Whether a backlog grows as fast as the metric `overloaded_since` requires."""
+
+    def __str__(self) -> str:
+        part = f"{self.share * 100:.1f} % of {self.requests.removesuffix('s')} traffic"
+        length = DURATION.format(self.to_ns)
+        match self.reason:
+            case "backlog":
+                words = f"{part} stays behind over {length}"
+            case "refusals":
+                words = f"{part} is not served over {length}"
+            case "failures":
+                words = f"{part} keeps failing, most often as `{self.detail}`"
+            case "queue":
+                rate = f"{self.share * 1_000:.0f} ms per second"
+                words = f"the wait for the {self.detail} grows by {rate}"
+            case "unsettled":
+                return f"the service had not settled after {length}"
+            case "short":
+                return f"a run of {length} is too short to tell whether a backlog grows"
+            case "expectation":
+                return self.detail
+            case _:
+                words = self.detail
+        return f"{NOUNS[self.reason]}: {words}"
+
+
+@dataclass(frozen=True, slots=True)
+class LoadJudgement:
+    """Whether the honest users of one run are served in a period, and if not, why."""
+
+    findings: tuple[LoadFinding, ...] = ()
+    """What shows that the load is not carried, the gravest first."""
+    doubts: tuple[LoadFinding, ...] = ()
+    """What only a longer run could decide."""
+    resource: ClassLoad | None = None
+    """The saturated resource, if there is one."""
+    refusals: tuple[LoadFinding, ...] = ()
+    """The refusals at a limit over the whole run, if they are many. They may have passed."""
+
+    @property
+    def state(self) -> LoadState:
+        """`carried`, `overloaded` if it is not carried for any reason, or `unclear`."""
+        return "overloaded" if self.findings else "unclear" if self.doubts else "carried"
+
+    @property
+    def reason(self) -> LoadReason | None:
+        """The reason for the state, or None if the load is carried."""
+        return next((each.reason for each in (*self.findings, *self.doubts)), None)
+
+    @property
+    def is_suspect(self) -> bool:
+        """Whether the state is unclear although the run has shown a sign of trouble."""
+        return self.state == "unclear" and self.reason != "short"
+
+    def __str__(self) -> str:
+        if self.findings:
+            return str(self.findings[0])
+        if self.reason in ("short", "unsettled"):
+            return str(self.doubts[0])
+        return (
+            f"{self.doubts[0]}, which only a longer run can confirm" if self.doubts else "carried"
+        )
+
+
+def worst_of(judgements: list[LoadJudgement]) -> LoadJudgement:
+    """Return the gravest judgement of some runs, and the first among equals."""
+    return max(
+        judgements, key=lambda each: (bool(each.findings), each.is_suspect, bool(each.doubts))
+    )

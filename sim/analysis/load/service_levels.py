@@ -1,0 +1,116 @@
+"""Measure a scenario's service levels over the later part of a run, such as after a failover."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import pairwise
+
+import polars as pl
+
+from sim.analysis.load.judgement import LoadFinding
+from sim.engine.judging.asked_metrics import utilisation_ppm
+from sim.engine.judging.machine_use import MachineAccount
+from sim.monitor.verdict import judge
+from sim.protocol.units import PPM, SECOND_NS
+from sim.record.metrics.asked import asked_metric, in_region
+from sim.record.metrics.measures import SharedFigure
+from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables
+from sim.record.metrics.unfinished import commits_ns
+from sim.scenario.sections.checks import (
+    UTILISATIONS,
+    Check,
+    DurationCheck,
+    LivenessCheck,
+    MetricCheck,
+    bounds,
+    summary_name,
+    traits_of,
+)
+
+_SERVED_SHARES = ("commit_share", "delivery_share")
+
+
+def is_service_level(check: Check) -> bool:
+    """Return whether an expectation says how well the network serves, and not what happens."""
+    if not isinstance(check, MetricCheck):
+        return isinstance(check, LivenessCheck)
+    return traits_of(check.metric).is_service and _asks_for_less_harm(check)
+
+
+def bounds_damage(check: Check) -> bool:
+    """Return whether an expectation bounds what a disturbance may cost, such as its pause."""
+    if not isinstance(check, MetricCheck):
+        return isinstance(check, LivenessCheck)
+    return traits_of(check.metric).is_damage and _asks_for_less_harm(check)
+
+
+def needs_whole_run(check: Check) -> bool:
+    """Return whether a service level has no table, so that only a run's verdict can judge it."""
+    if not isinstance(check, MetricCheck) or check.metric in UTILISATIONS:
+        return False
+    return is_service_level(check) and asked_metric(check.metric).measure is None
+
+
+def _asks_for_less_harm(check: MetricCheck) -> bool:
+    """Return False for a bound that expects harm, as the scenario of an attack may."""
+    at_least, at_most = bounds(check)
+    return (at_most if traits_of(check.metric).is_achieved else at_least) is None
+
+
+def missed_levels(
+    account: MachineAccount, first: int, checks: Sequence[Check]
+) -> Iterator[LoadFinding]:
+    """Yield the service levels that a run misses from the second `first` on."""
+    for index, stated in enumerate(checks):
+        if not is_service_level(stated):
+            continue
+        check = stated
+        if isinstance(stated, LivenessCheck):
+            bound_ns = stated.liveness.commit_within_ns
+            check = DurationCheck(metric="longest_commit_gap", at_most_ns=bound_ns)
+        assert isinstance(check, MetricCheck)
+        metrics = {summary_name(check): measured_from(account, first, check)}
+        (line,) = judge([check], violations=(), metrics=metrics, levels=(), complete=True).lines
+        # A wait that is still open and within its bound does not count against the run.
+        if line.outcome == "missed":
+            subject = traits_of(check.metric).subject
+            words = f"{line.expectation}: {line.found}"
+            yield LoadFinding("expectation", subject, detail=words, setting=f"expect.{index}")
+
+
+def measured_from(account: MachineAccount, first: int, check: MetricCheck) -> int | None:
+    """Return the metric of a check from the second `first` on, or None if there is no value."""
+    if check.metric in UTILISATIONS:
+        return utilisation_ppm(account, check, first)
+    if check.metric == "longest_commit_gap":
+        first_ns = first * SECOND_NS
+        times_ns = [time_ns for time_ns in commits_ns(account.tables) if time_ns > first_ns]
+        return max(b - a for a, b in pairwise([first_ns, *times_ns, account.ended_ns]))
+    traits = traits_of(check.metric)
+    tables = account.tables if traits.is_final else partial(_later, account, first)
+    if check.metric in _SERVED_SHARES:
+        served = partial(_served_ppm, traits.subject)
+        return in_region(served, check.region, tables) if check.region else served(tables)
+    deadline_ns = account.scenario.deadline_ns
+    measure = asked_metric(check.metric, check.region, deadline_ns).measure
+    if isinstance(measure, SharedFigure):
+        return measure(tables, deadline_ns)
+    return measure(tables) if measure else None
+
+
+def _served_ppm(group: str, tables: Tables) -> int | None:
+    """Return the served share of the requests with an outcome. A period cuts off the others."""
+    requests = Outcomes(tables).of(*GROUPS[group])
+    decided = requests.count("offered") - requests.count("waiting")
+    return min(PPM, requests.count("served") * PPM // decided) if decided > 0 else None
+
+
+def _later(account: MachineAccount, first: int, name: str) -> pl.LazyFrame:
+    """Return the rows of a table from the second `first` on."""
+    table = account.tables(name)
+    if name == "blocks":
+        return table.filter(pl.col("proposed_ns") >= first * SECOND_NS)
+    if name == "waiting":
+        return table.filter(pl.col("age_ns") <= account.ended_ns - first * SECOND_NS)
+    return table.filter(pl.col("second") >= first) if "second" in table.collect_schema() else table

@@ -1,0 +1,185 @@
+"""Read from the runs of one point whether a deployment holds, and what a loss costs it once."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.formatting import in_words
+from sim.analysis.load.disturbance import Aftermath, after_loss
+from sim.analysis.load.judge import judge_load
+from sim.analysis.load.judgement import LoadFinding, LoadJudgement
+from sim.analysis.load.service_levels import bounds_damage, measured_from
+from sim.engine.judging.machine_use import MachineAccount
+from sim.protocol.units import PPM, SECOND_NS
+from sim.record.folder.runs import Run, StoredResult
+from sim.scenario.model import Scenario
+from sim.scenario.sections.checks import Check, DurationCheck, MetricCheck, traits_of
+from sim.search.plan import short_runs
+from sim.search.plan.loads import (
+    MachineWork,
+    busiest,
+    gateway_share,
+    limits_of,
+    provider_limits,
+    scaled_up,
+    work_of,
+)
+from sim.search.plan.obstacles import setting_of
+from sim.search.plan.records import FULL, MARGIN, Limit, TestedLoad
+from sim.search.plan.variants import agents_of, measured_seconds
+
+SHOWN = (
+    *("commit_latency_p99_ns", "longest_commit_gap_ns", "level_max"),
+    *("agent_recovery_time_ns", "agents_failed_over"),
+)
+"""The metrics that are kept as evidence. For all of them, more is worse."""
+_OFF_CHAIN = ("messages", "lookups", "registrations", "directory")
+_COMMIT_LATENCY = DurationCheck(metric="commit_latency_p99")
+
+
+@dataclass(slots=True)
+class PointEvidence:
+    """Gathers the replicates of a `scenario` that stands for `whole`, which may be larger."""
+
+    scenario: Scenario
+    whole: Scenario
+    blank: TestedLoad
+    works: list[list[list[MachineWork]]] = field(default_factory=list)
+    """The work of each replicate in each measured period."""
+    steady: frozenset[str] = frozenset()
+    _limits: list[Limit] = field(default_factory=list)
+    _broken: list[LoadFinding] = field(default_factory=list)
+    """The lines of the runs' own verdicts that fail the deployment."""
+    _judgements: list[LoadJudgement] = field(default_factory=list)
+    _aftermaths: list[Aftermath] = field(default_factory=list)
+    _damage: dict[str, Check] = field(default_factory=dict)
+    _metrics: dict[str, int] = field(default_factory=dict)
+
+    @property
+    def scale(self) -> float:
+        """The factor by which the population was thinned."""
+        return agents_of(self.whole).count / agents_of(self.scenario).count
+
+    def add(self, run: Run, stored: StoredResult) -> None:
+        """Take the evidence of one replicate."""
+        scenario = self.scenario
+        result = stored.result
+        tables = partial(run.table, point=result.point, replicate=result.replicate)
+        unthinned = replace(self.whole, record=scenario.record, faults=scenario.faults)
+        account = MachineAccount(unthinned, scaled_up(tables, self.scale), scenario.duration_ns)
+        self._keep({name: result.metrics.get(name) for name in SHOWN if self._is_shown(name)})
+        if self.blank.lost:
+            starts = [self._add_loss(account, stored)]
+        else:
+            starts = measured_seconds(scenario)
+            self._judgements.append(judge_load(RunLimits(account, starts[0]), margin=MARGIN))
+            self._add_lines(stored)
+        if self.blank.stage == "rehearsal" and not self.blank.lost and not self.works:
+            self.steady = short_runs.steady_resources(account, starts[0])
+        self.works.append([work_of(account, start) for start in starts])
+        for start in starts:
+            self._limits += [*limits_of(account, start), *provider_limits(account, start)]
+        machines = account.machines(starts[0]).values()
+        self._keep({"connections": max(use.connections for use in machines)})
+
+    def _is_shown(self, name: str) -> bool:
+        """The commit latency after a loss is measured without the disturbance."""
+        return not self.blank.lost or name != "commit_latency_p99_ns"
+
+    def _add_lines(self, stored: StoredResult) -> None:
+        for index, (words, outcome, found) in enumerate(stored.lines):
+            if outcome != "met":
+                setting = f"expect.{index}" if index < len(self.scenario.expect) else ""
+                line = f"{words}: {found}"
+                self._broken.append(LoadFinding("expectation", detail=line, setting=setting))
+
+    def _add_loss(self, account: MachineAccount, stored: StoredResult) -> int:
+        """Judge the service after the loss apart from its damage. Return when the first begins."""
+        loss_ns = self.scenario.faults[0].at_ns
+        after = after_loss(account, loss_ns, self.whole.expect, MARGIN)
+        self._aftermaths.append(after)
+        self._judgements.append(after.judgement)
+        checks = dict(enumerate(self.scenario.expect))
+        for index, (words, outcome, found) in enumerate(stored.lines):
+            if outcome not in ("missed", "violated"):
+                continue
+            if index in checks and bounds_damage(checks[index]):
+                self._damage[in_words(f"{words}: {found}")] = checks[index]
+            else:
+                self._broken.append(LoadFinding("expectation", detail=f"{words}: {found}"))
+        self._keep(
+            {
+                "commit_latency_p99_ns": measured_from(account, after.first, _COMMIT_LATENCY),
+                "disturbance_ns": after.first * SECOND_NS - loss_ns,
+                "requests_lost": after.lost_requests,
+                "retried_afterwards_ppm": round(after.retried_share * PPM),
+                "failed_afterwards_ppm": round(after.failed_share * PPM),
+            }
+        )
+        return after.first
+
+    def _keep(self, values: dict[str, int | None]) -> None:
+        for name, value in values.items():
+            if value is not None:
+                self._metrics[name] = max(int(value), self._metrics.get(name, 0))
+
+    @property
+    def may_improve(self) -> bool:
+        """Whether the deployment fails only for reasons that a longer run may clear up."""
+        if self._broken:
+            return False
+        if any(not after.has_settled and after.may_improve for after in self._aftermaths):
+            return True
+        if any(limit.used > FULL for limit in self._limits):
+            return False
+        if self._aftermaths:
+            failing = [after for after in self._aftermaths if _fails(after.judgement)]
+            return bool(failing) and all(after.may_improve for after in failing)
+        failed = list(filter(_fails, self._judgements))
+        return bool(failed) and all(each.is_suspect for each in failed)
+
+    def tested(self, folder: str) -> TestedLoad:
+        """Return the evidence of all replicates."""
+        top = busiest(self._limits)
+        full = [limit for limit in top if limit.used > FULL]
+        findings = self._findings(has_full=bool(full))
+        missed = [*map(overloaded, full), *(in_words(str(each)) for each in findings)]
+        settings = [setting_of(limit, self.whole) for limit in full]
+        settings += [each.setting for each in findings]
+        return replace(
+            self.blank,
+            runs=len(self.works),
+            missed=tuple(dict.fromkeys(missed)),
+            limits=top,
+            metrics=self._metrics,
+            gateway_share=max(gateway_share(work) for periods in self.works for work in periods),
+            folder=folder,
+            setting=next(filter(None, settings), ""),
+            spares_chain=bool(findings) and all(each.requests in _OFF_CHAIN for each in findings),
+            damage=tuple(self._damage),
+            pauses_too_long=any(map(_bounds_pause, self._damage.values())),
+        )
+
+    def _findings(self, *, has_full: bool) -> Sequence[LoadFinding]:
+        """Return what fails the deployment. The plan's own limits name a full resource better."""
+        found = list(self._broken)
+        for judgement in filter(_fails, self._judgements):
+            found += judgement.findings or judgement.doubts[:1]
+        return [each for each in found if not (has_full and each.reason in ("full", "machine"))]
+
+
+def _fails(judgement: LoadJudgement) -> bool:
+    """A run that is merely too short for a trend passes, since every resource keeps its margin."""
+    return judgement.state == "overloaded" or judgement.is_suspect
+
+
+def _bounds_pause(check: Check) -> bool:
+    return not isinstance(check, MetricCheck) or traits_of(check.metric).subject == "blocks"
+
+
+def overloaded(limit: Limit) -> str:
+    """Describe a resource that has no room left."""
+    return f"{limit.resource} in {limit.region}: {limit.used * 100:.0f} % in use"

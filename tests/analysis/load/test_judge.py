@@ -1,0 +1,72 @@
+"""The judge of a load counts failures and growing backlogs, and sets a disturbance apart."""
+
+from __future__ import annotations
+
+import pytest
+
+import sim
+from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.disturbance import after_loss
+from sim.analysis.load.judge import judge_load
+from sim.analysis.load.trend import growth
+from sim.analysis.story.headlines import Headlines
+from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.probe import Probe
+from sim.search.capacity.search import CapacityRequest, measure_capacity
+from tests.analysis.load.networks import REGIONS, four_regions
+
+SECOND = 10**9
+LOSS = {"faults": [{"kind": "region_outage", "regions": REGIONS[:1], "at": "1 s"}]}
+ONE_COPY = {"agents.directory": {"replicas": 1}}
+
+
+def account_of(changes):
+    scenario = four_regions(changes)
+    return MachineAccount(scenario, Probe(scenario).run().tables)
+
+
+def test_a_pause_at_the_end_of_a_long_period_is_no_trend():
+    waiting = [100] * 80 + list(range(1_000, 11_000, 1_000))
+    assert growth(90_000, waiting, calm=True) is None
+    assert growth(90_000, waiting, calm=True, is_long=True) == 0
+    assert growth(90_000, list(range(0, 1_800, 20)), calm=True, is_long=True) == pytest.approx(0.02)
+
+
+def test_requests_that_keep_failing_are_not_carried_although_no_backlog_grows(tmp_path):
+    """The lost region held the only copy of a quarter of the records. Caches hide a few."""
+    scenario = four_regions(LOSS | ONE_COPY | {"duration": "50 s"})
+    diagnosis = sim.run(scenario, tmp_path, progress=False).diagnosis(test=False)
+    assert (diagnosis.load.state, diagnosis.load.reason) == ("overloaded", "failures")
+    assert 0.12 < diagnosis.load.findings[0].share < 0.25
+    assert diagnosis.load.findings[0].setting == "agents.directory.replicas"
+    lines = dict(Headlines(diagnosis.run, scenario, diagnosis.result).at_a_glance())
+    assert lines["load"].startswith("not carried, because of failed requests")
+
+
+def test_a_capacity_is_no_load_at_which_requests_keep_failing(tmp_path):
+    scenario = four_regions(LOSS | ONE_COPY | {"duration": "50 s", "agents.count": 100})
+    request = CapacityRequest(of="load", replicates=1, duration_ns=50 * SECOND, reach=1)
+    found = measure_capacity(scenario, request, tmp_path, workers=0)
+    assert (found.trials[0].verdict, found.trials[0].reason) == ("missed", "failures")
+
+
+def test_a_level_is_judged_after_the_disturbance_which_lasts_until_caches_expire():
+    """Agents have moved after 9 s, and cached addresses of their old gateways last 30 s more."""
+    levels = [
+        {"metric": "served_in_time", "at_least": "99.9 %"},
+        {"metric": "delivery_share", "at_least": "99.9 %"},
+        {"metric": "delivery_latency_p99", "at_most": "500 ms"},
+    ]
+    account = account_of(LOSS | {"duration": "60 s", "agents.count": 2_000, "expect": levels})
+    checks = account.scenario.expect
+    after = after_loss(account, SECOND, checks)
+    assert (after.judgement.state, after.has_settled) == ("carried", True)
+    assert 33 <= after.first <= 41
+    whole = judge_load(RunLimits(account, 0), checks=checks)
+    assert [each.setting for each in whole.findings] == ["expect.0", "expect.2"]
+
+
+def test_a_run_that_ends_within_the_disturbance_cannot_tell():
+    after = after_loss(account_of(LOSS), SECOND, ())
+    assert (after.judgement.state, after.judgement.reason) == ("unclear", "unsettled")
+    assert after.may_improve

@@ -124,8 +124,8 @@ def ordinary_network(seed):
         {"metric": "agent_availability", "at_least": "99.9 %"},
         {"liveness": {"commit_within": "8 s"}},
     ]
-    shares = [rng.randint(1, 4) for _ in regions]
-    count = 100 * sum(shares)
+    percents = [rng.choice([10, 15, 20]) for _ in regions[1:]]
+    percents.insert(0, 100 - sum(percents))
     return sim.load_scenario(
         {
             "seed": seed,
@@ -134,8 +134,8 @@ def ordinary_network(seed):
             "quorum": {"adaptive": False},
             "consensus": consensus,
             "agents": {
-                "count": count,
-                "placement": {at: 100 * n for at, n in zip(regions, shares, strict=True)},
+                "count": rng.choice([400, 800, 1_200]),
+                "placement": {at: f"{n} %" for at, n in zip(regions, percents, strict=True)},
                 "workload": workload,
             },
             "expect": expect + rng.sample(optional, rng.randint(1, 3)),

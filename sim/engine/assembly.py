@@ -333,7 +333,7 @@ def build_driver(
 
 
 def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Sizes) -> None:
-    """Give the transport its coding, its graph of peers and its order of sending."""
+    """Configure the transport's erasure coding, graph of peers and order of sending."""
     scenario = resolved.scenario
     nodes = resolved.nodes
     how = scenario.consensus.dissemination

@@ -33,8 +33,9 @@ _STEPS_PER_VIEW = 4
 
 
 def network_suspects(course: RunCourse, block_bytes: int, proposer: int) -> dict[Cause, str]:
-    """Return what in the network may stop blocks of a size, the likeliest first, with a clause.
+    """Return the network limits that may stop blocks of a size, the likeliest first.
 
+    Each comes with a clause that describes it.
     `proposer` sent the first block that was held up, and is -1 if that is unknown.
     """
     found: dict[Cause, str] = {}

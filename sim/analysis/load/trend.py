@@ -1,4 +1,4 @@
-"""Tell from the backlog of each second whether it grows."""
+"""Test whether a backlog, sampled once per second, is growing."""
 
 from __future__ import annotations
 

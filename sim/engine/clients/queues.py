@@ -15,8 +15,9 @@ from sim.engine.clients.copies import ClientBatch
 from sim.engine.clients.execution import Execution
 from sim.engine.clients.work import Intake, Stage, TransactionCosts
 from sim.engine.events.row_stream import RowStream
-from sim.engine.recording.stations import EXECUTION, StationRows, StationSums
+from sim.engine.recording.stations import StationRows, StationSums
 from sim.engine.resolved import ResolvedScenario
+from sim.engine.validators.servers import EXECUTION
 from sim.protocol.types import Block, PayloadRef
 from sim.readers.load.tables import NS_NHZ
 from sim.scenario.hardware import hardware_of

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from simpy.events import URGENT
 
-from sim.engine.transport.bulk_paths import direct_effects
 from sim.engine.transport.paths import NetworkPaths
 from sim.world.agents.changes import Attack, Change, LinkChange, NodeDown, NodeUp
 from sim.world.agents.kinds import GRID_NS
+from sim.world.network.link_effects import link_effects
 from sim.world.network.links import LinkRule
 
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ class AgentModelFaults:
         self._agent_model.advance(now_ns)
         rules = self._applied = self._rules(now_ns)
         if self.paths is None:
-            changes = direct_effects(self._network, rules)
+            changes = link_effects(rules, self._network.sites)
         else:
             changes = self.paths.changes(rules)
         for sources, effects in changes:

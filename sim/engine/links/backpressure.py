@@ -1,4 +1,4 @@
-"""Let a busy downlink slow its senders, so that their uplinks serve other peers meanwhile.
+"""Backpressure: a busy downlink slows its senders, whose uplinks then serve other peers.
 
 This is TCP's flow control. A sender needs only to keep the path to its receiver full: bits beyond
 that would wait before the downlink. Where they pile up, the sender pauses until they have passed,
@@ -25,6 +25,8 @@ _STEPS_PER_REST: Final = 16
 """A sender is reviewed again after this fraction of the time that it still needs."""
 _AFTER_FIRST_BITS: Final = 3
 """The priority of a review, which thus sees all first bits of its instant."""
+_AT_NEXT_CHANGE: Final = NEVER - 1
+"""Asks for a review when the downlink next changes, and at no earlier time."""
 
 
 class Backpressure:
@@ -86,7 +88,7 @@ class Backpressure:
         received = self._downlink.progress_of(incoming)
         if received is None:
             # It waits behind another copy of its connection, which ends at a change of the lane.
-            return NEVER - 1
+            return _AT_NEXT_CHANGE
         (unreceived, bits_per_s) = received
         later_ns = now + unreceived // bits_per_s // _STEPS_PER_REST
         sent = uplink.progress_of(sending) if connections > 1 else None

@@ -436,14 +436,14 @@ class Lane:
             self.set_rate(self.bits_per_s, self.top_bits_per_s)
 
     def slow_down(self, transfer: Transfer, wanted_bits_per_s: int) -> None:
-        """Give a running transfer the rate that its receiver wants. UNLIMITED undoes this."""
+        """Limit a running transfer to its receiver's rate. UNLIMITED removes the limit."""
         if transfer.wanted_bits_per_s != wanted_bits_per_s:
             transfer.wanted_bits_per_s = wanted_bits_per_s
             self._has_busy_receivers = True
             self.review_limits()
 
     def close(self, reasons_for: Callable[[list[int]], dict[int, str]]) -> None:
-        """Give up the copies on connections that have closed, so that they take no more time.
+        """Drop the copies on closed connections, so that they use no more bandwidth.
 
         `reasons_for(receivers)` gives a reason for each of those whose connection has closed.
         """
@@ -541,7 +541,7 @@ class Lane:
         return [each[0] for each in self._shares.unfinished(self._shares.at_ns)] + self._queued()
 
     def progress_of(self, transfer: Transfer) -> tuple[int, int] | None:
-        """Return what a copy still has to carry and its rate, if it shares the lane now."""
+        """Return the remaining work and the rate of a copy, or None if it is not running."""
         return self._shares.progress_of(transfer, self.queue.now_ns)
 
     def fair_share_bits_per_s(self) -> int:

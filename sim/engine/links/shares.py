@@ -110,7 +110,7 @@ class Shares:
         return found
 
     def progress_of(self, transfer: Transfer, now_ns: int) -> tuple[int, int] | None:
-        """Return what a copy of a transfer still has to carry and its rate, if it is running."""
+        """Return the remaining work and the rate of one copy, or None if it is not running."""
         for group in self._groups:
             for entry in group.ends:
                 if entry[2] is transfer:

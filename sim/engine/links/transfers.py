@@ -78,7 +78,7 @@ class Transfer:
         return []
 
     def leave_out(self, reasons: dict[int, str]) -> None:
-        """Give up the copies for some of its receivers, each for a reason."""
+        """Drop the copies for some receivers, with a reason for each."""
         raise NotImplementedError
 
     def part(self, connections: list[int]) -> Transfer:

@@ -12,12 +12,7 @@ from sim.engine.links.lanes import Lane
 from sim.engine.transport.node import Node
 from sim.protocol.units import SECOND_NS
 from sim.record.tables.definitions import table_of
-from sim.scenario.model import Scenario
-from sim.world.agents.settings import EntryGateway
 from sim.world.network.stations import Cpu
-
-EXECUTION = "execution"
-"""The class of the station that executes clients' transactions."""
 
 
 class StationSums:
@@ -88,21 +83,3 @@ def stations_of(nodes: list[Node]) -> list[StationSums]:
             StationSums("downlink", "batches", node.id, node.links[1].agents, 1),
         )
     ]
-
-
-def servers_of(scenario: Scenario) -> dict[tuple[str, str], int]:
-    """Return the number of parallel servers of each queue, by (kind of queue, traffic class)."""
-    found = {("cpu", "consensus"): scenario.validators.workers.consensus}
-    for lane in ("consensus", "agents", "batches"):
-        found["uplink", lane] = found["downlink", lane] = 1
-    if scenario.clients is not None and (costs := scenario.clients.costs) is not None:
-        found[EXECUTION, "agents"] = costs.execution_workers
-    if scenario.agents is not None:
-        found["cpu", "agents"] = scenario.validators.workers.agents
-        found["ingress", "agents"] = scenario.agents.ingress.servers
-        found["egress", "agents"] = scenario.agents.egress.servers
-        hop = scenario.agents.next_hop
-        found["relay", "agents"] = hop.servers if isinstance(hop, EntryGateway) else 1
-        found["relay_uplink", "agents"] = found["relay_downlink", "agents"] = 1
-        found["shard", "agents"] = scenario.agents.directory.servers
-    return found

@@ -186,7 +186,7 @@ class Broadcasts:
         transport.wire.end_flight()
 
     def _ruled_ns(self, mesh: PeerGraph, number: int) -> I64 | None:
-        """Return what link rules add to a broadcast on each edge of the mesh, if any hold."""
+        """Return the delay that link rules add on each edge of the mesh; None without rules."""
         paths = self._transport.paths
         now = self._queue.now_ns
         if not paths.has_rules:

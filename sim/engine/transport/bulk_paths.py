@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from itertools import pairwise, product
 from typing import NamedTuple
 
@@ -11,7 +10,7 @@ import numpy as np
 from sim.engine.transport.edge_use import Edge
 from sim.engine.transport.paths import NetworkPaths
 from sim.world.chance import I64
-from sim.world.network.link_effects import LinkEffect, Nodes, link_effects
+from sim.world.network.link_effects import LinkEffect, link_effects
 from sim.world.network.links import PPB, LinkRule
 
 UNCHANGED = LinkEffect(blocked=False, extra_delay_ns=0, extra_loss_ppb=0)
@@ -33,13 +32,6 @@ def rules_for(paths: NetworkPaths, kind: str, now_ns: int) -> list[LinkRule]:
     """Return the link rules and the rules of attackers that hold for a kind of traffic now."""
     of_attackers = [] if paths.tampering is None else paths.tampering.link_rules(kind)
     return [*paths.in_force(now_ns), *of_attackers]
-
-
-def direct_effects(
-    paths: NetworkPaths, rules: list[LinkRule]
-) -> Iterator[tuple[Nodes, dict[LinkEffect, Nodes]]]:
-    """Yield groups of senders, each with its receivers by the effect of some rules."""
-    return link_effects(rules, paths.sites)
 
 
 class BulkLinks:
@@ -69,7 +61,7 @@ class BulkLinks:
         median_ns = tables.median_ns[np.ix_(regions, regions)]
         loss_ppb = tables.loss_ppb[np.ix_(regions, regions)]
         extra_ns = np.zeros_like(median_ns)
-        for sources, effects in direct_effects(self._paths, rules):
+        for sources, effects in link_effects(rules, self._paths.sites):
             for effect, targets in effects.items():
                 pairs = np.ix_(sources, targets)
                 added_ppb = PPB if effect.blocked else effect.extra_loss_ppb
@@ -99,7 +91,7 @@ class OpenRoutes:
     def effects(self, rules: list[LinkRule]) -> dict[Edge, LinkEffect]:
         """Return how each route differs from the direct link under some rules."""
         ruled: dict[Edge, LinkEffect] = {}
-        for sources, effects in direct_effects(self._paths, rules):
+        for sources, effects in link_effects(rules, self._paths.sites):
             for effect, targets in effects.items():
                 ruled |= dict.fromkeys(product(sources, targets), effect)
         pairs = product(range(len(self.hops)), repeat=2)

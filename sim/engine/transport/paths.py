@@ -1,4 +1,4 @@
-"""Say what the network does to traffic between two validators, whatever carries that traffic.
+"""The delay, loss and reachability between two validators, for every kind of traffic.
 
 `NetworkPaths` alone combines the link rules, the rules of attackers, packet loss, tunnels, the
 graph of peers and the present region of each validator. A carrier keeps its own queues and retries.

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from sim.engine.recording.stations import EXECUTION, servers_of
 from sim.scenario.hardware import hardware_of, lane_bits_per_s
 from sim.scenario.model import Scenario
 from sim.scenario.sybils import with_newcomers
+from sim.world.agents.settings import EntryGateway
 
+EXECUTION = "execution"
+"""The class of the station that executes clients' transactions."""
 WHOLE = "whole"
 """The lane under which the whole parts of a machine are listed."""
 LEADER = "leader"
@@ -14,6 +16,24 @@ LEADER = "leader"
 GATEWAY_STATIONS = ("ingress", "egress", "shard", "relay")
 """The queues of a gateway whose servers each need a core."""
 _ON_EDGE_GATEWAYS = ("ingress", "egress")
+
+
+def servers_of(scenario: Scenario) -> dict[tuple[str, str], int]:
+    """Return the number of parallel servers of each queue, by (kind of queue, traffic class)."""
+    found = {("cpu", "consensus"): scenario.validators.workers.consensus}
+    for lane in ("consensus", "agents", "batches"):
+        found["uplink", lane] = found["downlink", lane] = 1
+    if scenario.clients is not None and (costs := scenario.clients.costs) is not None:
+        found[EXECUTION, "agents"] = costs.execution_workers
+    if scenario.agents is not None:
+        found["cpu", "agents"] = scenario.validators.workers.agents
+        found["ingress", "agents"] = scenario.agents.ingress.servers
+        found["egress", "agents"] = scenario.agents.egress.servers
+        hop = scenario.agents.next_hop
+        found["relay", "agents"] = hop.servers if isinstance(hop, EntryGateway) else 1
+        found["relay_uplink", "agents"] = found["relay_downlink", "agents"] = 1
+        found["shard", "agents"] = scenario.agents.directory.servers
+    return found
 
 
 class Servers:

@@ -28,7 +28,9 @@ ONE_BLOCK = {  # Consensus gets 100 Mbit/s, so one copy of the megabyte takes 80
     },
     "record": {"detail": "messages"},
 }
-WEST, EAST, SITE = "aws:us-gov-west-1", "aws:us-gov-east-1", "az:usgovvirginia"
+WEST = "aws:us-gov-west-1"
+EAST = "aws:us-gov-east-1"
+SITE = "az:usgovvirginia"
 SECOND = {"kind": "fixed", "value": "1 s"}
 RECOVERY = {
     "standby": "warm",

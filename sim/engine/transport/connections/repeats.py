@@ -28,12 +28,18 @@ may have one on its way."""
 
 
 def _name_of(part: Any) -> object:
-    """Return what identifies a block, a certificate or a signed message; None for anything else."""
+    """Return the identity of a block, a certificate or a signed message, or else None."""
     if isinstance(part, Block):
         return part.id
     if isinstance(part, Certificate):
         return part.signed_bytes()
     return (part.by, part.signed_bytes()) if isinstance(part, Word) else None
+
+
+def _is_whole(copy: Departure) -> bool:
+    """Return whether a copy is a whole message of a kind that a sender might repeat."""
+    sent = copy.sent
+    return sent.part is None and isinstance(sent.message, (Word, Again, BlocksResponse))
 
 
 def _is_from(copy: Departure, source: Node, name: object) -> bool:
@@ -59,9 +65,9 @@ class Repeats:
 
     def follow(self, copy: Departure) -> None:
         """Follow a single long copy that is about to leave."""
-        sent = copy.sent
-        if sent.part is None and isinstance(sent.message, (Word, Again, BlocksResponse)):
-            to = sent.way if isinstance(sent.way, int) else copy.targets[0]
+        if _is_whole(copy):
+            way = copy.sent.way
+            to = way if isinstance(way, int) else copy.targets[0]
             self._latest[to].append(copy)
 
     def asked(self, node: int, peer: int, made_ns: int) -> None:
@@ -110,6 +116,4 @@ class Repeats:
         ]
         outages = self._transport.connections.outages
         kept = [] if outages is None else outages.kept(source.id, to)
-        known = (Word, Again, BlocksResponse)
-        whole = [copy for copy in kept if copy.sent.part is None]
-        return coming + [copy for copy in whole if isinstance(copy.sent.message, known)]
+        return coming + [copy for copy in kept if _is_whole(copy)]

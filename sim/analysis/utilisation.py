@@ -74,6 +74,9 @@ _RESOURCES = {
     ("block", "payload_bytes"): "space for bytes in blocks",
     ("block", MEMPOOL): "space in the mempool",
 }
+_LINKS = ("uplink", "downlink", "relay_uplink", "relay_downlink")
+LINK_RESOURCES = frozenset(name for (station, _), name in _RESOURCES.items() if station in _LINKS)
+"""The names of the resources that are part of a machine's link."""
 """By class and lane: the resource in plain words."""
 
 

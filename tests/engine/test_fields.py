@@ -230,7 +230,11 @@ def everywhere() -> list[dict[str, Any]]:
 def with_options() -> list[dict[str, Any]]:
     """Return worlds with tunnels, machines, design options and a file of validators."""
     mesh = {"kind": "mesh", "graph": {"generator": "small_world", "degree": 2}}
+    connections = {"retransmission": {}, "slow_start": {}, "congestion_control": "reno"}
+    connections["reconnect"] = {"give_up_after": "300 ms"}
+    cut = {"kind": "partition", "groups": [{"ids": [0]}], "at": "100 ms", "until": "900 ms"}
     return [
+        {"duration": "1 s", "network": {"connections": connections}, "faults": [cut]},
         {"duration": "1 s", "consensus": {"dissemination": mesh}},
         {"duration": "100 ms", "consensus": {"dissemination": mesh | {"kind": "coded"}}},
         {

@@ -9,12 +9,14 @@ from sim.analysis.diagnosis.experiments import Obstacle
 from sim.analysis.diagnosis.removal import Finding
 from sim.analysis.diagnosis.wording import (
     ADAPTIVE_QUORUM,
+    CONGESTION_CONTROL,
     FIREWALL,
     FLOW_LIMIT,
     GRAPH,
     INHERENT,
     PATH_LIMITS,
     RELIEF,
+    SLOW_START,
     TUNNELS,
     UNKNOWN,
     VIEW_TIMER,
@@ -54,6 +56,8 @@ _CHANGES = {
     FLOW_LIMIT: "unlimited flows",
     PATH_LIMITS: "paths of unlimited bandwidth and equal delay",
     TUNNELS: "unlimited tunnels",
+    SLOW_START: "connections that have their full rate at once",
+    CONGESTION_CONTROL: "connections whose rate is not limited by loss",
 }
 
 
@@ -213,7 +217,7 @@ class Conclusion:
 
 
 def _change_text(setting: Cause) -> str:
-    part = "links" if "link" in setting.kind else "CPUs"
+    part = "links" if setting.is_link else "CPUs"
     return _CHANGES.get(setting, f"{part} {RELIEF} times as fast")
 
 

@@ -43,6 +43,8 @@ class Observed:
     certificates_ns: list[int] = field(default_factory=list)
     broken: frozenset[str] = frozenset()
     has_halted: bool = False
+    may_be_silenced: bool = False
+    """Whether a user's attack could keep the chain silent for good, which no run can prove."""
     metrics: Mapping[str, int | None] | None = None
     failed: frozenset[str] = frozenset()
 
@@ -126,7 +128,8 @@ class Halt:
 
     No run can prove that a user's attack halts a chain. A silence up to `horizon_ns` therefore
     counts too, which may be after the end of the original run. `lacks_quorum` says that the
-    original run proved its halt. A repetition must then prove one too, since a silence may end.
+    original run proved its halt. A repetition without such an attack must then prove one too,
+    since its silence may end.
     """
 
     from_ns: int
@@ -158,7 +161,9 @@ class Halt:
         certified_ns = seen.certificates_ns[-1] if seen.certificates_ns else 0
         if self.lacks_quorum and certified_ns > self.to_ns + self.timer_ns:
             return False
-        return not self.lacks_quorum if seen.now_ns >= self.horizon_ns else None
+        if seen.now_ns < self.horizon_ns:
+            return None
+        return seen.may_be_silenced or not self.lacks_quorum
 
     def with_other_luck(self) -> Halt:
         return replace(self, busy_ns=max(self.busy_ns, (self.from_ns + self.to_ns) // 2))

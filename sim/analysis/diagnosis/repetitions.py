@@ -10,11 +10,13 @@ from sim.analysis.diagnosis.effects import FAILED, Effect, Halt, Observed, Short
 from sim.analysis.diagnosis.removal import Entries
 from sim.analysis.diagnosis.wording import (
     ADAPTIVE_QUORUM,
+    CONGESTION_CONTROL,
     FIREWALL,
     FLOW_LIMIT,
     GRAPH,
     PATH_LIMITS,
     RELIEF,
+    SLOW_START,
     TUNNELS,
     VIEW_TIMER,
     Cause,
@@ -22,7 +24,7 @@ from sim.analysis.diagnosis.wording import (
 )
 from sim.engine.agents import kernel_choice
 from sim.engine.build import Replicate
-from sim.engine.judging.halts import standing
+from sim.engine.judging.halts import may_be_silenced_for_good, standing
 from sim.engine.lifecycle.own_code import restored_modules
 from sim.engine.probe import Probe
 from sim.engine.variation import Variation
@@ -76,7 +78,7 @@ class Repetitions:
         has_tables = is_judged or kernel_choice.lacks_kernels(scenario)
         rows = None if has_tables else NullRecorder()
         probe = Probe(scenario, self._replicate, rows=rows, variation=variation)
-        for is_link in sorted({"link" in e.kind for e in changed if e.section == "resource"}):
+        for is_link in sorted({e.is_link for e in changed if e.section == "resource"}):
             _enlarge(probe.world, is_link=is_link)
         watch = _RepetitionWatch(probe.world, effect)
         try:
@@ -110,6 +112,7 @@ class _RepetitionWatch:
         if isinstance(self._effect, Halt) and (is_idle or self._is_check_due(self._effect)):
             self._checked_ns = seen.now_ns
             seen.has_halted = standing(world).halted_since_ns is not None
+            seen.may_be_silenced = may_be_silenced_for_good(world)
         if is_idle and not seen.has_halted:
             seen.commits_ns.append(seen.now_ns)  # No commit is due, so this ends a gap too.
         return self._effect.shown_by(seen) is not None
@@ -156,6 +159,12 @@ def _without_limit(scenario: Scenario, setting: Cause) -> Scenario:
         round_trip_ns = mean_round_trip_ns(network, homes(scenario.validators))
         delays = Constant(kind="constant", delay_ns=max(1, round(round_trip_ns / 2)))
         return replace(scenario, network=replace(network, delays=delays))
+    if setting == SLOW_START and network.connections is not None:
+        connections = replace(network.connections, slow_start=None)
+        return replace(scenario, network=replace(network, connections=connections))
+    if setting == CONGESTION_CONTROL and network.connections is not None:
+        connections = replace(network.connections, congestion_control=None)
+        return replace(scenario, network=replace(network, connections=connections))
     if setting == TUNNELS and scenario.clouds is not None:
         return replace(scenario, clouds=replace(scenario.clouds, tunnels=None))
     return scenario

@@ -32,6 +32,7 @@ from sim.analysis.diagnosis.wording import (
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.utilisation import ClassLoad
 from sim.record.metrics.outcomes import few
+from sim.world.network.links import DROP, PPB
 
 _SIGNALS = {"byzantine": "proven offences", "missed": "missed votes"}
 _REGIONS_NAMED = 3
@@ -267,6 +268,7 @@ class StallEvidence:
         yield from self._others_absent(causes)
         yield from self._late_loss()
         yield from self._forerunners(causes)
+        yield from self._backoff()
         yield from self._signers(part)
         wait = part.longest_wait()
         if wait is not None and not any(each.clause == wait[1].clause for each in seen):
@@ -375,6 +377,21 @@ class StallEvidence:
         if clauses:
             began = instant_text(began_ns)
             yield f"Commits had stopped before {began}, while {listed(clauses)}."
+
+    def _backoff(self) -> Iterator[str]:
+        """Yield when the links healed, if the stall outlasted that and connections back off."""
+        connections = self._course.scenario.network.connections
+        if connections is None or not connections.backs_off:
+            return
+        rules = (rule for _, rule in self._course.rules)
+        cuts = [rule for rule in rules if rule.verdict == DROP and rule.probability_ppb == PPB]
+        ends_ns = [rule.end_ns for rule in cuts if rule.start_ns < self._to_ns]
+        healed_ns = max(ends_ns, default=0)
+        if self._from_ns < healed_ns < self._to_ns:
+            yield (
+                f"The links healed at {instant_text(healed_ns)}, but each connection resumes only "
+                "when its timer next expires (`network.connections`)."
+            )
 
     def _signers(self, part: Situation) -> Iterator[str]:
         """Name the validators that sent no signed message in the period of the explanation."""

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Literal, NamedTuple, TypeAlias
 
 from sim.analysis.formatting import plural, time_text
+from sim.analysis.utilisation import LINK_RESOURCES
 from sim.protocol.units import SECOND_NS
 from sim.scenario.model import Scenario
 
@@ -46,6 +47,11 @@ class Cause(NamedTuple):
         return f"{self.section}.{self.index}"
 
     @property
+    def is_link(self) -> bool:
+        """Whether the cause is a resource that faster links relieve."""
+        return self in (UPLINK, DOWNLINK) or self.kind in LINK_RESOURCES
+
+    @property
     def name(self) -> str:
         """The cause as a noun, such as the fault “crash” (`faults.0`)."""
         if self.section == "setting":
@@ -79,6 +85,8 @@ GRAPH = Cause("setting", -1, "consensus.dissemination.graph")
 FLOW_LIMIT = Cause("setting", -1, "network.flow_limit")
 PATH_LIMITS = Cause("setting", -1, "network.delays")
 TUNNELS = Cause("setting", -1, "clouds.tunnels")
+SLOW_START = Cause("setting", -1, "network.connections.slow_start")
+CONGESTION_CONTROL = Cause("setting", -1, "network.connections.congestion_control")
 UPLINK = Cause("resource", -1, "uplink")
 DOWNLINK = Cause("resource", -1, "downlink")
 

@@ -26,6 +26,9 @@ from sim.world.chance import mix
 from sim.world.network.tcp import SEGMENT_BYTES
 from sim.world.payload import NoPayload, Payload, next_look_ns
 
+_RETRY_NS = 50_000_000
+"""The longest pause before a gateway tries again to close a full batch that is held up."""
+
 
 class BatchedPayload(QueuedPayload):
     """The batches of all validators, from their close to their commit."""
@@ -55,8 +58,9 @@ class BatchedPayload(QueuedPayload):
         kind = BatchCopies if transport.overlay is None else FloodedCopies
         self._copies = kind(transport, self._batches.tcp, key, self._check)
         for node in self._nodes:
-            first_ns = 1 + mix(key, node.id, len(self._nodes)) % self._period_ns(0)
-            self._close_at(first_ns, node)
+            # The first batch closes early, so that the gateways do not all send at the same time.
+            early_ns = 1 + mix(key, node.id, len(self._nodes)) % self._period_ns(0)
+            self._close_at(min(early_ns, self._due_ns(node.id, 0)), node)
 
     def _close_at(self, when_ns: int, node: Node) -> None:
         self._next_close_ns[node.id] = when_ns
@@ -83,7 +87,18 @@ class BatchedPayload(QueuedPayload):
             batch.answers_ns = {me: now} if self._batches.acknowledged else None
             self._copies.spread(batch)
             self._closed_ns[me] = now
-        self._close_at(now + period_ns, node)
+        self._close_at(self._due_ns(me, now), node)
+
+    def _due_ns(self, gateway: int, now_ns: int) -> int:
+        """Return when a gateway's next batch is full, or has reached its age."""
+        submitted = self._submitted_to(gateway, now_ns)
+        waiting = submitted - self._intakes[gateway].refused - self._closed[gateway]
+        if waiting >= self._most:
+            # The batch is full, but the gateway is down, busy or out of room.
+            return now_ns + min(self._period_ns(now_ns), _RETRY_NS)
+        last = submitted + self._most - waiting - 1
+        full_ns = self._submitted_by_ns(last * len(self._nodes) + gateway + 1)
+        return min(full_ns, now_ns + self._age_ns)
 
     def _wait_ns(self, now_ns: int, transactions: int) -> int:
         """Return how long it takes from now until each validator has received some more."""

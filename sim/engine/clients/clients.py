@@ -26,6 +26,7 @@ from sim.world.payload import next_look_ns
 from sim.world.recent import Recent
 
 if TYPE_CHECKING:
+    from sim.engine.transport.connections.outages import ConnectionOutages
     from sim.engine.transport.node import Node
     from sim.engine.transport.paths import NetworkPaths
     from sim.engine.transport.transport import Transport
@@ -90,6 +91,7 @@ class ClientPayload:
         """The payloads that are known to consist of real batches. All voters ask the same."""
         self._faults: tuple[NetworkPaths, Callable[[int, int], bool], int] | None = None
         """The arguments of `obey`; None if every leader hears every gateway."""
+        self._outages: ConnectionOutages | None = None
         self._paces: dict[int, _Pace] = {}
         """The validators whose transactions wait for the downlink."""
 
@@ -103,6 +105,7 @@ class ClientPayload:
     def connect(self, transport: Transport, key: int) -> None:
         """Make the transactions cross a simulated network. `key` seeds their random draws."""
         self.obey(transport.paths, partial(_is_running, transport.nodes), key)
+        self._outages = transport.connections.outages
 
     def crashed(self, node: Node) -> None:
         """Drop the transactions that a validator is sending or receiving when it crashes."""
@@ -126,7 +129,22 @@ class ClientPayload:
             delays_ns |= {by: paths.held_ns(None, by, proposer, key, now_ns) for by in others}
         else:
             return [(gateway, now_ns) for gateway in running]
+        unheard = [gateway for gateway in running if delays_ns.get(gateway, NEVER) >= NEVER]
+        self._back_off(paths, unheard, proposer, now_ns)
         return [(by, max(0, now_ns - ns)) for by, ns in delays_ns.items() if ns < NEVER]
+
+    def _back_off(
+        self, paths: NetworkPaths, unheard: list[int], proposer: int, now_ns: int
+    ) -> None:
+        """Begin the outages of the connections on which transactions fail to reach a proposer."""
+        if self._outages is None:
+            return
+        for gateway in unheard:
+            if self._ready_at_gateway_ns(gateway, self._ended[gateway], now_ns) > now_ns:
+                continue
+            # In a graph of peers, a transaction is passed on over every edge.
+            overlay = paths.overlay
+            self._outages.use([(gateway, proposer)] if overlay is None else overlay.graph.edges)
 
     def _submitted(self, now_ns: int) -> int:
         return self._profile.integral(now_ns) // NS_NHZ

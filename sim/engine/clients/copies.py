@@ -442,7 +442,7 @@ class BatchCopies:
         return min(NEVER, now + taken_ns)
 
     def _retry(self, route: Route, act: Callable[[Route], None]) -> None:
-        self._queue.at(self._connections.retry_ns(route.source.id, route.target.id), act, route)
+        self._connections.retry(route.source.id, route.target.id, act, route)
 
     def _lose(self, copy: BatchCopy, reason: str) -> None:
         """Record a lost copy."""

@@ -77,11 +77,14 @@ class QueuedPayload(ClientPayload):
 
     def _intake(self, validator: int, now_ns: int) -> Intake:
         """Return a validator's intake, advanced to the present."""
-        count = len(self._nodes)
         intake = self._intakes[validator]
-        submitted = (self._submitted(now_ns) + count - 1 - validator) // count
+        submitted = self._submitted_to(validator, now_ns)
         intake.update(now_ns, self._received(validator, submitted, now_ns))
         return intake
+
+    def _submitted_to(self, validator: int, now_ns: int) -> int:
+        count = len(self._nodes)
+        return (self._submitted(now_ns) + count - 1 - validator) // count
 
     def _cut(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
         """Close a gateway's next batch, which ends before its transaction `end`."""

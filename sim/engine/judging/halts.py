@@ -52,6 +52,20 @@ def standing(replicate: Replicate) -> ChainState:
     return ChainState(signing * PPM // total, quorum * PPM // total, since_ns if halted else None)
 
 
+def may_be_silenced_for_good(replicate: Replicate) -> bool:
+    """Return whether a user's attack goes on for ever, and nothing that acts now is due to end.
+
+    No run can prove what such an attack withholds, so only a long silence shows its halt.
+    """
+    scenario = replicate.scenario
+    lasting = (each for each in scenario.adversaries if each.end_ns is None)
+    if not any(is_own(each.kind) and each.start_ns <= replicate.now_ns for each in lasting):
+        return False
+    ends_ns = [each.until_ns for each in replicate.resolved.injections()]
+    ends_ns += [each.end_ns for each in (*scenario.adversaries, *scenario.network.rules)]
+    return not any(replicate.now_ns < ns < FOREVER_NS for ns in ends_ns if ns is not None)
+
+
 class _PermanentFaults:
     """A `System` that only notes which validators a fault stops from signing.
 

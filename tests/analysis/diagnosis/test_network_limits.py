@@ -7,7 +7,16 @@ import yaml
 
 import sim
 from sim.analysis.diagnosis import diagnose
-from sim.analysis.diagnosis.wording import DOWNLINK, FLOW_LIMIT, GRAPH, PATH_LIMITS, TUNNELS, UPLINK
+from sim.analysis.diagnosis.wording import (
+    CONGESTION_CONTROL,
+    DOWNLINK,
+    FLOW_LIMIT,
+    GRAPH,
+    PATH_LIMITS,
+    SLOW_START,
+    TUNNELS,
+    UPLINK,
+)
 from sim.record.folder.runs import open_run
 from sim.scenario.notes.warnings import warnings_of
 
@@ -100,7 +109,20 @@ MACHINES = {
     "v.csv": "name,region,bandwidth\n"
     + "".join(f"v{n},aws:us-east-1,{rate} Mbit/s\n" for n, rate in enumerate((1000, 1000, 2, 2)))
 }
+FAR = {"delays": {"kind": "constant", "delay": "100 ms"}, "loss": "0 %"}
 SLOW = {
+    "slow start": (
+        {"network": FAR | {"connections": {"slow_start": {"initial_window": 1}}}},
+        {},
+        {SLOW_START},
+        "on a connection that starts slowly",
+    ),
+    "loss": (
+        {"network": FAR | {"loss": "2 %", "connections": {"congestion_control": "reno"}}},
+        {},
+        {CONGESTION_CONTROL},
+        "on a connection whose rate is limited by loss",
+    ),
     "flow": (SLOW_FLOW, {}, {FLOW_LIMIT}, "on a flow of 1 Mbit/s"),
     "flow beside a fault": (SLOW_FLOW | {"faults": [HARMLESS]}, {}, {FLOW_LIMIT}, "on a flow"),
     "links": ({"network": {"bandwidth": "12 Mbit/s"}}, {}, {UPLINK}, "uplink"),
@@ -129,3 +151,13 @@ def test_a_stall_on_a_slow_path_has_that_cause(name, tmp_path):
     stop = stop_of(scenario_of(tmp_path, LARGE_BLOCKS | sections, files), tmp_path)
     assert (set(stop.causes), stop.is_explained) == (causes, True)
     assert words in stop.reason
+
+
+@pytest.mark.parametrize("backs_off", [True, False])
+def test_a_stall_that_outlasts_its_partition_names_the_backoff(backs_off, tmp_path):
+    halves = {"kind": "partition", "groups": [{"ids": [0, 1]}], "at": "1 s", "until": "5 s"}
+    network = {"connections": {"retransmission": {}}} if backs_off else {}
+    sections = LARGE_BLOCKS | {"clients": {"rate": "1 /s"}, "network": network, "faults": [halves]}
+    run = open_run(sim.run(scenario_of(tmp_path, sections, {}), tmp_path).path)
+    (pause,) = diagnose(run).between(2 * 10**9, 4 * 10**9)
+    assert ("The links healed at 5 s" in " ".join(pause.sentences)) == backs_off

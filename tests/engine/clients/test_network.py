@@ -150,7 +150,8 @@ def test_a_crash_puts_off_the_copies_that_had_not_left(tmp_path: Path) -> None:
     assert total(run, **lost, reason="sender_down") == 0
     assert served(run, 3) > 0
     assert total(run, **lost, reason="receiver_down") >= 1
-    assert total(run, kind="resent_batch", outcome="offered") > 0
+    # Validator 3 asks for what it has missed before the gateways try again.
+    assert total(run, kind="pulled_batch", outcome="delivered", second=1) > 0
     assert run.verdict == "met"
 
 

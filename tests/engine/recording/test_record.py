@@ -143,7 +143,8 @@ def test_messages_are_delivered_lost_or_under_way(done: Ran) -> None:
         totals = {"offered": 0, "delivered": 0, "dropped": 0}
         for row in done.rows("traffic", lane="consensus", kind=kind):
             totals[row["outcome"]] += row["messages"]
-            assert row["bytes"] >= 16 * row["messages"]
+            # A copy for a closed connection never leaves, so it has no bytes.
+            assert row["bytes"] >= 16 * row["messages"] or row["outcome"] != "delivered"
             assert (row["outcome"] == "dropped") == (row["reason"] != "")
         under_way = totals["offered"] - totals["delivered"] - totals["dropped"]
         # A duplicate rule delivers more than was offered; a second's traffic is the most in flight.

@@ -8,8 +8,9 @@ congestion window does not let out yet.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from sim.engine.transport.connections.outages import ConnectionOutages
 from sim.engine.transport.connections.windows import Windows
@@ -73,12 +74,14 @@ class Connections:
         if reason != BLOCKED or self.outages is None or not self.outages.keep(copy):
             copy.abandon(reason)
 
-    def retry_ns(self, source: int, to: int) -> int:
-        """Return when a carrier with a queue of its own tries a connection again."""
-        now = self._queue.now_ns
-        if self.outages is not None and self.refusal(source, to) == BLOCKED:
-            return max(now + 1, self.outages.next_attempt_ns(source, to))
-        return now + 2 * self._paths.usual_ns(source, to) + TIMEOUT_MARGIN_NS
+    def retry(self, source: int, to: int, act: Callable[[Any], None], item: Any) -> None:
+        """Call `act` with an item when a carrier with a queue of its own may try again."""
+        is_stalled = self._nodes[source].up and self.refusal(source, to) == BLOCKED
+        if self.outages is not None and is_stalled:
+            self.outages.call_at_next_step(source, to, act, item)
+        else:
+            pause_ns = 2 * self._paths.usual_ns(source, to) + TIMEOUT_MARGIN_NS
+            self._queue.at(self._queue.now_ns + pause_ns, act, item)
 
     def crashed(self, node: Node) -> None:
         """Close the connections of a validator that crashes now."""

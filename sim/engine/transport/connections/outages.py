@@ -8,8 +8,9 @@ at even intervals instead.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from itertools import permutations
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from sim.engine.transport.copies import Departure
 from sim.scenario.sections.connections import ConnectionSettings, Retransmission
@@ -28,7 +29,7 @@ _RESUMING: Final = 3
 class ConnectionOutage:
     """A connection that has got no answer since `since_ns`."""
 
-    __slots__ = ("due_ns", "ends", "kept", "kept_bytes", "since_ns", "state", "timeout_ns")
+    __slots__ = ("calls", "due_ns", "ends", "kept", "kept_bytes", "since_ns", "state", "timeout_ns")
 
     def __init__(self, ends: tuple[int, int], since_ns: int, timeout_ns: int) -> None:
         self.ends = ends
@@ -39,6 +40,8 @@ class ConnectionOutage:
         """The time of its next step."""
         self.kept: list[Departure] = []
         self.kept_bytes = 0
+        self.calls: list[tuple[Callable[[Any], None], Any]] = []
+        """What carriers with queues of their own do at its next step."""
 
 
 def _oldest_first(copy: Departure) -> tuple[int, int]:
@@ -74,17 +77,22 @@ class ConnectionOutages:
             self._schedule(outage, min(probe_ns, outage.since_ns + outage.timeout_ns))
         return True
 
-    def next_attempt_ns(self, source: int, to: int) -> int:
-        """Return when a connection that stalls takes its next step."""
-        return self._outage(source, to).due_ns
+    def call_at_next_step(
+        self, source: int, to: int, act: Callable[[Any], None], item: Any
+    ) -> None:
+        """Call `act` with an item when a connection that stalls tries again, or is closed."""
+        self._outage(source, to).calls.append((act, item))
 
     def links_changed(self) -> None:
         """Begin the outages of the busy connections whose links are blocked now."""
-        if not self.are_all_busy:
-            return
-        running = [node.id for node in self._nodes if node.up]
-        for source, to in permutations(running, 2):
-            if self._paths.is_blocked(source, to, self._queue.now_ns):
+        if self.are_all_busy:
+            self.use(permutations(range(len(self._nodes)), 2))
+
+    def use(self, connections: Iterable[tuple[int, int]]) -> None:
+        """Begin the outages of those of some busy connections whose links are blocked now."""
+        for source, to in connections:
+            are_up = self._nodes[source].up and self._nodes[to].up
+            if are_up and self._paths.is_blocked(source, to, self._queue.now_ns):
                 self._outage(source, to)
 
     def _outage(self, source: int, to: int) -> ConnectionOutage:
@@ -115,6 +123,7 @@ class ConnectionOutages:
         now = self._queue.now_ns
         if outage.due_ns != now or self._outages.get(outage.ends) is not outage:
             return
+        self._release_calls(outage)
         if outage.state == _RESUMING:
             self._resume(outage)
             return
@@ -130,6 +139,11 @@ class ConnectionOutages:
             outage.state = _BACKING_OFF
             self._schedule(outage, now + expiry_ns(outage.timeout_ns))
             outage.timeout_ns = min(2 * outage.timeout_ns, self._timer.max_timeout_ns)
+
+    def _release_calls(self, outage: ConnectionOutage) -> None:
+        for act, item in outage.calls:
+            self._queue.at(self._queue.now_ns, act, item)
+        outage.calls = []
 
     def _get_through(self, outage: ConnectionOutage) -> None:
         """Send the oldest message, and wait one round trip for the answer."""
@@ -172,6 +186,7 @@ class ConnectionOutages:
         """End the outages of a validator that crashes now. It dials anew when it restarts."""
         for outage in [each for each in self._outages.values() if node in each.ends]:
             self._lose_kept(outage, "sender_down" if outage.ends[0] == node else "receiver_down")
+            self._release_calls(outage)
             self._end(outage)
 
     def kept(self, source: int, to: int) -> list[Departure]:

@@ -70,7 +70,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.alerts import rules_in_force
 from sim.scenario.sections.checks import LivenessCheck
-from sim.scenario.sections.dissemination import Coded, Mesh
+from sim.scenario.sections.dissemination import Coded
 from sim.scenario.sections.protocols import may_idle
 from sim.scenario.sybils import count_newcomers
 from sim.settings.user_code.own import instance
@@ -347,6 +347,7 @@ def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Si
     graph = peers_of(how, scenario.validators, count_newcomers(scenario.adversaries))
     if graph is not None:
         transport.overlay = transport.paths.overlay = Overlay(transport, how, graph, key)
+        transport.floods = transport.overlay.floods
         transport.overlay.limit_flows(scenario.network.flow_limit_bits_per_s)
     if scenario.network.sending == "by_stake":
         stakes = resolved.census.stakes
@@ -357,9 +358,7 @@ def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Si
 
 def _has_bulk_traffic(scenario: Scenario) -> bool:
     """Return whether some traffic between validators is computed without single messages."""
-    how = scenario.consensus.dissemination
-    is_random_mesh = isinstance(how, Mesh) and how.fanout is not None
-    return is_random_mesh or scenario.agents is not None or certificates_of(scenario) is not None
+    return scenario.agents is not None or certificates_of(scenario) is not None
 
 
 def build_message_trace(scenario: Scenario, rows: RowStream) -> MessageTrace | None:

@@ -70,6 +70,10 @@ class CarriedTraffic:
         acting = attacked.acting_at(self._queue.now_ns)
         return [attack for attack in acting if isinstance(attack, MessageRules)]
 
+    def is_acting(self) -> bool:
+        """Return whether any attacker applies its rules now."""
+        return any(self._acting(node.id) for node in self._transport.nodes)
+
     def verdict(
         self, kind: str, source: int, target: int, bits: int, verdict: LinkVerdict | None
     ) -> LinkVerdict | None:

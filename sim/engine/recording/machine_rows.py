@@ -60,8 +60,8 @@ class MachineRows:
     def close_second(self, now_ns: int, flooded_bytes: int = 0) -> None:
         """Write the second that ends with `now_ns`.
 
-        `flooded_bytes` is what a mesh of peers has carried so far. Its single hops are not
-        simulated, so the validators that are up get equal shares of it.
+        `flooded_bytes` is what the computed floods of a random mesh have carried so far. They have
+        no single hops, so the validators that are up get equal shares of it.
         """
         second = (now_ns - 1) // SECOND_NS
         span_ns = now_ns - self._closed_ns

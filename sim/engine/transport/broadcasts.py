@@ -1,6 +1,7 @@
 """Choose the receivers and relays of a broadcast, as the scenario's dissemination says.
 
-`coding` takes over if blocks are cut into chunks, and `overlay` if there is a graph of peers.
+`coding` takes over if blocks are cut into chunks, and `floods` if peers are fixed. In a random
+mesh, the arrivals of a short message are computed instead, since votes would need too many events.
 """
 
 from __future__ import annotations
@@ -10,10 +11,11 @@ from typing import TYPE_CHECKING, Final
 import numpy as np
 
 from sim.compiled.arrays import IS_PACKED
-from sim.engine.links.transfers import CallbackTransfer
+from sim.engine.links.transfers import BURST_BYTES, CallbackTransfer
 from sim.engine.transport.ballots import BallotGroups
 from sim.engine.transport.copies import Departure
 from sim.engine.transport.draws import FEW
+from sim.engine.transport.floods import Floods
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import BroadcastRelay, Transmission
 from sim.protocol.effects import Broadcast
@@ -28,8 +30,7 @@ from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh, Star
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import I64, Chance
 from sim.world.network.dissemination import gossip_peers, star_order, tree
-from sim.world.network.links import DROPPED, LinkVerdict
-from sim.world.network.mesh import UNREACHED, PeerGraph
+from sim.world.network.mesh import UNREACHED, PeerGraph, RuledEdges
 from sim.world.network.stations import serialisation_ns
 
 if TYPE_CHECKING:
@@ -58,6 +59,9 @@ class Broadcasts:
         self._nodes = transport.nodes
         self._dissemination = dissemination
         self._mesh = _random_mesh(dissemination, len(self._nodes), chance)
+        if self._mesh is not None:
+            key = chance.key("validators/relays")
+            transport.floods = Floods(transport, dissemination, self._mesh.peers(), key)
         self._members = list(range(len(self._nodes)))
         self._members_first = transport.limits.members_first
         self._order_key = chance.key("validators/broadcast-order")
@@ -85,8 +89,8 @@ class Broadcasts:
         if transport.coding is not None and isinstance(message, _SPREAD) and sent.refusal is None:
             transport.coding.spread(source, sent, number, ready_ns)
             return
-        if transport.overlay is not None:
-            transport.overlay.flood(source, sent, ready_ns)
+        if transport.floods is not None and not self._is_computed(sent):
+            transport.floods.begin(source, sent, ready_ns)
             return
         if isinstance(how, (Star, Mesh, Coded)) or not isinstance(message, _SPREAD):
             self._send_to_all(source, sent, number, ready_ns)
@@ -100,6 +104,18 @@ class Broadcasts:
             source.relayed.add(number)
             targets = gossip_peers(self._members, source.id, how.fanout, self._order_key, number)
         transport.outbound.first_hops(source, sent, targets, ready_ns)
+
+    def _is_computed(self, sent: Transmission) -> bool:
+        """Return whether a broadcast floods a random mesh, and nothing needs its single hops.
+
+        A long message shares its links over time. Windows, timers and attackers' rules have a state
+        that each hop changes.
+        """
+        if self._mesh is None or sent.size_bytes > BURST_BYTES:
+            return False
+        tampering = self._transport.paths.tampering
+        is_tampered = tampering is not None and tampering.is_acting()
+        return self._transport.connections.are_plain and not is_tampered
 
     def _send_to_all(self, source: Node, sent: Transmission, number: int, ready_ns: int) -> None:
         """Send a copy to every other node without relays."""
@@ -157,21 +173,22 @@ class Broadcasts:
         if mesh is None or not has_left:
             return
         size = sent.size_bytes
-        limit = source.uplink.flow_bits_per_s
-        copy_ns = np.array([node.uplink.service_ns(size) for node in self._nodes], np.int64)
-        flow_ns = serialisation_ns(size, limit)
-        hops = mesh.hops_ns(transport.tables, transport.regions, number, copy_ns, flow_ns)
         now = self._queue.now_ns
-        ruled = self._ruled_ns(mesh, number)
+        paths = transport.paths
+        ruled = None
+        if paths.has_rules:
+            ruled = mesh.ruled(paths.in_force(now), paths, transport.regions, number, now)
+        sending_ns = self._sending_ns(mesh, source, size, ruled)
+        hops = mesh.hops_ns(transport.tables, transport.regions, number, sending_ns)
         if ruled is not None:
-            hops += ruled
+            hops += ruled.added_ns
         if sent.hop_delays_ns is not None:
             mesh.hold_back(hops, source.id, sent.hop_delays_ns)
         relaying = [node.up and bool(node.relays_to([source.id], now)) for node in self._nodes]
         relaying[source.id] = source.up
         delays = mesh.arrivals_ns(source.id, hops, relaying)
         departure = Departure(transport, source, sent, self._members)
-        departure.started_ns = now - mesh.sending_ns(source.id, copy_ns, flow_ns)
+        departure.started_ns = now - int(sending_ns[source.id])
         transport.wire.begin_flight(departure)
         for to, delay in enumerate(delays):
             if to != source.id and delay < UNREACHED:
@@ -185,19 +202,14 @@ class Broadcasts:
                 transport.lose(copy, "link_rule")
         transport.wire.end_flight()
 
-    def _ruled_ns(self, mesh: PeerGraph, number: int) -> I64 | None:
-        """Return the delay that link rules add on each edge of the mesh; None without rules."""
-        paths = self._transport.paths
-        now = self._queue.now_ns
-        if not paths.has_rules:
-            return None
-
-        def verdict(source: int, to: int, bits: int) -> LinkVerdict | None:
-            return (
-                DROPPED if paths.is_stalled(source, to, now) else paths.ruled(source, to, now, bits)
-            )
-
-        return mesh.ruled_ns(paths.in_force(now), verdict, self._transport.regions, number)
+    def _sending_ns(
+        self, mesh: PeerGraph, source: Node, size_bytes: int, ruled: RuledEdges | None
+    ) -> I64:
+        """Return how long each validator transmits a message to the peers that it can reach."""
+        copy_ns = np.array([node.uplink.service_ns(size_bytes) for node in self._nodes], np.int64)
+        peers = mesh.open_peers([node.up for node in self._nodes], ruled)
+        flow_ns = serialisation_ns(size_bytes, source.uplink.flow_bits_per_s)
+        return np.asarray(np.maximum(copy_ns * peers, flow_ns), np.int64)
 
     def relay(self, node: Node, sent: Transmission, relay: BroadcastRelay) -> None:
         """Forward a new broadcast along its tree or by gossip."""

@@ -106,7 +106,8 @@ class OpenRoutes:
         tables = self._paths.tables
         sites = self._paths.sites
         direct_ns = int(tables.median_ns[tables.index(sites[source]), tables.index(sites[to])])
-        route_ns = sum(self._paths.usual_ns(*edge) + self._overlay.mean_pause_ns for edge in edges)
+        pause_ns = self._overlay.floods.mean_pause_ns
+        route_ns = sum(self._paths.usual_ns(*edge) + pause_ns for edge in edges)
         delay_ns = max(0, route_ns - direct_ns) + sum(effect.extra_delay_ns for effect in effects)
         passing_ppb = PPB
         for effect in effects:

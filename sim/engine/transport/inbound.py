@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Final
 
 from sim.engine.transport.ballots import buffer_for
 from sim.engine.transport.copies import ARRIVING, VERIFIED, QueuedCopy, Reception
+from sim.engine.transport.floods import Flooding
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import NO_HOP
-from sim.engine.transport.overlay import Flooding, Overlay, is_under_way
+from sim.engine.transport.overlay import is_under_way
 from sim.engine.transport.pacing import Pacing
 from sim.engine.transport.transmission import BAD_CODING, Transmission
 from sim.protocol.limits import OVER_SHARE
@@ -142,7 +143,7 @@ class Inbound:
         if sent.relay is not None and node.relayed.has(sent.relay.message):
             transport.lose(event, "duplicate")
             return
-        if transport.overlay is not None and not self._is_wanted(transport.overlay, event):
+        if sent.way is not None and not self._is_wanted(event):
             return
         if self._shut_outs and self.is_shut_out(node, sent):
             transport.lose(event, SHUT_OUT)
@@ -169,14 +170,14 @@ class Inbound:
                 transport.bounds.handles(node.id, now, "verifies", sent.message, sent.size_bytes)
         if sent.relay is not None and sent.refusal is None:
             transport.broadcasts.relay(node, sent, sent.relay)
-        if transport.overlay is not None and sent.refusal is None and sent.verified:
-            transport.overlay.spread(node, sent)
+        if transport.floods is not None and sent.refusal is None and sent.verified:
+            transport.floods.spread(node, sent)
         if transport.fair_queues:
             transport.fair_queues[node.id].cpu.submit(sender, sent, sent.work_ns + fresh, event)
         else:
             self.check(event, fresh)
 
-    def _is_wanted(self, overlay: Overlay, event: QueuedCopy) -> bool:
+    def _is_wanted(self, event: QueuedCopy) -> bool:
         """Return whether a hop brings its receiver a new message. If not, drop it or pass it on."""
         transport = self._transport
         node = event.receiver
@@ -189,7 +190,7 @@ class Inbound:
             return True
         else:
             self._count_delivery(event)
-            if (hop := transport.outbound.next_hop(overlay, node, sent, sent.way)) != NO_HOP:
+            if (hop := transport.outbound.next_hop(node, sent, sent.way)) != NO_HOP:
                 transport.outbound.forward(node, sent, node.relays_to([hop], self._queue.now_ns))
         return False
 

@@ -11,7 +11,7 @@ from sim.engine.links.transfers import BURST_BYTES, Transfer, is_long
 from sim.engine.transport.copies import VERIFIED, Departure, QueuedCopy
 from sim.engine.transport.draws import LOSS_BITS
 from sim.engine.transport.node import Node
-from sim.engine.transport.overlay import NO_ROUTE, Overlay, is_under_way
+from sim.engine.transport.overlay import NO_ROUTE, is_under_way
 from sim.engine.transport.pacing import Pacing
 from sim.engine.transport.paths import packets_of
 from sim.engine.transport.traffic import Flow
@@ -154,7 +154,7 @@ class Outbound:
 
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
         if self._transport.overlay is not None:
-            hop = self.next_hop(self._transport.overlay, source, sent, to)
+            hop = self.next_hop(source, sent, to)
             sent = sent.copy()  # Copies for other receivers take other ways.
             sent.way = to
             to = hop
@@ -162,8 +162,10 @@ class Outbound:
             source.sequence += 1
             self._transport.connections.submit(self.departure(source, sent, to), ready_ns)
 
-    def next_hop(self, overlay: Overlay, node: Node, sent: Transmission, to: int) -> int:
+    def next_hop(self, node: Node, sent: Transmission, to: int) -> int:
         """Return the next validator on the way to `to`. If it is NO_HOP, the message is lost."""
+        overlay = self._transport.overlay
+        assert overlay is not None, "only a graph of peers has routes"
         hop = overlay.next_hop(node, to)
         if hop is None:
             self._transport.withhold(node, to, sent, NO_ROUTE)

@@ -1,8 +1,7 @@
 """Carry consensus messages hop by hop over a graph of peers.
 
-A broadcast floods the graph: each validator forwards its first intact copy to all peers but the one
-that sent it. A message for one validator follows the fastest path that is open. Every hop is an
-ordinary message of the transport, so it waits for the same links and is counted in the same tables.
+A broadcast floods the graph (see `floods`). A message for one validator follows the fastest path
+that is open, and each of its hops is an ordinary message of the transport.
 The traffic of clients and of agents uses the same peers and paths.
 """
 
@@ -11,11 +10,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from sim.engine.transport.edge_use import EdgeUse
+from sim.engine.transport.floods import Floods
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
-from sim.scenario.sections.dissemination import Dissemination, Mesh
-from sim.world.chance import mix
-from sim.world.network.dissemination import star_order
+from sim.scenario.sections.dissemination import Dissemination
 from sim.world.network.graphs import LinkGraph
 
 if TYPE_CHECKING:
@@ -23,13 +21,6 @@ if TYPE_CHECKING:
 
 NO_ROUTE = "no_route"
 """The reason for dropping a message to a validator that no open path leads to."""
-
-
-class Flooding(NamedTuple):
-    """A broadcast as one validator forwards it. All copies share the set of those `reached`."""
-
-    peer: int
-    reached: set[int]
 
 
 class _Routes(NamedTuple):
@@ -51,13 +42,9 @@ class Overlay:
         self, transport: Transport, how: Dissemination, graph: LinkGraph, key: int
     ) -> None:
         self._transport = transport
-        self._key = key
-        pauses_ns = (how.poll_ns, how.flush_ns) if isinstance(how, Mesh) else ()
-        self._pauses_ns = [each for each in pauses_ns if each]
-        self.mean_pause_ns = sum(self._pauses_ns) // 2
         self.graph = graph
         self.edge_use = EdgeUse(graph)
-        self._peers = [list(graph[node]) for node in graph]
+        self.floods = Floods(transport, how, [list(graph[node]) for node in graph], key)
         self._delays_ns = {(a, b): own.get("delay_ns") for a, b, own in graph.edges.data()}
         self._routes: dict[int, _Routes] = {}
         """The routes to each destination."""
@@ -82,34 +69,12 @@ class Overlay:
         """
         own = self._delays_ns[source, to]
         delay_ns = regional_ns if own is None else max(1, own)
-        for use, most_ns in enumerate(self._pauses_ns):
-            delay_ns += mix(self._key + use, source << 32 | to, number) % most_ns
-        return delay_ns
+        return delay_ns + self.floods.pause_ns(source, to, number)
 
     def edge_ns(self, source: int, to: int) -> int | None:
         """Return the latency of an edge, or None if there is no edge or it states none."""
         own = self._delays_ns.get((source, to))
         return None if own is None else int(own)
-
-    def flood(self, source: Node, sent: Transmission, ready_ns: int) -> None:
-        """Send a new broadcast to the peers of its origin."""
-        sent.way = Flooding(source.id, {source.id})
-        peers = self._shuffled(source, source.id)
-        self._transport.outbound.first_hops(source, sent, peers, ready_ns)
-
-    def spread(self, node: Node, sent: Transmission) -> None:
-        """Forward a new and intact message that has reached a validator, if it is a broadcast."""
-        if not isinstance(way := sent.way, Flooding):
-            return
-        way.reached.add(node.id)
-        onward = sent.copy()
-        onward.way = Flooding(node.id, way.reached)
-        peers = node.relays_to(self._shuffled(node, way.peer), self._transport.queue.now_ns)
-        self._transport.outbound.forward(node, onward, peers)
-
-    def _shuffled(self, node: Node, without: int) -> list[int]:
-        order = star_order(self._peers[node.id], self._key, node.id << 32 | node.sequence)
-        return [peer for peer in order if peer != without]
 
     def next_hop(self, node: Node, to: int) -> int | None:
         """Return the next validator on the fastest open path to `to`, or None if there is none."""

@@ -44,6 +44,9 @@ class Tampering(Protocol):
     ) -> LinkVerdict | None:
         """Return the `verdict` of a link on some traffic, with what attackers at its ends add."""
 
+    def is_acting(self) -> bool:
+        """Return whether any attacker applies its rules now."""
+
     def link_rules(self, kind: str) -> list[LinkRule]:
         """Return what attackers do to one kind of traffic now, as rules for their links."""
 

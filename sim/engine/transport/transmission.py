@@ -101,7 +101,7 @@ class Transmission:
         self.part: Any = None
         """The `CodedPart` of the message that it carries, or None if it carries the whole."""
         self.way: Any = None
-        """In a graph of peers, the `Flooding` of a broadcast, or the one validator it is for."""
+        """The `Flooding` of a broadcast, or in a graph of peers the one validator it is for."""
         self.refusal: str | None = None
         """The limit that the message exceeds, if any."""
         self.verified = True

@@ -39,6 +39,7 @@ from sim.engine.transport.connections.repeats import Repeats
 from sim.engine.transport.copies import Departure, QueuedCopy
 from sim.engine.transport.draws import SenderDraws
 from sim.engine.transport.fair_queues import FairQueues
+from sim.engine.transport.floods import Floods
 from sim.engine.transport.in_flight import NodeSnapshot
 from sim.engine.transport.inbound import Inbound
 from sim.engine.transport.message_trace import MessageTrace
@@ -128,11 +129,13 @@ class Transport:
         self.bounds = bounds
         bounds.watch(limits, [node.validator for node in nodes])
         self.overlay: Overlay | None = None
+        self.floods: Floods | None = None
+        """Floods broadcasts over the graph of peers, or over a random mesh."""
         self.coding: Coding | None = None
         self.trace: MessageTrace | None = None
         """Records single messages; None if nothing does."""
         self.multiplied_bytes = 0
-        """Bytes of copies that pass no uplink: duplicates, and those that a mesh of peers makes."""
+        """Bytes of copies that pass no uplink: duplicates, and those of a computed flood."""
         self.sliced_bytes = 0
         """Bytes that uplinks have sent of copies whose last bit has not left."""
         self.own_flow = Flow("own", 1)

@@ -53,6 +53,8 @@ class Wire:
             delay = transport.tables.delay_at_ns(here, there, 0)
         if transport.overlay is not None:
             delay = transport.overlay.delay_ns(source.id, to, delay, number)
+        elif transport.floods is not None and departure.sent.way is not None:
+            delay += transport.floods.pause_ns(source.id, to, number)
         return bits, delay
 
     def send_first_bit(self, departure: Departure) -> None:

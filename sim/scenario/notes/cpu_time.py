@@ -100,7 +100,7 @@ class ChainPace:
     least_view_s: float
     """How long a view takes without a minimum interval."""
     edges: int
-    """The edges of the graph of peers, or 0 if there is none."""
+    """The edges that every broadcast crosses hop by hop, or 0 if there are none."""
 
 
 def is_dag(scenario: Scenario) -> bool:

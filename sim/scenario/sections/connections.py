@@ -72,6 +72,11 @@ class ConnectionSettings:
         return self.retransmission is not None or self.reconnect is not None
 
     @property
+    def are_plain(self) -> bool:
+        """Whether connections have no state, such as a timer or a window."""
+        return not (self.backs_off or self.has_windows)
+
+    @property
     def has_windows(self) -> bool:
         """Whether a congestion window may delay a message."""
         return self.slow_start is not None or self.congestion_control is not None

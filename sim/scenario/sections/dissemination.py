@@ -46,7 +46,7 @@ class Mesh:
     kind: Literal["mesh"]
     fanout: Annotated[int, Count(2, 1_000)] | None = None
     """Number of random peers to which each validator connects. About as many others connect to it.
-    Only the first copy to reach a validator is simulated and counted. Default: `graph`."""
+    Of a short message, only each validator's first copy is simulated. Default: `graph`."""
     graph: PeerSource | None = None
     """A graph of peers with one node for each validator, from a file or a generator. Every hop is
     simulated, also those of messages to one validator. Default: `fanout`."""

@@ -1,25 +1,42 @@
 """Flooding over a fixed graph of peers: when the first copy of a message reaches each node.
 
-Arrival times are computed as shortest paths. Single hops are not simulated as events, because with
-175 nodes of 50 peers each, one Tendermint block would need three million of them.
+Arrival times are computed as shortest paths. The hops of votes are not simulated as events, because
+with 175 nodes of 50 peers each, one Tendermint block would need three million of them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final, TypeAlias
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple, Protocol
 
 import numpy as np
+from numpy.typing import NDArray
 
 from sim.world.chance import I64, begin_array, mix, proceed_array
 from sim.world.network.dissemination import gossip_peers
-from sim.world.network.links import PPB, LinkRule, LinkVerdict, added_ns, stopped
+from sim.world.network.links import PPB, LinkRule, LinkVerdict, stopped
 from sim.world.network.tables import NetworkTables
 
-VerdictOnLink: TypeAlias = Callable[[int, int, int], LinkVerdict | None]
-"""Gives the verdict of the rules for a sender, a receiver and the random bits of a message."""
 UNREACHED = 1 << 61
 _PAUSE_BITS: Final = 16
+
+
+class RuledLinks(Protocol):
+    """The links between all nodes, with their rules."""
+
+    def ruled(self, source: int, to: int, sent_ns: int, bits: int) -> LinkVerdict | None:
+        """Return what the rules do to a message with some random bits."""
+
+    def is_blocked(self, source: int, to: int, now_ns: int) -> bool:
+        """Return whether the rules drop every message on a link now."""
+
+
+class RuledEdges(NamedTuple):
+    """What link rules do to one message on each edge."""
+
+    added_ns: I64
+    """It is UNREACHED where they drop or corrupt the message, since nobody relays it then."""
+    is_blocked: NDArray[np.bool_]
 
 
 class PeerGraph:
@@ -31,52 +48,59 @@ class PeerGraph:
             linked[node, gossip_peers(range(count), node, dialled, key, 0)] = True
         self._to, self._from = np.nonzero(linked | linked.T)
         self._firsts = np.searchsorted(self._to, np.arange(count))
-        self._peers = np.bincount(self._from)
         self._pauses_ns = pauses_ns
         hops = np.arange(len(self._to))
         self._draws = [begin_array(mix(key, use, 1), hops) for use in range(1 + len(pauses_ns))]
         self._rule_draws = begin_array(mix(key, 0, 2), hops)
-        self._judged: tuple[list[LinkRule], list[int], I64] | None = None
+        self._judged: tuple[list[LinkRule], list[int], RuledEdges] | None = None
         """The last rules that needed no draws, the nodes' regions then, and their effect."""
 
-    def hops_ns(
-        self, tables: NetworkTables, regions: I64, message: int, copy_ns: I64, flow_ns: int
-    ) -> I64:
+    def peers(self) -> list[list[int]]:
+        """Return the peers of each node."""
+        return [each.tolist() for each in np.split(self._from, self._firsts[1:])]
+
+    def open_peers(self, running: Sequence[bool], ruled: RuledEdges | None) -> I64:
+        """Return for each node the number of its peers that run, and whose link is not blocked."""
+        is_open = np.array(running)[self._to]
+        if ruled is not None:
+            is_open &= ~ruled.is_blocked
+        return np.bincount(self._from[is_open], minlength=len(running))
+
+    def hops_ns(self, tables: NetworkTables, regions: I64, message: int, sending_ns: I64) -> I64:
         """Return the time that a message takes over each edge: pauses, transmission and delay.
 
-        `copy_ns` is the time to send one copy on each node's uplink, which all its peers share.
-        `flow_ns` is the time to send one copy at the rate limit of a connection.
+        `sending_ns` is the time for which each node transmits the copies for all its peers.
         """
         wire, *pauses = (proceed_array(begun, message) for begun in self._draws)
         taken = tables.delay_array(regions[self._from], regions[self._to], wire)
-        taken += np.maximum(copy_ns * self._peers, flow_ns)[self._from]
+        taken += sending_ns[self._from]
         for bits, most_ns in zip(pauses, self._pauses_ns, strict=True):
             taken += (bits >> np.uint64(64 - _PAUSE_BITS)).astype(np.int64) * most_ns >> _PAUSE_BITS
         return taken
 
-    def sending_ns(self, node: int, copy_ns: I64, flow_ns: int) -> int:
-        """Return the part of `hops_ns` for which one node transmits."""
-        return max(int(copy_ns[node] * self._peers[node]), flow_ns)
-
-    def ruled_ns(
-        self, rules: list[LinkRule], verdict: VerdictOnLink, regions: I64, message: int
-    ) -> I64 | None:
-        """Return the delay that link rules add to a message on each edge; None if none is in force.
-
-        It is UNREACHED where they drop or corrupt the message, since nobody relays it then.
-        """
+    def ruled(
+        self, rules: list[LinkRule], links: RuledLinks, regions: I64, message: int, now_ns: int
+    ) -> RuledEdges | None:
+        """Return what the `rules` in force do to a message on each edge; None if there are none."""
         sites = regions.tolist()
         if not rules:
             return None
         if self._judged is not None and self._judged[:2] == (rules, sites):
             return self._judged[2]
         draws = proceed_array(self._rule_draws, message).tolist()
-        edges = zip(self._from.tolist(), self._to.tolist(), draws, strict=True)
-        verdicts = [verdict(source, target, bits) for source, target, bits in edges]
-        added = np.array([UNREACHED if stopped(v) else added_ns(v) for v in verdicts], np.int64)
+        added = np.zeros(len(draws), np.int64)
+        is_blocked = np.zeros(len(draws), np.bool_)
+        for edge, ends in enumerate(zip(self._from.tolist(), self._to.tolist(), strict=True)):
+            verdict = links.ruled(*ends, now_ns, draws[edge])
+            if stopped(verdict):
+                added[edge] = UNREACHED
+                is_blocked[edge] = links.is_blocked(*ends, now_ns)
+            elif verdict is not None:
+                added[edge] = verdict.extra_ns
+        found = RuledEdges(added, is_blocked)
         if all(rule.probability_ppb == PPB and not rule.jitter_ns for rule in rules):
-            self._judged = rules, sites, added
-        return added
+            self._judged = rules, sites, found
+        return found
 
     def hold_back(self, hops_ns: I64, node: int, delays_ns: Mapping[int, int]) -> None:
         """Add a delay to the edges from one node to some of its peers, up to UNREACHED."""

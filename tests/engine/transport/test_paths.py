@@ -113,8 +113,7 @@ def test_a_rule_takes_only_the_attackers_own_hop_out_of_a_broadcast(disseminatio
     assert set(arrivals_ms(probe)) >= set(range(1, 7))
     messages = probe.tables("messages").collect().filter(pl.col("size_bytes") > 0)
     assert ("coded_chunk" in messages["kind"]) == (dissemination["kind"] == "coded")
-    if dissemination["kind"] != "mesh":  # A random mesh records only origins, and no hops.
-        assert messages.filter(source=0, destination=3).is_empty()
+    assert messages.filter(source=0, destination=3).is_empty()
 
 
 @pytest.mark.parametrize("protocol", ["tendermint", "pbft"])

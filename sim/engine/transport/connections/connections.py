@@ -35,6 +35,7 @@ class Connections:
         self._paths = transport.paths
         self.outages = ConnectionOutages(transport, stated) if stated.backs_off else None
         self.windows = Windows(transport, stated) if stated.has_windows else None
+        self.are_plain = stated.are_plain
         self._paths.listeners.append(self._links_changed)
 
     def refusal(self, source: int, to: int) -> str | None:

@@ -19,6 +19,7 @@ from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
+from sim.world.network.link_effects import mean_delay_ns
 from sim.world.network.links import (
     FOREVER_NS,
     PPB,
@@ -150,6 +151,16 @@ class NetworkPaths:
         if self.overlay is not None and (own_ns := self.overlay.edge_ns(source, to)) is not None:
             return own_ns
         return self._medians_ns[self.nodes[source].region][self.nodes[to].region]
+
+    def round_trip_ns(self, source: int, to: int, now_ns: int) -> int:
+        """Return the usual round trip of a connection, with the mean delay that rules add now."""
+        return self._one_way_ns(source, to, now_ns) + self._one_way_ns(to, source, now_ns)
+
+    def _one_way_ns(self, source: int, to: int, now_ns: int) -> int:
+        usual_ns = self.usual_ns(source, to)
+        if self.has_rules and (rules := self._links.on_link(source, to, now_ns)):
+            return usual_ns + mean_delay_ns(tuple(rules))
+        return usual_ns
 
     def is_blocked(self, source: int, to: int, now_ns: int) -> bool:
         """Return whether the link rules drop every packet of a connection now."""

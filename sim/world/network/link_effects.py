@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from fractions import Fraction
+from functools import lru_cache
 from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple, TypeAlias
@@ -54,6 +55,16 @@ def link_effects(
             )
             effects[effect] = (*effects.get(effect, ()), *receivers)
         yield tuple(senders), effects
+
+
+@lru_cache(maxsize=1024)
+def mean_delay_ns(rules: tuple[LinkRule, ...]) -> int:
+    """Return the mean delay that a link's rules add to the messages that arrive.
+
+    A cause that blocks the link adds nothing, so the others give the delay that it had before.
+    """
+    causes = [list(of_cause) for _, of_cause in groupby(rules, attrgetter("cause"))]
+    return sum(_joint_effect(of_cause).extra_delay_ns for of_cause in causes)
 
 
 def _joint_effect(rules: list[LinkRule]) -> LinkEffect:

@@ -346,6 +346,13 @@ class LinkRules:
                 return True
         return False
 
+    def on_link(self, src: int, dst: int, now_ns: int) -> list[LinkRule]:
+        """Return the rules that hold for one link at a time, in the order of `in_force`."""
+        if not self._from_ns <= now_ns < self._until_ns:
+            self._enter(now_ns)
+        like = self._like
+        return [each.rule for each in self._in_force if each.matches[like[src]][like[dst]]]
+
     def in_force(self, now_ns: int) -> list[LinkRule]:
         """Return the rules that hold at a time, those of one cause together and in their order.
 

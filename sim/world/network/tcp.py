@@ -71,13 +71,20 @@ class Connection:
         max_bytes: int | None = None,
         after_idle: bool = True,
     ) -> None:
-        self._most = max_bytes or 1 << 62
-        self._least = self._window = min(initial_window * SEGMENT_BYTES, self._most)
+        self._initial = initial_window * SEGMENT_BYTES
+        self._most = self._least = self._window = self._initial
+        self.limit(max_bytes)
         self._after_idle = after_idle
         self._nagle = nagle
         self._flights: deque[tuple[int, int]] = deque()
         """The unacknowledged data, as (time of acknowledgement, bytes)."""
         self._flying = self._used = self._sent_ns = self._small_acked_ns = 0
+
+    def limit(self, max_bytes: int | None) -> None:
+        """Keep the window at or below a size from now on, or with None let it grow freely."""
+        self._most = max_bytes or 1 << 62
+        self._least = min(self._initial, self._most)
+        self._window = max(self._least, min(self._window, self._most))
 
     def send(
         self, now_ns: int, size_bytes: int, round_trip_ns: int, filled_ns: int, sending_ns: int = 0

@@ -126,3 +126,38 @@ def test_what_waits_for_its_window_does_not_outlast_a_fault(tmp_path, fault):
     calm, _ = arrivals_ms(tmp_path / "a", [(0, 1, MB, 100)], 2_000, network)
     struck, _ = arrivals_ms(tmp_path / "b", [(0, 1, MB, 100)], 2_000, network, [fault])
     assert calm + struck == near(100 + 55 * 20 + 30, None)
+
+
+def delayed(until_ms=60_000, **ends):
+    ends = ends or {"between": [{"ids": [0]}, {"ids": [1]}]}
+    return {"kind": "link_delay", "amount": "40 ms", "at": "0 s", "until": f"{until_ms} ms", **ends}
+
+
+@pytest.mark.parametrize(
+    ("fault", "round_trip_ms", "wire_ms"),
+    [
+        (delayed(), 100, 50),
+        (delayed(**{"from": {"ids": [1]}}), 60, 10),
+        (delayed(until_ms=50), 20, 10),
+    ],
+)
+def test_a_window_waits_for_the_delay_that_rules_add(tmp_path, fault, round_trip_ms, wire_ms):
+    """The third window, which holds the last of 100 kB, leaves after two round trips."""
+    network = {"delays": NETWORK["delays"], "connections": {"slow_start": {}}}
+    arrived, _ = arrivals_ms(tmp_path, [(0, 1, 100_000, 100)], 1_000, network, [fault])
+    assert arrived == near(100 + 2 * round_trip_ms + wire_ms)
+
+
+def test_the_window_of_cubic_follows_a_round_trip_that_grows(tmp_path):
+    """At 1 ppm, 1.054 x (RTT / loss)^0.75 segments are 2.6 MB for 20 ms, and 8.7 MB for 100 ms."""
+    network = {"delays": NETWORK["delays"], "loss": "1 ppm", "bandwidth": "400 Gbit/s"}
+    network |= {"flow_limit": "200 Gbit/s", "connections": {"congestion_control": "cubic"}}
+    messages = [(0, 1, 100, 100), *[(0, 1, MB, 600)] * 10]
+    arrived, _ = arrivals_ms(tmp_path, messages, 2_000, network, [delayed() | {"at": "500 ms"}])
+    assert arrived == near(110, *[650] * 8, *[750] * 2)
+
+
+def test_the_timeout_includes_the_delay_that_rules_add(tmp_path):
+    faults = [delayed(), cut([1], 50, 300)]
+    arrived, _ = arrivals_ms(tmp_path, [(0, 1, 100, 100)], 2_000, NETWORK | BACKOFF, faults)
+    assert arrived == near(100 + (100 + 204) + 50)

@@ -101,7 +101,7 @@ class ConnectionOutages:
         return outage
 
     def _round_trip_ns(self, ends: tuple[int, int]) -> int:
-        return self._paths.usual_ns(ends[0], ends[1]) + self._paths.usual_ns(ends[1], ends[0])
+        return self._paths.round_trip_ns(ends[0], ends[1], self._queue.now_ns)
 
     def _schedule(self, outage: ConnectionOutage, due_ns: int) -> None:
         """Plan the next step of an outage, which is earlier if the application gives up."""

@@ -34,12 +34,7 @@ class Windows:
 
     def new_connection(self, source: int, to: int, own: Tcp | None = None) -> Connection:
         """Return a new connection. The settings that batches have of their `own` come first."""
-        nodes = self._paths.nodes
-        most_bytes = None
-        if (control := self._stated.congestion_control) is not None:
-            loss_ppb = int(self._paths.tables.loss_ppb[nodes[source].region, nodes[to].region])
-            trip_ns = 2 * self._paths.usual_ns(source, to)
-            most_bytes = lossy_window_bytes(loss_ppb, trip_ns, is_cubic=control == "cubic")
+        most_bytes = self._most_bytes(source, to)
         if own is not None:
             most_bytes = min(filter(None, (most_bytes, own.max_window_bytes)), default=None)
             return Connection(own.initial_window, nagle=own.nagle, max_bytes=most_bytes)
@@ -47,6 +42,15 @@ class Windows:
         initial = _WIDE_OPEN if start is None else start.initial_window
         after_idle = start is not None and start.after_idle
         return Connection(initial, nagle=False, max_bytes=most_bytes, after_idle=after_idle)
+
+    def _most_bytes(self, source: int, to: int) -> int | None:
+        """Return the window that loss allows a connection now, or None if it sets no limit."""
+        if (control := self._stated.congestion_control) is None:
+            return None
+        nodes = self._paths.nodes
+        loss_ppb = int(self._paths.tables.loss_ppb[nodes[source].region, nodes[to].region])
+        trip_ns = self._paths.round_trip_ns(source, to, self._queue.now_ns)
+        return lossy_window_bytes(loss_ppb, trip_ns, is_cubic=control == "cubic")
 
     def delays(self, departure: Departure, place: int) -> bool:
         """Take one copy that has passed the uplink now, or return False if it may leave at once."""
@@ -58,8 +62,9 @@ class Windows:
         if sent.connection not in between:
             between[sent.connection] = self.new_connection(source, to)
         started_ns = departure.started_ns
-        trip_ns = 2 * self._paths.usual_ns(source, to)
+        trip_ns = self._paths.round_trip_ns(source, to, now)
         window = between[sent.connection]
+        window.limit(self._most_bytes(source, to))
         left_ns = window.send(started_ns, sent.size_bytes, trip_ns, 0, now - started_ns)
         if left_ns <= now and (source, to) not in self._waiting:
             return False

@@ -99,8 +99,10 @@ class Coalition:
         weights: Sequence[int] = (),
         timer_ns: int = 0,
         is_relayed: Callable[[Message], bool] | None = None,
+        is_coded: Callable[[Message], bool] | None = None,
     ) -> None:
         self._is_relayed = is_relayed
+        self._is_coded = is_coded
         self.weights = weights
         self.timer_ns = timer_ns
         self._transactions = transactions
@@ -120,6 +122,10 @@ class Coalition:
     def is_relayed(self, message: Message) -> bool:
         """Return whether peers pass a broadcast on, as in a mesh, a tree or with coded blocks."""
         return self._is_relayed is not None and self._is_relayed(message)
+
+    def is_coded(self, message: Message) -> bool:
+        """Return whether a broadcast travels as erasure-coded chunks."""
+        return self._is_coded is not None and self._is_coded(message)
 
     def copy(self, me: int) -> Validator:
         return self._copy(self._member(me))

@@ -40,6 +40,10 @@ TRANSACTIONS = "transactions"
 """The transactions that a validator receives in order to propose them."""
 CARRIED = (*OF_BATCHES, RELAYED)
 """The traffic that the simulator carries for a validator, without its protocol's doing."""
+CODED_CHUNK = "coded_chunk"
+REPAIR_REQUEST = "repair_request"
+OF_CODING = (CODED_CHUNK, REPAIR_REQUEST)
+"""The messages in which a coded block travels. A chunk also has the names of its block."""
 GROUPS = (CONSENSUS, BALLOTS, *SUBJECTS)
 
 
@@ -69,6 +73,13 @@ def names_of_carried(kind: str) -> tuple[str | None, ...]:
     if kind == TRANSACTIONS:
         return (kind,)
     return (kind, None, BATCH) if kind == PULLED_BATCH else (kind, None)
+
+
+def names_of_hop(message: Any, part: str | None, *, is_sent: bool) -> tuple[str | None, ...]:
+    """Return the names that select one hop of a message, or of a `part` that is in `OF_CODING`."""
+    if part == REPAIR_REQUEST:
+        return (part, None)
+    return (*names_of(type(message), subject_of(message)), part, RELAYED if is_sent else None)
 
 
 def kinds_of_protocol(phases: Iterable[type] | None) -> list[str]:

@@ -2,13 +2,14 @@
 
 It knows no protocol: it sees only the kind of a message, its view, and the peer at its other end.
 The engine asks `rule_for_carried` about the traffic that it carries for a validator, such as
-batches.
+batches, and `rule_for_hop` about the hops of messages that peers relay.
 """
 
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import takewhile
 from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 
 from sim.attacks.base import (
@@ -21,10 +22,13 @@ from sim.attacks.base import (
     view_of,
 )
 from sim.attacks.message_kinds import (
+    CODED_CHUNK,
+    OF_BATCHES,
     RELAYED,
     TRANSACTIONS,
     names_of,
     names_of_carried,
+    names_of_hop,
     subject_of,
 )
 from sim.attacks.rule_peers import PeerSets, View, has_role
@@ -57,6 +61,43 @@ class Replay(NamedTuple):
     """The number of changes of phase before the message was first seen."""
 
 
+class Hop(NamedTuple):
+    """A message, or a `part` of a coded one, that an attacker passes to a peer or gets from it.
+
+    `bits` seed the random draws of the rules. With None, they take the attack's next draw.
+    """
+
+    message: Any
+    part: str | None
+    peer: int
+    is_sent: bool
+    bits: int | None = None
+
+
+def _selecting(
+    rules: Sequence[MessageRule], is_sent: bool, names: tuple[str | None, ...]
+) -> list[MessageRule]:
+    """Return those of some rules that are for traffic in one direction that has some names."""
+    return [rule for rule in rules if rule.message in names and (rule.source is None) == is_sent]
+
+
+def _is_plain(rule: MessageRule) -> bool:
+    """Return whether a rule can apply to what the engine carries, which is never copied."""
+    return rule.action not in _COPYING and not rule.once
+
+
+def _at_hops(rules: Sequence[MessageRule]) -> list[MessageRule]:
+    """Return the rules as they apply to hops. One that replays what it receives lets it pass."""
+    kept = [rule for rule in rules if rule.source is not None or _is_plain(rule)]
+    return [replace(rule, action="pass") if rule.action == "replay" else rule for rule in kept]
+
+
+def _may_let_through(rule: MessageRule) -> bool:
+    """Return whether a rule may keep later ones from only some kinds of relayed message."""
+    is_for_some = rule.message not in (None, RELAYED, TRANSACTIONS, *OF_BATCHES)
+    return is_for_some and rule.source is None and rule.action != "drop"
+
+
 @dataclass(kw_only=True)
 class RuleAttack(ValidatorAttack):
     """An attack whose behaviour is a list of rules. The first rule that applies decides."""
@@ -73,7 +114,7 @@ class RuleAttack(ValidatorAttack):
         self._rules = self.stated_rules()
         self._spared = self.spared()
         self._peers = PeerSets(self.coalition)
-        self._by_class: dict[tuple[bool, type, str], list[MessageRule]] = {}
+        self._by_class: dict[tuple[bool, type, str, bool], list[MessageRule]] = {}
         self._draws = 0
         self._is_stalled = False
         self._phase_number = 0
@@ -87,12 +128,13 @@ class RuleAttack(ValidatorAttack):
     def _named(self, is_sent: bool, names: tuple[str | None, ...]) -> list[MessageRule]:
         """Return the rules for traffic in one direction that has some names."""
         self.seen[is_sent, str(names[0])] = None
-        return [r for r in self._rules if r.message in names and (r.source is None) == is_sent]
+        return _selecting(self._rules, is_sent, names)
 
-    def _rules_of(self, is_sent: bool, message: Any) -> list[MessageRule]:
-        key = (is_sent, type(message), subject_of(message))
+    def _rules_of(self, is_sent: bool, message: Any, is_coded: bool = False) -> list[MessageRule]:
+        key = (is_sent, type(message), subject_of(message), is_coded)
         if key not in self._by_class:
-            self._by_class[key] = self._named(is_sent, names_of(*key[1:]))
+            names = (*names_of(*key[1:3]), CODED_CHUNK if is_coded else None)
+            self._by_class[key] = self._named(is_sent, names)
         return self._by_class[key]
 
     def _due(self, rules: list[MessageRule], me: int, view: View) -> _Due:
@@ -171,7 +213,7 @@ class RuleAttack(ValidatorAttack):
         Where nobody relays the message, those hops are one message for each peer.
         """
         coalition = self.coalition
-        if not (rules := self._rules_of(SENT, effect.message)):
+        if not (rules := self._rules_of(SENT, effect.message, coalition.is_coded(effect.message))):
             return [effect]
         due = self._due(rules, me, view_of(effect, coalition.cores[me]))
         groups: dict[MessageRule | None, list[int]] = {}
@@ -268,6 +310,9 @@ class MessageRules(RuleAttack):
         self._asking: set[tuple[int, int]] = set()
         """The attackers that have asked for transactions to propose, with their requests' ids."""
         self._carried: dict[tuple[bool, str], list[MessageRule]] = {}
+        self._hop_rules = _at_hops(self.rules)
+        self._certain = list(takewhile(lambda rule: not _may_let_through(rule), self._hop_rules))
+        """The rules before the first that tells relayed messages apart, and lets some through."""
 
     def _follow_phase(self, now_ns: int) -> None:
         is_stalled = now_ns - self._commit_ns >= self._stall_ns
@@ -300,7 +345,11 @@ class MessageRules(RuleAttack):
         if not isinstance(event, MessageReceived | BlocksReceived):
             return None
         sender, message, verified = event
-        if not (rules := self._rules_of(RECEIVED, message)):
+        rules = self._rules_of(RECEIVED, message)
+        if rules and sender != me and self.coalition.is_relayed(message):
+            # `rule_for_hop` has already dropped or delayed it, by the peer that it came from.
+            rules = [rule for rule in rules if rule.action in ("replay", "pass")]
+        if not rules:
             return None
         view = view_of(Send(me, message), self.coalition.cores[me])
         if (rule := self._first(self._due(rules, me, view), me, sender)) is None:
@@ -333,8 +382,7 @@ class MessageRules(RuleAttack):
     def _due_carried(self, is_sent: bool, kind: str, me: int) -> _Due:
         if (is_sent, kind) not in self._carried:
             rules = self._named(is_sent, names_of_carried(kind))
-            plain = [rule for rule in rules if rule.action not in _COPYING and not rule.once]
-            self._carried[is_sent, kind] = plain
+            self._carried[is_sent, kind] = list(filter(_is_plain, rules))
         core = self.coalition.cores[me]
         return self._due(self._carried[is_sent, kind], me, (core.epoch, core.view))
 
@@ -344,6 +392,19 @@ class MessageRules(RuleAttack):
         """Return the rule that drops or delays one of `CARRIED`. `bits` seed its random draws."""
         self._follow_phase(now_ns)
         return self._first(self._due_carried(is_sent, kind, me), me, peer, bits)
+
+    def rule_for_hop(self, me: int, hop: Hop, now_ns: int) -> MessageRule | None:
+        """Return the rule that drops or delays one hop of a message that peers relay."""
+        self._follow_phase(now_ns)
+        core = self.coalition.cores[me]
+        names = names_of_hop(hop.message, hop.part, is_sent=hop.is_sent)
+        view = view_of(Send(me, hop.message), core)
+        due: _Due = []
+        for rule in _selecting(self._hop_rules, hop.is_sent, names):
+            # A rule for all that is relayed also decides routes, which belong to no message.
+            is_for_all = hop.is_sent and rule.message in (None, RELAYED)
+            due += self._due([rule], me, (core.epoch, core.view) if is_for_all else view)
+        return self._first(due, me, hop.peer, hop.bits)
 
     def rules_by_peer(
         self, kind: str, me: int, now_ns: int, *, is_sent: bool
@@ -366,7 +427,8 @@ class MessageRules(RuleAttack):
         def is_cut(peer: int) -> bool:
             for rule, chosen in due:
                 if chosen is None or peer in chosen:
-                    return rule.action == "drop" and rule.probability_ppm in (None, PPM)
+                    drops_all = rule.action == "drop" and rule.probability_ppm in (None, PPM)
+                    return drops_all and rule in self._certain
             return False
 
         return [peer for peer in peers if self._is_spared(me, peer) or not is_cut(peer)]

@@ -112,12 +112,17 @@ class MessageRule:
             yield ("to",), "a rule is for what is sent or for what is received: leave out one end"
         if self.source is not None and action == "repeat":
             yield ("from",), "only what is sent can be repeated: use `replay`"
-        if self.message in CARRIED and action in ("repeat", "replay"):
-            yield ("action",), f"`{self.message}` can only be dropped or delayed"
-        if self.once and self.message in (*CARRIED, TRANSACTIONS):
-            yield ("once",), f"only the protocol's own messages are counted, not `{self.message}`"
+        if self.message in (*CARRIED, TRANSACTIONS):
+            yield from self.findings_if_carried()
         if self.message == RELAYED and self.source is not None:
             yield ("from",), "`relayed` is traffic that an attacker sends: use `to`"
         is_plain = action in ("drop", "pass") and self.source is None and self.target is None
         if self.message == TRANSACTIONS and not is_plain:
             yield ("message",), "`transactions` can only be dropped, and have no `from` or `to`"
+
+    def findings_if_carried(self) -> Iterator[Finding]:
+        """Yield the errors that a rule has if it names traffic that is not the protocol's own."""
+        if self.action in ("repeat", "replay") and self.message != TRANSACTIONS:
+            yield ("action",), f"`{self.message}` can only be dropped or delayed"
+        if self.once:
+            yield ("once",), f"only the protocol's own messages are counted, not `{self.message}`"

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from sim.attacks.message_kinds import BATCH, RELAYED
-from sim.attacks.message_rules import MessageRules
+from sim.attacks.message_kinds import BATCH, CODED_CHUNK, REPAIR_REQUEST
+from sim.attacks.message_rules import Hop, MessageRules
 from sim.attacks.rule_settings import MessageRule
 from sim.engine.attacks.attach import AttackedCore
 from sim.engine.faults.on_agents import AgentModelFaults
@@ -88,23 +88,30 @@ class CarriedTraffic:
 
     def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
         """Return the targets to which a validator relays a message at once, and see to the rest."""
-        attacks = self._acting(node.id)
-        if not attacks:
+        if not self._acting(node.id):
             return targets
         now = self._queue.now_ns
         self._relays += 1
         at_once = []
         for to in targets:
-            verdict = LinkVerdict()
-            for attack in attacks:
-                bits = mix(self._relays, to)
-                if rule := attack.rule_for_carried(RELAYED, node.id, to, now, bits, is_sent=True):
-                    verdict = _joined(verdict, rule)
+            bits = mix(self._relays, to)
+            verdict = self._of_hop(node, Hop(sent.message, _part_of(sent), to, True, bits))
             if verdict.extra_ns:
                 self._transport.outbound.fan_out_later(node, sent, to, now + verdict.extra_ns)
             elif not verdict.dropped:
                 at_once.append(to)
         return at_once
+
+    def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
+        """Return what a validator does to a message that peers relay, and that `peer` has sent."""
+        return self._of_hop(node, Hop(sent.message, _part_of(sent), peer, False))
+
+    def _of_hop(self, node: Node, hop: Hop) -> LinkVerdict:
+        verdict = LinkVerdict()
+        for attack in self._acting(node.id):
+            if rule := attack.rule_for_hop(node.id, hop, self._queue.now_ns):
+                verdict = _joined(verdict, rule)
+        return verdict
 
     def follow_steps(self, agent_model: AgentModelFaults) -> None:
         """Bring the agents' links up to date after each time step, as roles and phases change."""
@@ -131,6 +138,13 @@ class CarriedTraffic:
                         if peers and rule.probability_ppm != 0:
                             rules.append(_link_rule(rule, ends if is_sent else ends[::-1], cause))
         return rules
+
+
+def _part_of(sent: Transmission) -> str | None:
+    """Return the kind of a message that belongs to a coded block, or None for any other."""
+    if sent.part is None:
+        return None
+    return REPAIR_REQUEST if sent.part.is_request else CODED_CHUNK
 
 
 def _joined(verdict: LinkVerdict, rule: MessageRule) -> LinkVerdict:

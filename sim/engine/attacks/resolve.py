@@ -136,4 +136,5 @@ def _coalition(
         weights=census.weights,
         timer_ns=scenario.consensus.timer_base_ns,
         is_relayed=driver.transport.broadcasts.is_relayed,
+        is_coded=driver.transport.broadcasts.is_coded,
     )

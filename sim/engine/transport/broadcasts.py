@@ -1,6 +1,6 @@
 """Choose the receivers and relays of a broadcast, as the scenario's dissemination says.
 
-`coding` takes over if blocks are cut into chunks, and `floods` if peers are fixed. In a random
+`coding` takes over if blocks are cut into chunks, and `overlay` if peers are fixed. In a random
 mesh, the arrivals of a short message are computed instead, since votes would need too many events.
 """
 
@@ -15,8 +15,8 @@ from sim.engine.links.transfers import BURST_BYTES, CallbackTransfer
 from sim.engine.transport.ballots import BallotGroups
 from sim.engine.transport.copies import Departure
 from sim.engine.transport.draws import FEW
-from sim.engine.transport.floods import Floods
 from sim.engine.transport.node import Node
+from sim.engine.transport.overlay import Floods
 from sim.engine.transport.transmission import BroadcastRelay, Transmission
 from sim.protocol.effects import Broadcast
 from sim.protocol.messages import (
@@ -74,6 +74,10 @@ class Broadcasts:
             return True
         return not isinstance(how, Star) and isinstance(message, _SPREAD)
 
+    def is_coded(self, message: Message) -> bool:
+        """Return whether a broadcast travels as erasure-coded chunks."""
+        return isinstance(self._dissemination, Coded) and isinstance(message, _SPREAD)
+
     def broadcast(
         self, source: Node, effect: Broadcast, message: Message, size_bytes: int, ready_ns: int
     ) -> None:
@@ -86,7 +90,7 @@ class Broadcasts:
         if effect.hop_delays_ns:
             held = effect.hop_delays_ns
             sent.hop_delays_ns = {to: NEVER if ns is None else ns for to, ns in held}
-        if transport.coding is not None and isinstance(message, _SPREAD) and sent.refusal is None:
+        if transport.coding is not None and self.is_coded(message) and sent.refusal is None:
             transport.coding.spread(source, sent, number, ready_ns)
             return
         if transport.floods is not None and not self._is_computed(sent):

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.attacks.message_kinds import CODED_CHUNK, REPAIR_REQUEST
 from sim.engine.transport.node import Node
 from sim.engine.transport.relays import Forwarding, deal_chunks, plan_group
 from sim.engine.transport.transmission import BAD_CODING, Transmission
@@ -115,8 +116,8 @@ class Coding:
         count = len(self._nodes)
         by_stake = [*stakes, *[0] * (count - len(stakes))]
         self._weights = [1] * count if code.relays == "evenly" else by_stake
-        self._chunks = transport.traffic.named_flow("coded_chunk")
-        self._requests = transport.traffic.named_flow("repair_request")
+        self._chunks = transport.traffic.named_flow(CODED_CHUNK)
+        self._requests = transport.traffic.named_flow(REPAIR_REQUEST)
 
     def spread(self, leader: Node, whole: Transmission, number: int, ready_ns: int) -> None:
         """Encode a message that is signed at `ready_ns`, and send each relay its chunks."""
@@ -290,7 +291,8 @@ class Coding:
             step = 1 + mix(block.key, node.id, found.repairs) % (len(self._nodes) - 1)
             peer = (node.id + step) % len(self._nodes) if found.repairs else block.whole.sender
             request = self._message(node.id, CodedPart(block, found.held, is_request=True))
-            transport.outbound.fan_out(node, request, [peer], now)
+            peers = transport.paths.relayed_now(node, request, [peer])
+            transport.outbound.fan_out(node, request, peers, now)
             found.repairs += 1
             found.due_ns = now + self._code.repair_after_ns
         self._queue.at(found.due_ns, self._repair, waiting)
@@ -306,7 +308,8 @@ class Coding:
             return
         if block.whole.refusal is None and node.relays_to([peer], self._queue.now_ns):
             sent = self._message(node.id, CodedPart(block, self._lacking(block, request.chunks)))
-            self._transport.outbound.reply(node, peer, sent, self._queue.now_ns)
+            if self._transport.paths.relayed_now(node, sent, [peer]):
+                self._transport.outbound.reply(node, peer, sent, self._queue.now_ns)
 
     def _lacking(self, block: CodedBlock, chunks: int) -> int:
         """Return the first further chunks of each slice that complete it."""

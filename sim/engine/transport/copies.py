@@ -148,7 +148,7 @@ class Reception(Incoming):
     def received(self) -> None:
         assert self.copy is not None
         self.received_ns = self._transport.queue.now_ns
-        self._transport.inbound.admit(self.copy)
+        self._transport.inbound.take_in(self.copy)
 
     def lost(self, reason: str) -> None:
         assert self.copy is not None

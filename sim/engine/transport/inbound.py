@@ -11,10 +11,9 @@ from typing import TYPE_CHECKING, Final
 
 from sim.engine.transport.ballots import buffer_for
 from sim.engine.transport.copies import ARRIVING, VERIFIED, QueuedCopy, Reception
-from sim.engine.transport.floods import Flooding
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import NO_HOP
-from sim.engine.transport.overlay import is_under_way
+from sim.engine.transport.overlay import Flooding, is_under_way
 from sim.engine.transport.pacing import Pacing
 from sim.engine.transport.transmission import BAD_CODING, Transmission
 from sim.protocol.limits import OVER_SHARE
@@ -106,7 +105,7 @@ class Inbound:
         first_bit_ns = self._queue.now_ns - event.span_ns
         if reception is None:
             if node.downlink.passes(sent.size_bytes, first_bit_ns):
-                self.admit(event)
+                self.take_in(event)
                 return
             reception = Reception(transport, node, sent, event.hop)
         reception.copy = event
@@ -131,6 +130,25 @@ class Inbound:
         is_direct = bool(self._shut_outs) and sent.relay is None
         if is_direct and self._shut_outs[node.id].blame(sent.sender, self._queue.now_ns):
             self._transport.receiver.suspect(node, sent.sender, SHUT_OUT)
+
+    def take_in(self, event: QueuedCopy) -> None:
+        """Admit a message that has passed the downlink, unless an attacker drops or delays it.
+
+        The rules for a message that peers relay apply here, before the attacker forwards it.
+        """
+        transport = self._transport
+        tampering = transport.paths.tampering
+        sent = event.transmission
+        if tampering is None or not transport.broadcasts.is_relayed(sent.message):
+            self.admit(event)
+            return
+        verdict = tampering.received(event.receiver, sent, event.hop)
+        if verdict.dropped:
+            self._count_delivery(event)
+        elif verdict.extra_ns:
+            self._queue.at(self._queue.now_ns + verdict.extra_ns, self._resume_received, event)
+        else:
+            self.admit(event)
 
     def admit(self, event: QueuedCopy) -> None:
         """Receive a message that has arrived, once its origin is within its share of the CPU."""

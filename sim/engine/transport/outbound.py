@@ -251,8 +251,7 @@ class Outbound:
         """Pass on another validator's message, within that origin's share of the uplink."""
         transport = self._transport
         now = self._queue.now_ns
-        if (tampering := transport.paths.tampering) is not None:
-            targets = tampering.relayed_now(node, sent, targets)
+        targets = transport.paths.relayed_now(node, sent, targets)
         if targets and self._replies.ready_ns(node.id, sent.sender) <= now:
             self._charge_uplink(node, sent.sender, len(targets) * sent.size_bytes)
             if not transport.fair_queues:

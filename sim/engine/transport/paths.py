@@ -54,6 +54,9 @@ class Tampering(Protocol):
     def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
         """Return the targets to which a validator relays a message at once, and see to the rest."""
 
+    def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
+        """Return what a validator does to a message that peers relay, and that `peer` has sent."""
+
 
 class TunnelQueues(Protocol):
     """The tunnels between providers. Their ends are indices of regions."""
@@ -145,6 +148,12 @@ class NetworkPaths:
         """Return the bandwidth of the tunnel between two regions, or else UNLIMITED."""
         found = None if self.tunnels is None else self.tunnels.bits_per_s(here, there)
         return UNLIMITED if found is None else found
+
+    def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
+        """Return the targets to which the rules of attackers let a validator relay at once."""
+        if self.tampering is None:
+            return targets
+        return self.tampering.relayed_now(node, sent, targets)
 
     def usual_ns(self, source: int, to: int) -> int:
         """Return the latency of an edge of the graph, or else the median delay of two regions."""

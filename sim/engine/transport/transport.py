@@ -39,13 +39,12 @@ from sim.engine.transport.connections.repeats import Repeats
 from sim.engine.transport.copies import Departure, QueuedCopy
 from sim.engine.transport.draws import SenderDraws
 from sim.engine.transport.fair_queues import FairQueues
-from sim.engine.transport.floods import Floods
 from sim.engine.transport.in_flight import NodeSnapshot
 from sim.engine.transport.inbound import Inbound
 from sim.engine.transport.message_trace import MessageTrace
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import Outbound
-from sim.engine.transport.overlay import Overlay
+from sim.engine.transport.overlay import Floods, Overlay
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.ties import Ties
 from sim.engine.transport.traffic import ConsensusTraffic, Flow

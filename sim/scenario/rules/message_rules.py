@@ -23,8 +23,8 @@ def _rules(adversaries: Any) -> Iterator[tuple[Path, MessageRule]]:
         yield from (((*path, "rules", index), rule) for index, rule in enumerate(attack.rules))
 
 
-@needs("adversaries", "protocol")
-def _kinds_exist(adversaries: Any, protocol: Protocol) -> Iterator[Finding]:
+@needs("adversaries", "protocol", "consensus")
+def _kinds_exist(adversaries: Any, protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
     rules = list(_rules(adversaries))
     if not rules or isinstance(protocol, ProgramSettings):
         return
@@ -34,9 +34,19 @@ def _kinds_exist(adversaries: Any, protocol: Protocol) -> Iterator[Finding]:
         return  # Loading the protocol reports this error at its line.
     own = kinds.kinds_of_protocol(phases)
     for path, rule in rules:
-        if rule.message is not None and rule.message not in (*own, *_OF_ALL):
+        if rule.message in kinds.OF_CODING and rule.message not in own:
+            yield from _of_coding(path, rule, consensus)
+        elif rule.message is not None and rule.message not in (*own, *_OF_ALL):
             meant = hint(rule.message, [*own, *_OF_ALL], f"it has {', '.join(own)}", cutoff=0.75)
             yield (*path, "message"), f"the protocol has no message `{rule.message}`; {meant}"
+
+
+def _of_coding(path: Path, rule: MessageRule, consensus: Consensus) -> Iterator[Finding]:
+    """Yield the errors of a rule that names the messages of coded blocks."""
+    if consensus.dissemination.kind != "coded":
+        yield (*path, "message"), "no block is coded: set `consensus.dissemination` to `coded`"
+    else:
+        yield from (((*path, *key), text) for key, text in rule.findings_if_carried())
 
 
 @needs("adversaries", "protocol")

@@ -5,6 +5,7 @@ One copy of the block takes 80 ms on an uplink, and 50 ms on the wire.
 
 import pytest
 
+import sim
 from tests.engine.transport.test_paths import ONE_BLOCK, arrivals_ms, probe_of
 
 MESH = {"consensus.dissemination": {"kind": "mesh", "fanout": 3}}
@@ -63,3 +64,82 @@ def test_a_random_mesh_keeps_a_short_message_during_an_outage():
         "faults": [{"kind": "partition", "groups": [{"ids": [0]}], "at": "1 s", "until": "2.2 s"}],
     }
     assert arrivals(MESH | changes) == about(dict.fromkeys((1, 2, 3), 304 + 50))
+
+
+def line(folder):
+    (folder / "line.csv").write_text("from,to\n0,1\n1,2\n2,3\n")
+    graph = {"file": str(folder / "line.csv")}
+    return {"consensus.dissemination": {"kind": "mesh", "graph": graph}}
+
+
+def ruled(attacker, *rules):
+    return {
+        "adversaries": [{"kind": "message_rules", "nodes": {"ids": [attacker]}, "rules": [*rules]}]
+    }
+
+
+def from_peer(peer, **rule):
+    return {"from": {"ids": [peer]}, **rule}
+
+
+DROP = {"action": "drop"}
+LATE = {"action": "delay", "amount": "100 ms"}
+PROPOSALS = {"message": "proposals"}
+
+
+@pytest.mark.parametrize(
+    ("rules", "at_2_ms", "at_3_ms"),
+    [
+        ([from_peer(1, **DROP)], None, None),
+        ([from_peer(0, **DROP)], 260, 390),
+        ([from_peer(1, **LATE)], 360, 490),
+        ([from_peer(1, action="replay", amount="5 s"), from_peer(1, **DROP)], 260, 390),
+        ([PROPOSALS | DROP], 260, None),
+        ([PROPOSALS | LATE], 260, 490),
+        ([{"message": "votes"} | DROP], 260, 390),
+        ([PROPOSALS | {"action": "pass"}, DROP], 260, 390),
+    ],
+)
+def test_the_rules_of_a_relay_decide_about_its_hops(tmp_path, rules, at_2_ms, at_3_ms):
+    """Each hop of the line 0-1-2-3 takes 130 ms. The attacker 2 sees the block as it relays it."""
+    probe = probe_of(ONE_BLOCK, line(tmp_path) | ruled(2, *rules))
+    found = arrivals_ms(probe)
+    assert [found.get(node) for node in (1, 2, 3)] == [130, at_2_ms, at_3_ms]
+
+
+CODED = {"consensus.dissemination": {"kind": "coded"}}
+CHUNKS = {"message": "coded_chunk"}
+
+
+def test_a_rule_selects_the_chunks_of_a_leader():
+    assert arrivals(CODED | ruled(0, CHUNKS | DROP)) == {}
+    late = {node: ms + 100 for node, ms in arrivals(CODED).items()}
+    assert arrivals(CODED | ruled(0, CHUNKS | LATE)) == about(late)
+
+
+@pytest.mark.parametrize(
+    ("rules", "kinds"),
+    [
+        ([CHUNKS | DROP], set()),
+        ([from_peer(2, **DROP), from_peer(3, **DROP)], {"coded_chunk", "repair_request"}),
+        (
+            [from_peer(2, **DROP), from_peer(3, **DROP), {"message": "repair_request"} | DROP],
+            {"coded_chunk"},
+        ),
+    ],
+)
+def test_a_rule_selects_the_chunks_and_requests_of_a_relay(rules, kinds):
+    messages = probe_of(ONE_BLOCK, CODED | ruled(1, *rules)).tables("messages").collect()
+    assert set(messages.filter(source=1)["kind"]) == kinds
+
+
+@pytest.mark.parametrize(
+    ("changes", "error"),
+    [
+        (ruled(0, CHUNKS | DROP), "no block is coded"),
+        (CODED | ruled(0, CHUNKS | {"action": "repeat"}), "can only be dropped or delayed"),
+    ],
+)
+def test_a_rule_for_chunks_that_cannot_apply_is_refused(changes, error):
+    with pytest.raises(ValueError, match=error):
+        sim.load_scenario(ONE_BLOCK).set(changes)

@@ -13,7 +13,7 @@ from sim.engine.transport.ballots import buffer_for
 from sim.engine.transport.copies import ARRIVING, VERIFIED, QueuedCopy, Reception
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import NO_HOP
-from sim.engine.transport.overlay import Flooding, Overlay, is_under_way
+from sim.engine.transport.overlay import Flooding, is_under_way
 from sim.engine.transport.pacing import Pacing
 from sim.engine.transport.transmission import BAD_CODING, Transmission
 from sim.protocol.limits import OVER_SHARE
@@ -105,7 +105,7 @@ class Inbound:
         first_bit_ns = self._queue.now_ns - event.span_ns
         if reception is None:
             if node.downlink.passes(sent.size_bytes, first_bit_ns):
-                self.admit(event)
+                self.take_in(event)
                 return
             reception = Reception(transport, node, sent, event.hop)
         reception.copy = event
@@ -131,6 +131,25 @@ class Inbound:
         if is_direct and self._shut_outs[node.id].blame(sent.sender, self._queue.now_ns):
             self._transport.receiver.suspect(node, sent.sender, SHUT_OUT)
 
+    def take_in(self, event: QueuedCopy) -> None:
+        """Admit a message that has passed the downlink, unless an attacker drops or delays it.
+
+        The rules for a message that peers relay apply here, before the attacker forwards it.
+        """
+        transport = self._transport
+        tampering = transport.paths.tampering
+        sent = event.transmission
+        if tampering is None or not transport.broadcasts.is_relayed(sent.message):
+            self.admit(event)
+            return
+        verdict = tampering.received(event.receiver, sent, event.hop)
+        if verdict.dropped:
+            self._count_delivery(event)
+        elif verdict.extra_ns:
+            self._queue.at(self._queue.now_ns + verdict.extra_ns, self._resume_received, event)
+        else:
+            self.admit(event)
+
     def admit(self, event: QueuedCopy) -> None:
         """Receive a message that has arrived, once its origin is within its share of the CPU."""
         transport = self._transport
@@ -142,7 +161,7 @@ class Inbound:
         if sent.relay is not None and node.relayed.has(sent.relay.message):
             transport.lose(event, "duplicate")
             return
-        if transport.overlay is not None and not self._is_wanted(transport.overlay, event):
+        if sent.way is not None and not self._is_wanted(event):
             return
         if self._shut_outs and self.is_shut_out(node, sent):
             transport.lose(event, SHUT_OUT)
@@ -169,14 +188,14 @@ class Inbound:
                 transport.bounds.handles(node.id, now, "verifies", sent.message, sent.size_bytes)
         if sent.relay is not None and sent.refusal is None:
             transport.broadcasts.relay(node, sent, sent.relay)
-        if transport.overlay is not None and sent.refusal is None and sent.verified:
-            transport.overlay.spread(node, sent)
+        if transport.floods is not None and sent.refusal is None and sent.verified:
+            transport.floods.spread(node, sent)
         if transport.fair_queues:
             transport.fair_queues[node.id].cpu.submit(sender, sent, sent.work_ns + fresh, event)
         else:
             self.check(event, fresh)
 
-    def _is_wanted(self, overlay: Overlay, event: QueuedCopy) -> bool:
+    def _is_wanted(self, event: QueuedCopy) -> bool:
         """Return whether a hop brings its receiver a new message. If not, drop it or pass it on."""
         transport = self._transport
         node = event.receiver
@@ -189,7 +208,7 @@ class Inbound:
             return True
         else:
             self._count_delivery(event)
-            if (hop := transport.outbound.next_hop(overlay, node, sent, sent.way)) != NO_HOP:
+            if (hop := transport.outbound.next_hop(node, sent, sent.way)) != NO_HOP:
                 transport.outbound.forward(node, sent, node.relays_to([hop], self._queue.now_ns))
         return False
 

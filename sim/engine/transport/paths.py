@@ -19,6 +19,7 @@ from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
+from sim.world.network.link_effects import mean_delay_ns
 from sim.world.network.links import (
     FOREVER_NS,
     PPB,
@@ -44,11 +45,17 @@ class Tampering(Protocol):
     ) -> LinkVerdict | None:
         """Return the `verdict` of a link on some traffic, with what attackers at its ends add."""
 
+    def is_acting(self) -> bool:
+        """Return whether any attacker applies its rules now."""
+
     def link_rules(self, kind: str) -> list[LinkRule]:
         """Return what attackers do to one kind of traffic now, as rules for their links."""
 
     def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
         """Return the targets to which a validator relays a message at once, and see to the rest."""
+
+    def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
+        """Return what a validator does to a message that peers relay, and that `peer` has sent."""
 
 
 class TunnelQueues(Protocol):
@@ -142,11 +149,27 @@ class NetworkPaths:
         found = None if self.tunnels is None else self.tunnels.bits_per_s(here, there)
         return UNLIMITED if found is None else found
 
+    def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
+        """Return the targets to which the rules of attackers let a validator relay at once."""
+        if self.tampering is None:
+            return targets
+        return self.tampering.relayed_now(node, sent, targets)
+
     def usual_ns(self, source: int, to: int) -> int:
         """Return the latency of an edge of the graph, or else the median delay of two regions."""
         if self.overlay is not None and (own_ns := self.overlay.edge_ns(source, to)) is not None:
             return own_ns
         return self._medians_ns[self.nodes[source].region][self.nodes[to].region]
+
+    def round_trip_ns(self, source: int, to: int, now_ns: int) -> int:
+        """Return the usual round trip of a connection, with the mean delay that rules add now."""
+        return self._one_way_ns(source, to, now_ns) + self._one_way_ns(to, source, now_ns)
+
+    def _one_way_ns(self, source: int, to: int, now_ns: int) -> int:
+        usual_ns = self.usual_ns(source, to)
+        if self.has_rules and (rules := self._links.on_link(source, to, now_ns)):
+            return usual_ns + mean_delay_ns(tuple(rules))
+        return usual_ns
 
     def is_blocked(self, source: int, to: int, now_ns: int) -> bool:
         """Return whether the link rules drop every packet of a connection now."""

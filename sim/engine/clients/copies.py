@@ -293,7 +293,7 @@ class BatchCopies:
         if route.connection is None:
             route.connection = self._new_connection(route)
         if route.connection is not None:
-            trip_ns = 2 * self._usual_ns(route)
+            trip_ns = self._paths.round_trip_ns(route.source.id, route.target.id, left_ns)
             started_ns = departure.started_ns
             sending_ns = left_ns - started_ns
             let_ns = route.connection.send(started_ns, size, trip_ns, batch.filled_ns, sending_ns)

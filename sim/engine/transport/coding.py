@@ -268,6 +268,13 @@ class Coding:
             return False
         return bool(self._by_slice(block, chunks).sum(axis=1).min() >= self._needed)
 
+    def is_coming(self, block: CodedBlock, to: int, since_ns: int) -> bool:
+        """Return whether the chunks on their way to a validator complete those that it holds."""
+        coming = self._transport.repeats.coming_chunks(block, to, since_ns)
+        found = block.collected.get(to)
+        held = found.held if found is not None and found.life == self._nodes[to].life else 0
+        return bool(coming) and self._is_enough(block, held | coming)
+
     def _by_slice(self, block: CodedBlock, chunks: int) -> NDArray[np.bool_]:
         """Return a bitmap of chunks as a matrix with one row for each slice."""
         count = block.slices * self._code.chunks
@@ -282,6 +289,9 @@ class Coding:
         now = self._queue.now_ns
         if found.is_complete or found.life != node.life or not node.up:
             return
+        if found.due_ns <= now and self.is_coming(block, node.id, now):
+            # One message stands for many chunks, each of which would restart the timer.
+            found.due_ns = now + self._code.repair_after_ns
         if found.due_ns <= now:
             if found.repairs == self._code.repairs:
                 transport.lose(

@@ -140,6 +140,7 @@ class Transmission:
         twin.refusal = self.refusal
         twin.connection = self.connection
         twin.relay = self.relay
+        twin.made_ns = self.made_ns
         twin.part = self.part
         twin.way = self.way
         return twin

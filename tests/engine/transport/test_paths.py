@@ -116,8 +116,8 @@ def test_a_rule_takes_only_the_attackers_own_hop_out_of_a_broadcast(disseminatio
     assert messages.filter(source=0, destination=3).is_empty()
 
 
-@pytest.mark.parametrize("protocol", ["tendermint", "pbft"])
-def test_a_slow_block_is_not_sent_again_while_it_is_on_its_way(tmp_path, protocol):
+def slow_messages(tmp_path, protocol, changes):
+    """Return the messages of a chain with one transaction, which takes 4.2 s on a flow."""
     load = tmp_path / "load.csv"
     load.write_text("time (s),tps\n0,1\n1,0\n1000,0\n")
     timers = {"timer_base": "1 s", "timer_backoff": 1.2, "timer_max": "10 min"}
@@ -131,8 +131,26 @@ def test_a_slow_block_is_not_sent_again_while_it_is_on_its_way(tmp_path, protoco
         "clients": {"size": "1 MiB", "arrivals": {"kind": "table", "file": str(load)}},
         "record": {"detail": "messages"},
     }
-    messages = probe_of(scenario, {}).tables("messages").collect()
-    large = messages.filter(pl.col("size_bytes") > 10**6)
+    return probe_of(scenario, changes).tables("messages").collect()
+
+
+@pytest.mark.parametrize("protocol", ["simplex", "alpenglow"])
+@pytest.mark.parametrize(
+    ("dissemination", "copies"),
+    [({"kind": "tree", "fanout": 2}, 3), ({"kind": "coded", "chunks": 8}, 3 + 3 * 2)],
+)
+def test_a_slow_block_is_not_sent_again_while_relays_pass_it_on(
+    tmp_path, protocol, dissemination, copies
+):
+    """A tree has one copy for each peer. Three relays each get chunks, and serve two peers."""
+    changes = {"consensus.dissemination": dissemination, "consensus.timer_base": "7 s"}
+    messages = slow_messages(tmp_path, protocol, changes | {"duration": "14 s"})
+    assert messages.filter(pl.col("size_bytes") > 10**5).height == copies
+
+
+@pytest.mark.parametrize("protocol", ["tendermint", "pbft"])
+def test_a_slow_block_is_not_sent_again_while_it_is_on_its_way(tmp_path, protocol):
+    large = slow_messages(tmp_path, protocol, {}).filter(pl.col("size_bytes") > 10**6)
     assert large.height > 3
     assert not large.filter(pl.col("kind").is_in(["again", "blocks_response"])).height
 

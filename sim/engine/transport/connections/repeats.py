@@ -3,13 +3,16 @@
 A sender knows what its own connection has not delivered. The repairs of `Rules` protocols stand for
 reliable channels, so they also leave out what an honest third validator is sending. A message
 counts as on its way if it had not arrived when the request was made. Only long ones are followed.
+A copy for an honest relay of a tree or of a coded block is also on its way to those behind it.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Final
 
+from sim.engine.transport.coding import CodedBlock
 from sim.engine.transport.copies import Departure
 from sim.engine.transport.node import Node, core_of
 from sim.protocol.hosting.replica import Replica
@@ -43,7 +46,7 @@ def _is_whole(copy: Departure) -> bool:
 
 
 def _is_from(copy: Departure, source: Node, name: object) -> bool:
-    return copy.source is source and _name_of(copy.sent.message) == name
+    return copy.source is source and _is_whole(copy) and _name_of(copy.sent.message) == name
 
 
 def _contents(message: Message) -> list[Any]:
@@ -58,6 +61,8 @@ class Repeats:
         self._nodes = transport.nodes
         kept = _KEPT_BESIDES + _KEPT_PER_VALIDATOR * len(self._nodes)
         self._latest: list[deque[Departure]] = [deque(maxlen=kept) for _ in self._nodes]
+        self._for_relays: deque[Departure] = deque(maxlen=kept)
+        """The latest chunks that leaders have sent to relays, which pass them to everybody."""
         self._said = Recent(_KEPT_BESIDES * len(self._nodes))
         """The large signed messages that were sent lately, each with its sender."""
         self._asked_ns: dict[tuple[int, int], int] = {}
@@ -65,10 +70,37 @@ class Repeats:
 
     def follow(self, copy: Departure) -> None:
         """Follow a single long copy that is about to leave."""
-        if _is_whole(copy):
-            way = copy.sent.way
-            to = way if isinstance(way, int) else copy.targets[0]
+        sent = copy.sent
+        to = sent.way if isinstance(sent.way, int) else copy.targets[0]
+        if sent.part is not None and sent.part.is_for_relay and self._passes_on(to):
+            self._for_relays.append(copy)
+        elif sent.part is not None:
             self._latest[to].append(copy)
+        elif _is_whole(copy):
+            for receiver in self._with_those_behind(to, copy):
+                self._latest[receiver].append(copy)
+
+    def _passes_on(self, relay: int) -> bool:
+        return self._nodes[relay].attacked is None
+
+    def _with_those_behind(self, to: int, copy: Departure) -> list[int]:
+        """Return the receiver of a copy, and all to whom honest relays of its tree pass it."""
+        found = [to]
+        relay = copy.sent.relay
+        if relay is not None and relay.children is not None:
+            for each in found:  # The list grows while it is read.
+                found += relay.children.get(each, []) if self._passes_on(each) else []
+        return found
+
+    def coming_chunks(self, block: CodedBlock, to: int, since_ns: int) -> int:
+        """Return the chunks of a block that honest senders had on their way to a validator."""
+        chunks = 0
+        for copy in (*self._latest[to], *self._for_relays):
+            part = copy.sent.part
+            is_of_block = part is not None and part.block is block and not part.is_request
+            if is_of_block and copy.source.attacked is None and copy.arrives_after(since_ns):
+                chunks |= part.chunks
+        return chunks
 
     def asked(self, node: int, peer: int, made_ns: int) -> None:
         """Note that a request reaches validator `node`, which `peer` made at `made_ns`."""
@@ -102,6 +134,10 @@ class Repeats:
             kept = tuple([part for part in reply.proof if _name_of(part) not in names])
             return Again(kept) if kept else None
         blocks = _contents(reply)
+        if isinstance(core_of(source), Replica):
+            # A block is accepted only behind the one that names it, so older ones are left out too.
+            newest = list(takewhile(lambda block: block.id not in names, reversed(blocks)))
+            return BlocksResponse(tuple(reversed(newest))) if newest else None
         return None if blocks and all(_name_of(block) in names for block in blocks) else reply
 
     def _coming(self, source: Node, to: int) -> list[Departure]:
@@ -110,10 +146,24 @@ class Repeats:
         trusts_others = isinstance(core_of(source), Replica)
         coming = [
             copy
-            for copy in self._latest[to]
+            for copy in (*self._latest[to], *self._for_relays)
             if (copy.source is source or (trusts_others and copy.source.attacked is None))
             and copy.arrives_after(asked_ns)
         ]
+        coming = self._with_enough_chunks(coming, to, asked_ns)
         outages = self._transport.connections.outages
         kept = [] if outages is None else outages.kept(source.id, to)
         return coming + [copy for copy in kept if _is_whole(copy)]
+
+    def _with_enough_chunks(
+        self, copies: list[Departure], to: int, since_ns: int
+    ) -> list[Departure]:
+        """Return the whole copies, and one for each coded block that its receiver will rebuild."""
+        coding = self._transport.coding
+        if coding is None:
+            return copies
+        coded = {id(copy.sent.part.block): copy for copy in copies if copy.sent.part is not None}
+        whole = [copy for copy in copies if copy.sent.part is None]
+        return whole + [
+            copy for copy in coded.values() if coding.is_coming(copy.sent.part.block, to, since_ns)
+        ]

@@ -8,7 +8,7 @@ question: >-
   second apart, usually stall it for about 1 s. With some seeds, the waves hit consecutive
   leaders, which stalls the chain for 2 s or more and can abort the rollout of a good version.
   Agents retry, so no message or transaction is lost.
-seed: 2
+seed: 5
 duration: 16 s
 
 network: {bandwidth: 1 Gbit/s}

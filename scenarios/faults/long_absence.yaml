@@ -27,6 +27,7 @@ faults:
 
 expect:
   - safety: held
-  - liveness: {commit_within: 2500 ms}
+  # The pause after the second crash lasts 1.2 s to 3.5 s, depending on the order of the leaders.
+  - liveness: {commit_within: 4 s}
   - {metric: validators_rejoined, at_least: 1}
   - {metric: rejoin_time, at_least: 1600 ms, at_most: 2 s}

@@ -102,6 +102,8 @@ class FaultInjector:
         self._forgot = [False] * len(self.nodes)
         self._away = [False] * len(self.nodes)
         """Whether each validator runs elsewhere, out of reach of its own machine's faults."""
+        self._starting: list[tuple[Node, bool]] | None = None
+        """While a fault is switched, the validators that it has started, each with its amnesia."""
         self._homes = [node.region for node in self.nodes]
         self.told: Callable[[Injection, bool], None] | None = None
         """Called after a fault has begun (True) or ended."""
@@ -154,7 +156,7 @@ class FaultInjector:
         """Begin or end a fault of the scenario's list now, and write it to the table `faults`."""
         self._record(injection, "begin" if begins else "end")
         self.clouds.struck(injection, self.env.now, begins=begins)
-        injection.fault.switch(self, injection, on=begins)
+        self._switch(injection, on=begins)
         change = injection.changes[0 if begins else 1]
         if change is not None and self._agent_faults is not None:
             self._agent_faults.apply(change, self.env.now)
@@ -162,6 +164,15 @@ class FaultInjector:
             self._healed(self.env.now)
         if self.told is not None:
             self.told(injection, begins)
+
+    def _switch(self, injection: Injection, *, on: bool) -> None:
+        """Switch a fault. All validators that it starts are up before the first of them sends."""
+        self._starting = starting = []
+        injection.fault.switch(self, injection, on=on)
+        self._starting = None
+        for node, amnesia in starting:
+            if node.up:
+                self._revive(node, amnesia)
 
     # -- System -------------------------------------------------------------------------------
 
@@ -212,7 +223,10 @@ class FaultInjector:
         victim.up = True
         if self._agent_faults is not None:
             self._agent_faults.apply(NodeUp(node), self.env.now)
-        self._revive(victim, amnesia)
+        if self._starting is None:
+            self._revive(victim, amnesia)
+        else:
+            self._starting.append((victim, amnesia))
 
     def replace(self, node: int, core: Validator) -> None:
         """Replace the state machine of a stopped validator that is not Byzantine."""

@@ -52,6 +52,14 @@ def test_a_crash_beyond_the_quorum_halts_until_the_restart(tmp_path: Path) -> No
     assert done.commits_between(4 * SECOND, 5 * SECOND) >= 10
 
 
+def test_validators_that_restart_together_reach_one_another_at_once(tmp_path: Path) -> None:
+    everyone = crash(range(4), "200 ms", "300 ms")
+    done = ran(tmp_path, duration="400 ms", faults=[everyone], record={"detail": "messages"})
+    first = done.rows("messages", sent_ns=300 * MS)
+    assert {row["source"] for row in first} == set(range(4))
+    assert {row["outcome"] for row in first} == {"delivered"}
+
+
 def test_a_restarted_validator_keeps_its_blocks_unless_it_has_amnesia(tmp_path: Path) -> None:
     """After a plain crash a validator commits each height once, after amnesia all of them again."""
     kept = faulty(tmp_path / "kept", crash([6], "3 s", "4 s"))

@@ -30,7 +30,13 @@ SERVICES = tuple(
     if metric.part in ("clouds", "compliance") and metric.name != "audit_records"
 )
 """Metrics of optional parts, for their dashboards."""
-FOR_EXPORT = ("certificates", "consensus_bytes", "quorum_level", "transactions_committed")
+FOR_EXPORT = (
+    "agent_drops",
+    "certificates",
+    "consensus_bytes",
+    "quorum_level",
+    "transactions_committed",
+)
 """Metrics that dashboards show and no rule that ships looks at."""
 
 

@@ -144,7 +144,8 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
         ([crash([0, 1], "1 s", "1 h")], [live("3 s", after="5 s")], ["not tested"]),
         ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
         ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
-        ([crash([0, 1], "7900 ms", "7999 ms")], [live("3 s")], ["not tested"]),
+        # A fault that ends with the run leaves the bound untested once a commit is overdue.
+        ([crash([0, 1], "7800 ms", "7999 ms")], [live("3 s")], ["not tested"]),
     ],
 )
 def test_a_bound_holds_through_heals_and_needs_time(

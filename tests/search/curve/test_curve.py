@@ -301,16 +301,15 @@ def test_a_simulated_curve_has_the_knee_of_its_costs(
     assert sim.curve(net, **asked).frame().equals(found.frame())
 
 
-def test_two_resources_that_run_out_together_are_no_confirmed_bottleneck(tmp_path: Path) -> None:
+def test_two_resources_that_run_out_together_are_both_named(tmp_path: Path) -> None:
     """Checking and executing both allow 20,000 transactions per second."""
     costs = {"receive": "800 us", "verify": "0 s", "store_per_kib": "0 s", "execute": "50 us"}
     net = sim.load_scenario(NET, {"clients.costs": costs})
     found = sim.curve(net, points=3, replicates=1, out=tmp_path, **QUIET)
-    assert found.bottlenecks == {"net": None}
-    said = dict(found.summary())["net"]
-    assert "No bottleneck was confirmed" in said
-    assert "The limit is" not in said
-    assert "raising validators.workers.agents from 4 to 8 does not help" in said
+    checking, executing = found.bottlenecks["net"].split(" and ")
+    assert checking.startswith("CPU for checking transactions")
+    assert executing.startswith("CPU for executing transactions")
+    assert "No bottleneck was confirmed" not in dict(found.summary())["net"]
 
 
 def test_a_point_that_fills_a_resource_is_saturated() -> None:

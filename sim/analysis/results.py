@@ -17,7 +17,7 @@ from sim.record.metrics.outcomes import FLOODS, GROUPS
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
-from sim.scenario.sections.checks import HONEST, MetricCheck, MetricTraits, summary_name, traits_of
+from sim.scenario.sections.checks import HONEST, MetricCheck, summary_name
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast
 
@@ -102,18 +102,12 @@ class PointRow:
 
 def honest_first() -> list[RunMetric]:
     """Return all metrics, led by those that describe what honest users get."""
-    leads = (HONEST, "served_in_time", *(f"{group}_served_in_time" for group in GROUPS))
-    return sorted(METRICS, key=lambda metric: not metric.name.startswith(leads))
+    return sorted(METRICS, key=lambda metric: not metric.traits.is_honest)
 
 
 def plain_name(metric: RunMetric) -> str:
     """Return a metric's name without its unit, as `expect` has it."""
     return metric.name.removesuffix("_ns").removesuffix("_ppm")
-
-
-def traits_of_stored(name: str) -> MetricTraits:
-    """Return the traits of a metric of all regions, by the name under which a run stores it."""
-    return traits_of(name.removesuffix("_ns").removesuffix("_ppm"))
 
 
 def shown_name(name: str) -> str:

@@ -16,12 +16,12 @@ import polars as pl
 from sim.analysis.directory import hot_hosts
 from sim.analysis.frames import bucket_limit_ns, in_real_units
 from sim.analysis.replicate import RunData
-from sim.analysis.results import traits_of_stored
 from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import per_server, station_loads
 from sim.engine.validators.servers import Servers
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import NotRecorded, RunError, read_result
+from sim.record.metrics.asked import metric_named
 from sim.record.metrics.outcomes import Outcomes, Tables, has_attack_traffic, honest_tables
 from sim.settings.quantities import AtLeast
 from sim.world.chance import I64
@@ -162,8 +162,8 @@ def has_open_waits(data: RunData) -> bool:
     with suppress(RunError):
         stored = read_result(data.run.folder(data.point, data.replicate))
         metrics = {} if stored is None else stored.result.metrics
-        bounds = (traits_of_stored(name) for name in metrics if isinstance(metrics[name], AtLeast))
-        return any(traits.is_timed and traits.is_wait for traits in bounds)
+        bounds = (metric_named(name) for name in metrics if isinstance(metrics[name], AtLeast))
+        return any(each.traits.is_timed and each.traits.is_wait for each in filter(None, bounds))
     return False
 
 

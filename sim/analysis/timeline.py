@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from itertools import pairwise
@@ -16,10 +16,13 @@ from sim.analysis.events import active_spans
 from sim.analysis.results import stored_scenario
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.recovery import served_again_ns, user_outages
+from sim.record.metrics.unfinished import CommitWaits
 from sim.scenario.model import Scenario
 from sim.settings.user_code.own import is_own
 
 Rows: TypeAlias = list[dict[str, Any]]
+Waits: TypeAlias = list[tuple[int, int]]
+"""The start and end of each wait for a commit. The last one ends with the run."""
 BASELINE_COMMITS = 5
 """The least number of commits before an attack from which a usual gap is derived."""
 STALL = 2
@@ -114,12 +117,13 @@ def _timelines(run: Run, scenario: Scenario, point: int, replicate: int) -> list
     end_ns = ended["simulated_ns"][0]
     rows = {name: table(name).to_dicts() for name in ("alerts", "levels", "epochs", "validators")}
     commits = sorted(table("blocks").filter(status="committed")["committed_ns"])
-    idle = dict(table("idle").select("from_ns", "to_ns").iter_rows())
+    waits = CommitWaits.of(commits, table("idle").lazy()).until(end_ns)
     parties = _parties(faults, scenario, end_ns)
     of_offences = {rule.name for rule in scenario.alert_rules() if rule.metric in _OF_OFFENCES}
     median_ns = median(b - a for a, b in pairwise(commits)) if commits[BASELINE_COMMITS:] else 0
     pause_ns = shortest_pause_ns(scenario.consensus.timer_base_ns, median_ns)
-    calm_until_ns = parties[0].begin_ns
+    usual_ns = _usual_gap_ns(commits, waits, parties[0].begin_ns)
+    stall_ns = pause_ns if usual_ns is None else STALL * usual_ns
     outages = user_outages(
         partial(run.table, point=point, replicate=replicate), scenario.deadline_ns
     )
@@ -127,7 +131,7 @@ def _timelines(run: Run, scenario: Scenario, point: int, replicate: int) -> list
     for party, evidence in zip(parties, _evidence_of(parties, table("evidence")), strict=True):
         later = (each.begin_ns for each in parties if each.begin_ns > party.begin_ns)
         until_ns = min((at_ns for at_ns in later if at_ns >= party.end_ns), default=end_ns + 1)
-        gaps = _recovery(commits, idle, party.begin_ns, end_ns, calm_until_ns, until_ns, pause_ns)
+        gaps = usual_ns, *_recovery(waits, party.begin_ns, until_ns, stall_ns)
         own = _timeline(party, evidence, rows, of_offences, until_ns, gaps)
         own = _with_users(own, served_again_ns(outages, party.begin_ns, until_ns))
         beside = (
@@ -245,39 +249,34 @@ def _first_alerts(alerts: Rows) -> list[str]:
     return list(dict.fromkeys(rule for _, rule in ranked))
 
 
-def _recovery(
-    commits: list[int],
-    idle: Mapping[int, int],
-    attack_ns: int,
-    end_ns: int,
-    calm_until_ns: int,
-    until_ns: int,
-    pause_ns: float,
-) -> tuple[int | None, int, int | None]:
-    """Return the usual gap, the longest one after the attack, and when the last stall ended.
+def _usual_gap_ns(commits: list[int], waits: Waits, calm_until_ns: int) -> int | None:
+    """Return the longest wait between commits before a time, or None if there were too few."""
+    if sum(time_ns < calm_until_ns for time_ns in commits) < BASELINE_COMMITS:
+        return None
+    calm = (to_ns - from_ns for from_ns, to_ns in waits if from_ns and to_ns < calm_until_ns)
+    return max(calm, default=None)
 
-    The usual gap is that before `calm_until_ns`. Without one, a gap above `pause_ns` is a stall. A
-    gap that spans `until_ns` counts only if it was a stall by then, and later ones do not count.
-    `idle` has the end of each idle period by its start. Such a period is no gap.
+
+def _recovery(
+    waits: Waits, attack_ns: int, until_ns: int, stall_ns: float
+) -> tuple[int, int | None]:
+    """Return the longest wait for a commit after the attack, and when the last stall ended.
+
+    A wait that spans `until_ns` counts only if it was a stall by then, and later ones do not count.
+    The wait for the first commit counts from the attack on.
     """
-    times = sorted([*commits, *idle, *idle.values()])
-    calm = [time_ns for time_ns in times if time_ns < calm_until_ns]
-    has_baseline = sum(time_ns < calm_until_ns for time_ns in commits) >= BASELINE_COMMITS
-    calm_gaps_ns = [b - a for a, b in pairwise(calm) if idle.get(a) != b]
-    usual_ns = max(calm_gaps_ns) if has_baseline else None
-    stall_ns = pause_ns if usual_ns is None else STALL * usual_ns
-    start_ns = max((time_ns for time_ns in times if time_ns < attack_ns), default=attack_ns)
-    after = [time_ns for time_ns in times if time_ns >= attack_ns]
+    _, end_ns = waits[-1]
     gaps = []
-    for from_ns, to_ns in pairwise([start_ns, *after, end_ns]):
-        is_stalled = until_ns - from_ns > stall_ns
-        if from_ns < until_ns and idle.get(from_ns) != to_ns:
+    for start_ns, to_ns in waits:
+        from_ns = start_ns or attack_ns
+        if to_ns >= attack_ns and from_ns < until_ns:
+            is_stalled = until_ns - from_ns > stall_ns
             gaps.append((from_ns, to_ns if is_stalled else min(to_ns, until_ns)))
     longest_ns = max((to_ns - from_ns for from_ns, to_ns in gaps), default=0)
     stalls = [to_ns for from_ns, to_ns in gaps if to_ns - from_ns > stall_ns]
     if not stalls:
-        return usual_ns, longest_ns, 0
-    return usual_ns, longest_ns, None if stalls[-1] == end_ns else stalls[-1] - attack_ns
+        return longest_ns, 0
+    return longest_ns, None if stalls[-1] == end_ns else stalls[-1] - attack_ns
 
 
 def _exclusions(evidence: Rows, epochs: Rows, validators: Rows) -> list[int]:

@@ -85,6 +85,11 @@ class VerdictWord(str):
         return self._full.summary
 
     @property
+    def remarked(self) -> tuple[int, ...]:
+        """The positions of the `lines` which remark that a part of the scenario went untested."""
+        return self._full.remarked
+
+    @property
     def _full(self) -> Verdict:
         return self._result._outcome.verdict
 
@@ -162,7 +167,7 @@ class Result(Answer, Run):
         if self._fresh is not None:
             return self._fresh
         stored = stored_results(self)
-        verdicts = [(s.result.point, verdict_of(s.result.verdict, s.lines)) for s in stored]
+        verdicts = [(s.result.point, verdict_of(s)) for s in stored]
         points = len(self.settings)
         found = by_point(verdicts, points, [self.manifest["replicates"]] * points)
         verdict = Verdict(super().verdict, found.lines, found.points)

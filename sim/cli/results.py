@@ -101,7 +101,8 @@ def print_verdict(screen: Console, outcome: sim.Result) -> None:
     lines = with_remarks(verdict.lines, outcome.results[0].metrics) if is_one else verdict.lines
     # The few lines of a small study say how many runs met it, which no count replaces.
     is_small_study = len(outcome.results) > 1 and len(lines) <= _FEW_LINES
-    shown = [line for line in lines if is_small_study or not line.is_plainly_met]
+    always = range(len(lines)) if is_small_study else verdict.remarked
+    shown = [line for at, line in enumerate(lines) if at in always or line.outcome != "met"]
     met = len(lines) - len(shown)
     if verdict.points and len(shown) > ROWS:
         shown = [line for line in shown if line.outcome == verdict.outcome][:ROWS]

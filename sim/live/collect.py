@@ -15,7 +15,7 @@ from typing import Any
 
 from sim.engine.events.row_stream import RowStream
 from sim.engine.run import RunOutcome, identity, new_directory, recording_of
-from sim.live.comparison import commit_transactions, real_blocks
+from sim.live.comparison import commit_transactions, live_metrics, real_blocks
 from sim.live.deployed import deployable, network_id
 from sim.live.plan import LiveError
 from sim.live.process import ProcessReport
@@ -33,15 +33,6 @@ from sim.settings.quantities import plural
 
 log = logging.getLogger("creto-sim")
 
-_FROM_TABLES = ("blocks_", "block_latency_", "longest_commit_gap_", "stalled_since_")
-_OF_CLIENTS = (
-    "transactions_",
-    "commit_",
-    "honest_transactions_",
-    "honest_commit_",
-    "served_in_time",
-)
-"""The beginnings of the names of the metrics that the recorded tables determine."""
 _SHORTEST_NS = 100_000_000
 _EARLY_NS = 3 * SECOND_NS
 """A record that ends this long before the longest one gets a warning."""
@@ -211,11 +202,9 @@ def _write(found: _Network, scenario: Scenario, folder: Path, verdict: Verdict) 
         recorder.append_row("ending", **ending | {"time_ns": end_ns, "height": height})
         tables = recorder.close()
     # A table that validators do not record is empty, which must not be read as a count of 0.
-    known = _FROM_TABLES + (_OF_CLIENTS if scenario.clients else ())
-    metrics = {
-        name: value if name.startswith(known) else None
-        for name, value in metrics_of(recorder.tables).items()
-    }
+    known = {each.name for each in live_metrics(scenario)}
+    measured = metrics_of(recorder.tables)
+    metrics = {name: value if name in known else None for name, value in measured.items()}
     epochs = {epoch for report in found.reports.values() for epoch in report.epochs}
     metrics |= {**found.sent, "timeouts": len(found.timeouts), "epochs": len(epochs)}
     evidence = verdict.evidence

@@ -26,7 +26,7 @@ from sim.live.plan import LiveError, LivePlan, obstacles
 from sim.live.process import PACE_NS, ProcessReport
 from sim.protocol.types import QC, Block, BlockId
 from sim.protocol.units import SECOND_NS
-from sim.record.metrics.summary import METRICS
+from sim.record.metrics.summary import METRICS, RunMetric
 from sim.record.tables.definitions import table_of
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
@@ -45,8 +45,15 @@ _TIMES = {
     "commit latency, p99": "commit_latency_p99_ns",
     "longest gap": "longest_commit_gap_ns",
 }
+_REQUESTS = ("transactions", "requests")
 Figures = dict[tuple[str, str], float | None]
 """Measured values by name and unit."""
+
+
+def live_metrics(scenario: Scenario) -> list[RunMetric]:
+    """Return the metrics that real validators' records determine. Requests need clients."""
+    live = (each for each in METRICS if each.traits.is_live)
+    return [each for each in live if scenario.clients or each.traits.subject not in _REQUESTS]
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,9 +106,9 @@ class _ComparisonRows(NullRecorder):
         if scenario.clients:
             ended = sum(row["count"] for row in self.rows["latency"])
             found["transactions per second", ""] = ended * SECOND_NS / scenario.duration_ns
+        measures = {each.name: each.measure for each in live_metrics(scenario)}
         for name, metric in _TIMES.items():
-            measure = next(each.measure for each in METRICS if each.name == metric)
-            if measure and (scenario.clients or not name.startswith("commit")):
+            if measure := measures.get(metric):
                 found[name, "ns"] = measure(self.table)
         sums = (
             ("messages", "", messages),

@@ -97,12 +97,6 @@ class VerdictLine(NamedTuple):
     def __str__(self) -> str:
         return f"{self.outcome}: {self.expectation}: {self.found}"
 
-    @property
-    def is_plainly_met(self) -> bool:
-        """Whether it is met, without a remark that some part of the scenario went untested."""
-        has_remark = any(words in self.found for words in (NOT_TESTED, "never applied"))
-        return self.outcome == "met" and not has_remark
-
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
@@ -112,6 +106,8 @@ class Verdict:
     lines: tuple[VerdictLine, ...]
     points: tuple[Verdict, ...] = ()
     """The verdict of each point of a sweep. `outcome` is then the worst of their outcomes."""
+    remarked: tuple[int, ...] = ()
+    """The positions of the lines with a remark that some part of the scenario went untested."""
 
     @property
     def exit_code(self) -> int:
@@ -202,11 +198,20 @@ def judge(
             is_promise = violation.monitor in SAFETY
             of_forks += [len(lines)] if violation.monitor == "agreement" else []
             lines.append(_explained(line, explanation, is_live=False) if is_promise else line)
-    if coverage is not None and coverage.after_fork:
-        for index in of_forks:
-            remarked = f"{lines[index].found}; {coverage.after_fork}"
-            lines[index] = lines[index]._replace(found=remarked)
-    return Verdict(_worst([line.outcome for line in lines]), tuple(lines))
+    of_safety = [index for index in of_forks if lines[index].outcome in ("met", "missed")]
+    after_fork = "" if coverage is None else coverage.after_fork
+    return _with_remarks(lines, (explanation.unused, of_safety), (after_fork, of_forks))
+
+
+def _with_remarks(lines: list[VerdictLine], *remarks: tuple[str, Sequence[int]]) -> Verdict:
+    """Return the verdict of some lines. Each remark, unless empty, joins those at its positions."""
+    remarked: set[int] = set()
+    for remark, positions in remarks:
+        for index in positions if remark else ():
+            lines[index] = lines[index]._replace(found=f"{lines[index].found}; {remark}")
+            remarked.add(index)
+    outcome = _worst([line.outcome for line in lines])
+    return Verdict(outcome, tuple(lines), remarked=tuple(sorted(remarked)))
 
 
 def _needs_speed(check: Any) -> bool:
@@ -231,8 +236,6 @@ def _explained(line: VerdictLine, explanation: Explanation, *, is_live: bool) ->
         return VerdictLine(words, NOT_TESTED, found)
     if is_live and outcome != "met" and explanation.stall:
         found += f". At the end, {explanation.stall}"
-    elif not is_live and outcome in ("met", "missed") and explanation.unused:
-        found += f"; {explanation.unused}"
     return VerdictLine(words, outcome, found)
 
 
@@ -458,12 +461,16 @@ def by_point(
     each = tuple(map(combine, groups, wanted or [0] * points))
     if points == 1:
         return each[0]
-    lines = []
+    lines: list[VerdictLine] = []
+    remarked = []
     for point, verdict in enumerate(each):
+        if verdict.remarked and len(verdict.lines) == 1:
+            remarked.append(len(lines))
         shown = [line for line in verdict.lines if line.outcome != "met" or len(verdict.lines) == 1]
         for words, outcome, found in shown or [VerdictLine("every expectation", "met", "in 1 run")]:
             lines.append(VerdictLine(f"point {point}, {words}", outcome, found))
-    return Verdict(_worst([verdict.outcome for verdict in each]), tuple(lines), each)
+    worst = _worst([verdict.outcome for verdict in each])
+    return Verdict(worst, tuple(lines), each, tuple(remarked))
 
 
 def combine(verdicts: Sequence[Verdict], wanted: int = 0) -> Verdict:

@@ -193,7 +193,7 @@ class Sweep:
     def outcomes(self) -> Iterator[tuple[ReplicateResult, Verdict]]:
         """Yield the result and the verdict of each replicate that has one, in order."""
         for _, stored in sorted((self.results | self._unfinished).items()):
-            yield stored.result, verdict_of(stored.result.verdict, stored.lines)
+            yield stored.result, verdict_of(stored)
 
     def ending(self) -> tuple[str, str | None]:
         """Return the state in which the study ends, and why replicates failed or are paused."""

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 import sim
 from sim import open_run
-from sim.analysis.timeline import _recovery, course, courses
+from sim.analysis.timeline import STALL, _recovery, _usual_gap_ns, course, courses
 from sim.api.checks import Timeline
 from tests.attacks.effects import owned
 from tests.attacks.test_threats import THREATS
@@ -158,4 +159,6 @@ def test_a_run_without_disorder_has_no_course(tmp_path: Path) -> None:
 def test_recovery_is_the_end_of_the_last_stall(
     commits: list[int], end: int, expected: tuple[int | None, int, int | None]
 ) -> None:
-    assert _recovery(commits, {}, 100, end, 100, end + 1, pause_ns=50) == expected
+    waits = list(pairwise([0, *commits, end]))
+    usual = _usual_gap_ns(commits, waits, 100)
+    assert (usual, *_recovery(waits, 100, end + 1, STALL * usual if usual else 50)) == expected

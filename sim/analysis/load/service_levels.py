@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import pairwise
 
 import polars as pl
 
@@ -16,7 +15,7 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.asked import asked_metric, in_region
 from sim.record.metrics.measures import SharedFigure
 from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables
-from sim.record.metrics.unfinished import commits_ns
+from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.sections.checks import (
     UTILISATIONS,
     Check,
@@ -85,8 +84,8 @@ def measured_from(account: MachineAccount, first: int, check: MetricCheck) -> in
         return utilisation_ppm(account, check, first)
     if check.metric == "longest_commit_gap":
         first_ns = first * SECOND_NS
-        times_ns = [time_ns for time_ns in commits_ns(account.tables) if time_ns > first_ns]
-        return max(b - a for a, b in pairwise([first_ns, *times_ns, account.ended_ns]))
+        waits = CommitWaits.of(commits_ns(account.tables), account.tables("idle"))
+        return max(b - max(a, first_ns) for a, b in waits.until(account.ended_ns))
     traits = traits_of(check.metric)
     tables = account.tables if traits.is_final else partial(_later, account, first)
     if check.metric in _SERVED_SHARES:

@@ -167,7 +167,8 @@ class FaultInjector:
 
     def _switch(self, injection: Injection, *, on: bool) -> None:
         """Switch a fault. All validators that it starts are up before the first of them sends."""
-        self._starting = starting = []
+        starting: list[tuple[Node, bool]] = []
+        self._starting = starting
         injection.fault.switch(self, injection, on=on)
         self._starting = None
         for node, amnesia in starting:

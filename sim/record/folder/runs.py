@@ -93,10 +93,16 @@ class StoredResult:
     result: ReplicateResult
     lines: tuple[tuple[str, str, str], ...]
     identity: str
+    remarked: tuple[int, ...] = ()
+    """The positions of the lines with a remark that some part of the scenario went untested."""
 
 
 def write_result(
-    folder: Path, result: ReplicateResult, lines: Sequence[tuple[str, str, str]], identity: str
+    folder: Path,
+    result: ReplicateResult,
+    lines: Sequence[tuple[str, str, str]],
+    identity: str,
+    remarked: Sequence[int] = (),
 ) -> None:
     """Write the result of the replicate in `folder` atomically."""
     value: dict[str, Any] = {name: getattr(result, name) for name in _FIGURES + _WORDS}
@@ -107,6 +113,7 @@ def write_result(
         **stored_metrics(result.metrics),
         "evidence": [portable(line) for line in result.evidence],
         "lines": [[portable(word) for word in line] for line in lines],
+        "remarked": list(remarked),
         "tables": {name: table._asdict() for name, table in result.tables.items()},
     }
     write_json(folder / RESULT, value)
@@ -167,13 +174,20 @@ def read_result(folder: Path) -> StoredResult | None:
             tables={key: TableDigest(**table) for key, table in value["tables"].items()},
         )
         lines = tuple((str(a), str(b), str(c)) for a, b, c in value["lines"])
+        remarked = tuple(map(int, value["remarked"])) if "remarked" in value else _remarked(lines)
         identity = str(value["identity"])
         digest = value["digest"]
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise RunError(f"{name}: damaged: {type(error).__name__}: {error}") from None
     if digest != result.digest:
         raise RunError(f"{name}: damaged: its digest does not match those of its tables")
-    return StoredResult(result, lines, identity)
+    return StoredResult(result, lines, identity, remarked)
+
+
+def _remarked(lines: Sequence[tuple[str, str, str]]) -> tuple[int, ...]:
+    """Find the remarks in the wording of the releases that did not store their positions."""
+    texts = enumerate(found for *_, found in lines)
+    return tuple(at for at, found in texts if "not tested" in found or "never applied" in found)
 
 
 def replicate_folder(point: int | None, replicate: int) -> Path:

@@ -9,7 +9,7 @@ the metrics.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import partial
@@ -17,9 +17,9 @@ from functools import partial
 import polars as pl
 
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import NotRecorded
+from sim.record.metrics.measures import Measure, SharedFigure, SharedMetricData
 from sim.record.metrics.outcomes import Tables, ended_ns, few
-from sim.record.metrics.service import RegionService, service_by_region
+from sim.record.metrics.service import RegionService, recorded_service
 from sim.settings.quantities import AtLeast
 
 LEFT_BEHIND = Fraction(1, 100)
@@ -48,7 +48,7 @@ class Availability:
 
 def overall(tables: Tables, table: str = "service") -> Availability:
     """Return the availability of all agents together, by `service` or by `availability`."""
-    if table == "service" and (regions := _by_outcomes(tables)) is not None:
+    if table == "service" and (regions := recorded_service(tables)) is not None:
         return _of_requests(regions.values())
     rows = _rows(tables, table).group_by("time_ns").agg(pl.col("online", "cut_off").sum())
     return _availability(rows, _waits(tables, table), tables)
@@ -56,20 +56,12 @@ def overall(tables: Tables, table: str = "service") -> Availability:
 
 def by_region(tables: Tables, table: str = "service") -> dict[str, Availability]:
     """Return the availability of each region that had an outage, the lowest first."""
-    if table == "service" and (regions := _by_outcomes(tables)) is not None:
+    if table == "service" and (regions := recorded_service(tables)) is not None:
         found = [(name, _of_requests([service])) for name, service in regions.items()]
     else:
         found = _counted_by_region(tables, table)
     found.sort(key=lambda each: (each[1].share_ppm, each[0]))
     return {name: each for name, each in found if each.cut_off}
-
-
-def _by_outcomes(tables: Tables) -> dict[str, RegionService] | None:
-    """Return the service of each region, or None for a run of a release that lacks the outcomes."""
-    try:
-        return service_by_region(tables)
-    except NotRecorded:
-        return None
 
 
 def _of_requests(regions: Collection[RegionService]) -> Availability:
@@ -181,37 +173,38 @@ def _of_gateways(field: str, tables: Tables) -> int:
     return value
 
 
-def _of_service(field: str, tables: Tables) -> int | None:
+def _of_service(field: str, shared: SharedMetricData) -> int | None:
     """Return a figure of all agents' service, or None if they sent no request to judge it by."""
-    regions = _by_outcomes(tables)
+    regions = shared.service
     if regions == {}:
         return None
-    found = overall(tables) if regions is None else _of_requests(regions.values())
+    found = overall(shared.tables) if regions is None else _of_requests(regions.values())
     value: int = getattr(found, field)
     return value
 
 
-def _worst_region_ppm(tables: Tables) -> int | None:
-    shares_ppm = [each.share_ppm for each in by_region(tables).values()]
-    return min(shares_ppm) if shares_ppm else _of_service("share_ppm", tables)
+def _worst_region_ppm(shared: SharedMetricData) -> int | None:
+    if shared.service is None:
+        return min((each.share_ppm for each in by_region(shared.tables).values()), default=PPM)
+    return min((_of_requests([each]).share_ppm for each in shared.service.values()), default=None)
 
 
-MEASURES: dict[str, tuple[str, str, Callable[[Tables], int | None]]] = {
+MEASURES: dict[str, tuple[str, str, Measure]] = {
     "agent_availability_ppm": (
         "availability for agents",
         "share of the online agents that were served, averaged over the run; at each time, that is "
         "the share of the honest requests offered then that were served within `request_deadline`",
-        partial(_of_service, "share_ppm"),
+        SharedFigure(partial(_of_service, "share_ppm")),
     ),
     "worst_region_availability_ppm": (
         "availability for agents in the worst region",
         "`agent_availability` of the region in which it was lowest",
-        _worst_region_ppm,
+        SharedFigure(_worst_region_ppm),
     ),
     "agent_minutes_lost": (
         "agent-minutes without service",
         "minutes for which online agents were not served, summed and rounded up",
-        partial(_of_service, "minutes_lost"),
+        SharedFigure(partial(_of_service, "minutes_lost")),
     ),
     "agents_cut_off": (
         "most agents without a gateway",
@@ -227,7 +220,7 @@ MEASURES: dict[str, tuple[str, str, Callable[[Tables], int | None]]] = {
         "time for agents to be served again",
         "longest time for which more than 1 % of a region's requests were not served; if that "
         "never ended, the time until the run did",
-        partial(_of_service, "recovery_ns"),
+        SharedFigure(partial(_of_service, "recovery_ns")),
     ),
 }
 """The title, the meaning and the measure of each metric of availability."""

@@ -7,7 +7,7 @@ reference has the metrics in this order.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import TypeAlias
 
@@ -41,7 +41,7 @@ from sim.record.metrics.measures import (
 )
 from sim.record.metrics.outcomes import GROUPS, RequestCounts
 from sim.record.metrics.recovery import recovery_time
-from sim.scenario.sections.checks import HONEST
+from sim.scenario.sections.checks import HONEST, MetricTraits, traits_of
 
 Stated: TypeAlias = tuple[str, str, Measure | None]
 """The title, meaning and measure of a metric. Without a measure, the engine supplies the value."""
@@ -69,6 +69,7 @@ class RunMetric:
     """The metric is measured only if this table has rows, which shows that its feature was used."""
     title: str = ""
     """What people call the metric, written as it would stand inside a sentence."""
+    traits: MetricTraits = field(default_factory=MetricTraits)
 
 
 _EXPIRED = {
@@ -132,9 +133,10 @@ def _metrics(needs: str, **stated: Stated) -> Iterator[RunMetric]:
     `_UNITS` lists them.
     """
     for name, (title, meaning, measure) in stated.items():
-        last = name.rpartition("_")[2]
+        stem, _, last = name.rpartition("_")
         unit = last if last in ("ns", "ppm", "bytes") else _UNITS.get(name, "count")
-        yield RunMetric(name, unit, meaning, measure, needs, title)
+        traits = traits_of(stem if unit in ("ns", "ppm") else name)
+        yield RunMetric(name, unit, meaning, measure, needs, title, traits)
 
 
 _TRANSACTIONS_OFFERED = total(

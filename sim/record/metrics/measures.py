@@ -27,6 +27,7 @@ from sim.record.metrics.outcomes import (
     few,
     honest_tables,
 )
+from sim.record.metrics.service import RegionService, recorded_service
 from sim.scenario.sections.checks import DEADLINE_NS, HONEST
 from sim.settings.quantities import AtLeast
 
@@ -73,6 +74,11 @@ class SharedMetricData:
             if tables is self.tables
             else SharedMetricData(tables, self._halted_since_ns, self.deadline_ns)
         )
+
+    @cached_property
+    def service(self) -> dict[str, RegionService] | None:
+        """The service that the agents of each region got; None if the run lacks the outcomes."""
+        return recorded_service(self.tables)
 
     def latency_ns(self, kinds: tuple[str, ...], ppm: int) -> int | None:
         """Return a latency quantile of the admitted requests of some kinds."""

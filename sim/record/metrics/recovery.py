@@ -5,18 +5,15 @@ from __future__ import annotations
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
-from sim.record.folder.runs import NotRecorded
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.metrics.outcomes import Outcomes, RequestCounts, Tables, ended_ns, few
-from sim.record.metrics.service import TOLERATED, ServiceOutage, service_by_region
+from sim.record.metrics.service import TOLERATED, ServiceOutage, recorded_service
 from sim.settings.quantities import AtLeast
 
 
 def user_outages(tables: Tables, deadline_ns: int) -> list[ServiceOutage]:
     """Return the times in which users were not served; none for a run that lacks the outcomes."""
-    try:
-        regions = service_by_region(tables)
-    except NotRecorded:
+    if (regions := recorded_service(tables)) is None:
         return []
     if regions:
         return [outage for service in regions.values() for outage in service.outages]

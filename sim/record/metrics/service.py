@@ -16,6 +16,7 @@ import polars as pl
 from numpy.typing import NDArray
 
 from sim.protocol.units import SECOND_NS
+from sim.record.folder.runs import NotRecorded
 from sim.record.metrics.outcomes import Tables, ended_ns, few
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.tables import SETBACK_OUTCOMES
@@ -170,6 +171,14 @@ def service_by_region(tables: Tables) -> dict[str, RegionService]:
         for (region,), rows in regions.items()
     }
     return {region: service for region, service in found.items() if len(service.time_ns)}
+
+
+def recorded_service(tables: Tables) -> dict[str, RegionService] | None:
+    """Return the service of each region, or None for a run of a release that lacks the outcomes."""
+    try:
+        return service_by_region(tables)
+    except NotRecorded:
+        return None
 
 
 def _region_service(demand: pl.DataFrame, setbacks: pl.DataFrame, end_ns: int) -> RegionService:

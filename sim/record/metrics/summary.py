@@ -115,9 +115,9 @@ def metrics_of(
             found |= row
         found |= zip(others, measured, strict=True)
         (shared,) = begun
+    found |= {name: figure.derive(shared) for name, figure in derived.items()}
     if messages_expiring is None:
         found |= dict.fromkeys(availability.MEASURES)
-    found |= {name: figure.derive(shared) for name, figure in derived.items()}
     return with_open_gap(found)
 
 

@@ -48,6 +48,10 @@ class CommitWaits(NamedTuple):
         times = sorted({0, *commits_ns, *periods, *periods.values()})
         return cls([each for each in pairwise(times) if each[0] not in periods], times[-1])
 
+    def until(self, end_ns: int) -> list[tuple[int, int]]:
+        """Return the start and end of every wait in a run that ended at `end_ns`."""
+        return [*self.ended, (self.open_from_ns, end_ns)]
+
     def lengths_ns(self, after_ns: int = 0) -> list[int]:
         """Return the lengths of the waits that ended after a time, the shortest first."""
         return sorted(to_ns - from_ns for from_ns, to_ns in self.ended if to_ns > after_ns)

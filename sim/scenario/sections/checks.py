@@ -86,6 +86,10 @@ class MetricTraits:
     """It says how well the network serves, also in a part of a run."""
     is_damage: bool = False
     """It says what a disturbance has cost, however long the run goes on afterwards."""
+    is_honest: bool = False
+    """It says what the honest users get, and leaves out the requests that attacks sent."""
+    is_live: bool = False
+    """The records of real validators determine it, together with those of their clients."""
 
 
 _TRAITS = {

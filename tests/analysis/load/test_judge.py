@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import polars as pl
 import pytest
 
 import sim
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.disturbance import after_loss
 from sim.analysis.load.judge import judge_load
+from sim.analysis.load.service_levels import missed_levels
 from sim.analysis.load.trend import growth
 from sim.analysis.story.headlines import Headlines
 from sim.engine.judging.machine_use import MachineAccount
@@ -70,3 +72,20 @@ def test_a_run_that_ends_within_the_disturbance_cannot_tell():
     after = after_loss(account_of(LOSS), SECOND, ())
     assert (after.judgement.state, after.judgement.reason) == ("unclear", "unsettled")
     assert after.may_improve
+
+
+def test_an_idle_chain_misses_no_bound_on_its_commits():
+    bound = {"liveness": {"commit_within": "1 s"}}
+    settings = {
+        "duration": "6 s",
+        "validators": {"count": 4, "placement": REGIONS[:1]},
+        "protocol": {"kind": "pbft", "empty_blocks": False},
+        "clients": {"rate": "0.4 /s"},
+        "expect": [bound],
+    }
+    scenario = sim.load_scenario(settings)
+    tables = Probe(scenario).run().tables
+    assert (
+        tables("idle").select(pl.col("to_ns") - pl.col("from_ns")).max().collect().item()
+    ) > SECOND
+    assert not list(missed_levels(MachineAccount(scenario, tables), 1, scenario.expect))

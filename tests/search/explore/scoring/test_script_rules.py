@@ -93,7 +93,9 @@ def test_the_verdict_names_rules_that_never_applied():
     never = {"phase": "ViewChange", "view": 7, "does": "drop"}
     unknown = {"phase": "Prepare", "from": [2], "does": "replace", "value": "block of view 7"}
     applied = {"phase": "Commit", "from": [0], "does": "drop"}
-    (line,) = Probe(scripted(never, unknown, applied)).run().verdict.lines
+    verdict = Probe(scripted(never, unknown, applied)).run().verdict
+    assert verdict.remarked == (0,)
+    (line,) = verdict.lines
     assert line.outcome == "met"
     assert line.found == "no invariant broke; lockstep.script.0, lockstep.script.1 never applied"
     assert Probe(scripted(never, unknown)).run().verdict.outcome == "not tested"

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 Columns: TypeAlias = "str | Sequence[str]"
 """One header, or several whose cells are read together, one column after the other."""
+_STAKE_WORD = "(?i)stake|power|weight|tokens"
 _MARKDOWN = r"^(?:\*{1,3}([^*]+)\*{1,3}|__(.+)__|_([^_]+)_|`([^`]+)`|\[(.+)\]\(\S*\))$"
 
 
@@ -101,7 +102,8 @@ class InputTable:
         last = [cell for cell in rows[-1] if cell.strip()]
         footnote = last[0] if len(last) == 1 and width > 1 else ""
         self._captions = f"{self.title}; {footnote}"[-2000:]
-        if not source.partial and (sign := page_sign(self.around, len(rows), self._captions)):
+        counts = {path: it for path, it in self.around.items() if not self._is_stake_sum(path, it)}
+        if not source.partial and (sign := page_sign(counts, len(rows), self._captions)):
             self.fail(
                 f"this is one page of an answer: {sign}; join the pages, or add `partial: true`"
             )
@@ -208,6 +210,14 @@ class InputTable:
     def fail(self, message: str) -> NoReturn:
         """Raise TableErrors with an error of the whole file, and those noted so far."""
         raise TableErrors([error_at(self.source, 0, 0, message), *self._errors.first()])
+
+    def _is_stake_sum(self, path: str, value: str) -> bool:
+        """Return whether a key `total` has the sum of the stakes, and so does not count rows."""
+        if path.rpartition(".")[2].lower() != "total" or not re.fullmatch("[0-9]{1,7}", value):
+            return False
+        columns = (at for at, name in enumerate(self._header) if re.search(_STAKE_WORD, name))
+        cells = (self._cells.gather_every(self._width, at) for at in columns)
+        return any(each.cast(float, strict=False).sum() == int(value) for each in cells)
 
     def _listed(self) -> str:
         return f"columns: {', '.join(self.headers[:12])}{', ...' if len(self.headers) > 12 else ''}"

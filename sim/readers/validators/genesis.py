@@ -16,6 +16,19 @@ _SEAL_BYTES = 65
 _CREATED = {"name": "description.moniker", "stake": "value.amount", "address": "validator_address"}
 
 
+def consumer_validators(genesis: Any) -> Objects:
+    """Return the validators that a provider lends to a consumer chain of Interchain Security.
+
+    The chain's own `gen_txs` then create only governors, which do not vote on blocks.
+    """
+    module = under(genesis, "ccvconsumer") or genesis
+    # Under `preCCV`, a chain that is changing over still has validators of its own.
+    if not isinstance(module, dict) or module.get("preCCV"):
+        return []
+    listed = under(module, "initial_val_set") or ()
+    return [each for each in listed if isinstance(each, dict)]
+
+
 def created_validators(genesis: Any) -> Objects:
     """Return the validators of a new Cosmos SDK chain, which transactions in its genesis create."""
     if under(genesis, "validators"):
@@ -28,6 +41,11 @@ def created_validators(genesis: Any) -> Objects:
         for each in messages
         if _has_type(each, "MsgCreateValidator")
     ]
+    if validators and under(genesis, "staking.delegations"):
+        refuse(
+            "`staking.delegations` of this genesis names stake that its transactions do not "
+            "create; give the started chain's answer of `/validators` instead"
+        )
     by_address = {each["address"]: each for each in validators}
     for message in (each for each in messages if _has_type(each, "MsgDelegate")):
         address = message.get("validator_address") or message.get("value.validator_address")
@@ -62,13 +80,17 @@ def _is_address(value: Any) -> bool:
 def extra_data_validators(genesis: Any) -> Objects:
     """Return the validators in the `extraData` of an Ethereum genesis. Raises TextError."""
     config = under(genesis, "config")
-    if not isinstance(config, dict) or "extraData" not in genesis:
+    if not isinstance(config, dict):
+        return []
+    # Geth reads keys in any letter case, and its own guide writes `extradata`.
+    written = [value for key, value in genesis.items() if key.lower() == "extradata"]
+    if not written:
         return []
     is_clique = "clique" in config
     if not is_clique and config.keys().isdisjoint(("qbft", "ibft2", "ibft", "istanbul")):
         return []
     try:
-        data = bytes.fromhex(str(genesis["extraData"]).removeprefix("0x"))
+        data = bytes.fromhex(str(written[0]).removeprefix("0x"))
         addresses = _signers(data) if is_clique else _bft_validators(data)
     except ValueError:
         refuse("`extraData` should hold the validators of this genesis, but it cannot be decoded")
@@ -129,5 +151,6 @@ def _rlp_items(data: bytes) -> list[bytes]:
 
 
 DECODERS: dict[str, Callable[[Any], Objects]] = {
-    each.__name__: each for each in (created_validators, extra_data_validators, listed_addresses)
+    each.__name__: each
+    for each in (consumer_validators, created_validators, extra_data_validators, listed_addresses)
 }

@@ -32,6 +32,7 @@ _FLAG = re.compile(f"(?:is)?(?:{_OUT}|(?:in)?(?:{_IN}))")
 _MAY_BE_STATUS = (
     r"(?:validat\w+|bond\w*|stak\w+|consensus|node)?(?:status|state)(?:code|id)?"
     r"|(?:is|in)(?:validator|valset|validatorset|committee|consensus|producer)|producer"
+    r"|(?:validator|node)?(?:role|set)|(?:is)?(?:candidate|waiting|standby|selected|banned|kicked)"
 )
 _MOST_CHOICES = 12
 _STATUS_OUT = re.compile(

@@ -26,9 +26,12 @@ def totals_around(table: CellTable) -> dict[str, Decimal]:
     columns = {folded(each.rpartition(".")[2]) for each in table.headers}
     found = {}
     for path, value in table.around.items():
-        key = folded(path.rpartition(".")[2])
-        is_total = _TOTAL_KEY.fullmatch(key) or (key == "total" and len(value) > _COUNT_DIGITS)
-        is_near = path.count(".") < _DEEPEST and key not in columns
+        # A total may be a coin, such as `{amount: 5, denom: uatom}`.
+        owner = path.removesuffix(".amount")
+        key = folded(owner.rpartition(".")[2])
+        may_count_rows = owner == path and len(value) <= _COUNT_DIGITS
+        is_total = _TOTAL_KEY.fullmatch(key) or (key == "total" and not may_count_rows)
+        is_near = owner.count(".") < _DEEPEST and key not in columns
         if is_total and is_near and _NUMBER.fullmatch(value) and Decimal(value):
             found[f"`{path}`"] = Decimal(value)
     return found

@@ -73,6 +73,9 @@ _ROLES = {
         "region_code",
         "arm_region_name",
         "location",
+        "provider",
+        "cloud",
+        "vendor",
     ),
     "to": ("to", "dst", "destination", "destination_region"),
     "above_gib": ("above_gib", "above"),
@@ -255,7 +258,7 @@ def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
         to = "" if to.lower() == "internet" else _place(to)
         key = Price(item, kind.rpartition(":")[2], _place(origin), to, above[row], 0)
         told = {role: texts[role][row] for role in ("source", "date", "note")}
-        if told["source"].lower() in NO_VALUE:
+        if told["source"].lower() in (*NO_VALUE, "assumed", "assumption", "guess", "tbd"):
             told["source"] = ""
         if (usd := _usd(table, row, usd_column, item, *cell)) is None:
             continue

@@ -235,8 +235,21 @@ def test_any_row_of_a_users_table_wins_over_the_built_in_ones(tmp_path: Path) ->
 
 def test_a_source_that_is_not_available_is_no_source(tmp_path: Path) -> None:
     file = tmp_path / "prices.csv"
-    file.write_text("item,usd,source\ndisk,0.01,n/a\n")
-    assert bill_of(prices=file).frame().filter(item="disks")["is_assumed"].all()
+    for source in ("n/a", "Assumed", "TBD"):
+        file.write_text(f"item,usd,source\ndisk,0.01,{source}\n")
+        assert bill_of(prices=file).frame().filter(item="disks")["is_assumed"].all()
+
+
+def test_a_column_of_providers_limits_a_price_to_its_provider(tmp_path: Path) -> None:
+    file = tmp_path / "prices.csv"
+    file.write_text("item,provider,usd\ndisk,aws,0.01\n")
+    prices = price_table(file)
+    assert mean_usd(prices.find("disk", GOV), 1) == 0.01
+    assert mean_usd(prices.find("disk", "az:eastus"), 1) == pytest.approx(0.132)
+    file.write_text("item,provider,region,usd\ndisk,aws,us-east-2,0.01\n")
+    prices = price_table(file)
+    assert mean_usd(prices.find("disk", OHIO), 1) == 0.01
+    assert mean_usd(prices.find("disk", "aws:us-east-1"), 1) == 0.08
 
 
 def test_a_list_of_transfer_prices_needs_no_items(tmp_path: Path) -> None:

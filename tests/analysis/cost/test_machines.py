@@ -10,6 +10,7 @@ import pytest
 
 import sim
 from sim.analysis.utilisation import station_loads
+from sim.engine.validators.servers import GATEWAY_STATIONS
 from sim.export.deploy import plans
 from sim.scenario import sizing
 from sim.scenario.hardware import hardware_of
@@ -60,9 +61,13 @@ def test_a_machine_gives_the_run_of_its_bandwidth_and_cores(tmp_path: Path) -> N
     stated = scenario(agents | network, workers={"consensus": 1, "agents": 1})
     same = sim.run(stated, out=tmp_path)
     assert named.digest == same.digest
-    # Only a machine type says how many cores there are in all.
-    loads = [load for load in station_loads(named, named.scenario) if load.name != "cpu, whole"]
-    assert loads == station_loads(same, stated)
+    # Only a machine type says how many cores there are in all, and they limit a gateway's servers.
+    ours = {(each.station, each.lane): each for each in station_loads(named, named.scenario)}
+    theirs = {(each.station, each.lane): each for each in station_loads(same, stated)}
+    assert ours.keys() - theirs.keys() == {("cpu", "whole")}
+    assert all(ours[key] == load for key, load in theirs.items() if key[0] not in GATEWAY_STATIONS)
+    ingress = "ingress", "agents"
+    assert ours[ingress].peak_ppm == pytest.approx(2 * theirs[ingress].peak_ppm, abs=1)
 
 
 def test_unknown_types_and_places_are_reported_at_their_keys(tmp_path: Path) -> None:

@@ -70,7 +70,7 @@ def _then(patch: Patch, owner: object, name: str, change: Callable[..., Any]) ->
     patch.setattr(owner, name, lambda *args, **keys: change(sound(*args, **keys), *args))
 
 
-@caught_by("no_message_crosses_a_cut", 15)
+@caught_by("no_message_crosses_a_cut", 12)
 def partitions_cut_one_way_only(patch: Patch) -> None:
     sound = Partition.link_rules
     patch.setattr(
@@ -105,7 +105,8 @@ def a_block_is_always_due(patch: Patch) -> None:
 @caught_by("no_station_works_longer_than_the_run", 61)
 def gateways_get_four_times_the_servers(patch: Patch) -> None:
     def larger(made: Any, *args: Any) -> Any:
-        return dataclasses.replace(made, ingress=dataclasses.replace(made.ingress, servers=8))
+        ingress = dataclasses.replace(made.ingress, servers=8)
+        return dataclasses.replace(made, ingress=ingress, working_servers=())
 
     _then(patch, assembly, "agent_parameters", larger)
 
@@ -137,7 +138,7 @@ def batches_bypass_the_graph(patch: Patch) -> None:
     patch.setattr(batches, "FloodedCopies", batches.BatchCopies)
 
 
-@caught_by("no_tunnel_exceeds_its_bandwidth", 108)
+@caught_by("no_tunnel_exceeds_its_bandwidth", 433)
 def tunnels_forget_their_backlog(patch: Patch) -> None:
     _then(patch, Tunnel, "carry", lambda _, tunnel, *args: setattr(tunnel, "backlog_ns", 0))
 
@@ -255,7 +256,7 @@ def _blame(patch: Patch, chosen: Callable[[list[Cause], tuple[Cause, ...]], list
     _then(patch, Diagnosis, "between", blamed)
 
 
-@caught_by("removing_the_named_causes_removes_the_stall", 141)
+@caught_by("removing_the_named_causes_removes_the_stall", 22)
 def the_bystanders_are_blamed(patch: Patch) -> None:
     _blame(patch, lambda suspects, real: [each for each in suspects if each not in real])
 

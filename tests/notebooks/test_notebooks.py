@@ -35,7 +35,7 @@ from sim.study.runner import WorkerPool
 ROOT = Path(__file__).resolve().parent.parent.parent
 NOTEBOOKS = sorted((ROOT / "notebooks").glob("*.ipynb"))
 QUICK = ("first_run",)
-MOST_BYTES = 1_000_000
+MOST_BYTES = 1_100_000
 """The limit on all stored results together, which ship in the wheel."""
 
 

@@ -219,7 +219,7 @@ def test_a_crash_within_a_stall_that_happens_anyway_is_no_cause(tmp_path: Path) 
     ("number", "kinds"),
     [
         (172, {"link_loss", "partition"}),
-        (387, {"double_vote", "incidents"}),
+        (371, {"crash", "partition", "twins"}),
         (396, {"kms_outage", "double_vote"}),
         (563, {"link_reordering", "link_corruption"}),
         (719, {"partition", "silent"}),

@@ -93,7 +93,7 @@ CARRIER_WORLDS: dict[str, World] = {
         {
             **SEVEN,
             "agents": AGENTS,
-            "clouds": {"tunnels": {"bandwidth": "25 Mbit/s", "between": "providers"}},
+            "clouds": {"tunnels": {"bandwidth": "20 Mbit/s", "between": "providers"}},
             "faults": [CRASH, during("overload_burst", "1 s", "2 s", factor=3)],
         },
         ("transactions_committed", FULL_TUNNEL, "messages_delivered"),
@@ -104,7 +104,7 @@ CARRIER_WORLDS: dict[str, World] = {
             **SEVEN,
             "clients": {**CLIENTS, "batches": BATCHES},
             "clouds": {"tunnels": {"bandwidth": "5 Mbit/s", "between": "regions"}},
-            "faults": [CRASH],
+            "faults": MISSED_BATCHES,
         },
         ("transactions_committed", FULL_TUNNEL, "traffic kind=pulled_batch"),
     ),
@@ -113,6 +113,7 @@ CARRIER_WORLDS: dict[str, World] = {
         {
             **SEVEN,
             "consensus.timer_base": "600 ms",
+            "consensus.leader": "round_robin",
             "consensus.dissemination": {"kind": "mesh", "flush": "5 ms", "graph": PEERS},
             "clients": {**CLIENTS, "batches": BATCHES},
             "faults": [CRASH, PARTITION],

@@ -66,8 +66,13 @@ def _row(frame: pl.DataFrame, **values: Any) -> dict[str, Any]:
 def _origin(frame: pl.DataFrame) -> str:
     command = frame["command"][0]
     text = f"`{command}` at commit `{frame['commit'][0]}`"
-    is_outdated = command.removeprefix(f"{COMMAND} ") in outdated()
-    return f"{text} (**outdated** by later corrections of the model)" if is_outdated else text
+    return (
+        f"{text} (**outdated** by later corrections of the model)" if _is_outdated(frame) else text
+    )
+
+
+def _is_outdated(frame: pl.DataFrame) -> bool:
+    return frame["command"][0].removeprefix(f"{COMMAND} ") in outdated()
 
 
 def _environment() -> Environment:
@@ -93,4 +98,5 @@ def _environment() -> Environment:
         "stake": findings.stake_text,
         "goals_table": findings.goals_table,
     }
+    templates.tests["outdated"] = _is_outdated
     return templates

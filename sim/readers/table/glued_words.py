@@ -9,13 +9,14 @@ import re
 from functools import lru_cache
 
 _DISTINCT = "latency|delay|rtt|roundtrip|oneway|bandwidth|capacity|distance|length|jitter"
-_SHORT = "ping|owd|loss|bw|dist"
+_SHORT = "ping|rtd|owd|loss|bw|dist"
 """These also end other words, such as `shipping`."""
 _SUBJECT = re.compile(f"(?i){_DISTINCT}|{_SHORT}")
 _KNOWN = re.compile(
     f"(?i){_DISTINCT}|{_SHORT}"
     r"|avg|average|mean|median|min|max|p[0-9]{1,3}|half|host|link|packet|up|down|rate|in"
-    r"|(?<=roundtrip)time|(?:milli|micro|nano|[mun])?sec(?:ond)?s?|[munµ]s|millis|micros|nanos"
+    r"|time|^rt|(?<=latency)rt|(?<=delay)rt"
+    r"|(?:milli|micro|nano|[mun])?sec(?:ond)?s?|[munµ]s|millis|micros|nanos"
     r"|pct|percent|ppm|ppb|fraction|(?:[kmgt]i?)?(?:bps|bit(?:s|ps)?)|km|miles|mi|m"
 )
 """A final `s` is not among them, since `delays` may be a plural or `delay_s`."""

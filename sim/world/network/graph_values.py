@@ -75,6 +75,8 @@ _SUBJECTS = {
     LOSS: "(?:packet)?loss",
 }
 """The words by which a comment or an attribute of the graph says whose unit it gives."""
+_MAY_BE_ROUND_TRIP = r"(?<!p)ping|rt[td]|roundtrip|twoway|echo|rt[mun]s$|(?<![a-z])rt(?![a-z])"
+"""Letters that suggest a round trip in a name whose words are not all known."""
 _OPPOSITE = "rev|reverse|return|back|backward"
 
 
@@ -138,18 +140,24 @@ class GraphValues:
         return _merged(edges, "delay", found)
 
     def _is_round_trip(self, edges: CellTable, column: str) -> bool:
-        said = measures_in(re.sub(r"(?i)(?<![a-z])ping", "rtt", separated(column)))
+        words = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separated(column)).lower()
+        said = measures_in(re.sub(r"(?<![a-z])ping", "rtt", words))
         measures = self._source.measures or said
         captions = (edges.title, *(f"{name} {it}" for name, it in self._own.items()))
-        if measures is None and "round_trip" in map(measures_in, captions):
+        advice = "add `measures: round_trip` or `measures: one_way`"
+        if measures is None and re.search(_MAY_BE_ROUND_TRIP, words):
+            edges.complain_of_file(f"`{column}` may hold round trips; {advice}")
+        elif measures is None and "round_trip" in map(measures_in, captions):
             edges.complain_of_file(
                 f"a title, a comment or an attribute of the graph speaks of round trips, but the "
-                f"name `{column}` does not; add `measures: round_trip` or `measures: one_way`"
+                f"name `{column}` does not; {advice}"
             )
         if said not in (None, measures):
             edges.remarks.append(f"the stated `{measures}` overrides the name `{column}`")
         if measures == "round_trip":
             edges.remarks.append(f"`{column}` holds round trips, which are halved")
+        elif measures is None and "delay" in (edges.source.columns or {}):
+            edges.remarks.append(f"`{column}` is taken as one way, unless `measures: round_trip`")
         return measures == "round_trip"
 
     def _host_bandwidths(self, nodes: CellTable) -> Values:
@@ -254,7 +262,7 @@ def _merged(table: CellTable, role: str, found: Mapping[str, Values]) -> Values:
 
 def _suspect_delays(edges: CellTable) -> None:
     """Note an error if an attribute that is not used seems to be the latency."""
-    edges.suspect("delay", r"laten[cz]|delay|(?<![a-z])(?:rtt|ping|owd|[mu]s)(?![a-z])")
+    edges.suspect("delay", r"laten[cz]|delay|(?<![a-z])(?:rt[td]|ping|owd|[mu]s)(?![a-z])")
     for column in edges.others():
         if _are_durations(filter(None, edges.texts(column))):
             advice = f"{choose('delay', column)}, or add `columns: {{delay: none}}`"

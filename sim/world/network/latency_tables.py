@@ -77,8 +77,8 @@ PLACE_ROLES = {
     "longitude": ("longitude", "lon", "lng", "long"),
 }
 _SAYS: dict[Measures, str] = {
-    "round_trip": r"(?<![a-z])(rtts?|round.?trip(?:s|times?)?|(?:two|2).?way.?(?:delay|latency))"
-    r"(?![a-z])",
+    "round_trip": r"(?<![a-z])(rt[td]s?|round.?trip(?:s|times?)?"
+    r"|(?:(?:two|2).?way|rt).?(?:delay|latency)|(?:delay|latency).?(?:(?:two|2).?way|rt))(?![a-z])",
     "one_way": r"(?<![a-z])(owd|one.?way|1.?way)(?![a-z])",
 }
 LOSS = replace(FINE_SHARE, units={**FINE_SHARE.units, "fraction": FINE_SHARE.units["%"] * 100})

@@ -52,10 +52,32 @@ def test_a_key_without_separators_means_what_its_words_do(key, one_way_ms):
     assert delays_ms(graph)["a", "b"] == one_way_ms
 
 
-@pytest.mark.parametrize("key", ["two_way_delay_ms", "twowaydelayms", "roundtriptimes"])
+@pytest.mark.parametrize(
+    "key",
+    [
+        *("two_way_delay_ms", "twowaydelayms", "roundtriptimes", "pingtimems", "avgPingTime"),
+        *("latencyrtms", "latency_rt_ms", "rtdelayms", "rtdms", "avgrtdms"),
+    ],
+)
 def test_a_chosen_key_that_names_a_round_trip_is_halved(key):
     text = gml(['label "a"', 'label "b"'], (0, 1, f'{key} "40 ms"'))
     assert delays_ms(peers(text, columns={"delay": key}))["a", "b"] == 20
+
+
+@pytest.mark.parametrize("key", ["rttsamplems", "icmpechoms", "lastpingresult", "rt_ms"])
+def test_a_chosen_key_that_may_name_a_round_trip_needs_measures(key):
+    text = gml(['label "a"', 'label "b"'], (0, 1, f'{key} "40 ms"'))
+    with pytest.raises(TableErrors, match="may hold round trips; add `measures: round_trip` or"):
+        peers(text, columns={"delay": key})
+    assert delays_ms(peers(text, columns={"delay": key}, measures="round_trip"))["a", "b"] == 20
+
+
+@pytest.mark.parametrize("key", ["transportdelayms", "portlatencyms", "shipping_time"])
+def test_any_other_chosen_key_is_said_to_be_one_way(key):
+    text = gml(['label "a"', 'label "b"'], (0, 1, f'{key} "40 ms"'))
+    graph = underlay(text, columns={"delay": key})
+    assert delays_ms(graph)["a", "b"] == 40
+    assert f"`{key}` is taken as one way" in account(graph)
 
 
 def test_an_unusual_key_without_separators_is_not_passed_over():

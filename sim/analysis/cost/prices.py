@@ -23,7 +23,7 @@ import polars as pl
 from sim.readers.table.files import CellTable, TableErrors, TableFile, read_table
 from sim.readers.table.numbers import NO_VALUE
 from sim.readers.table.rows import flow_text
-from sim.readers.table.units import BRACKETS, Notation, notation, size_of
+from sim.readers.table.units import BRACKETS, UNSURE, Notation, notation, size_of
 from sim.readers.table.units import HOURS_PER_MONTH as HOURS_PER_MONTH
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import runs_in
@@ -56,7 +56,12 @@ UNITS = {
 }
 """The items of a price table, and the unit that each price is for."""
 COLUMNS = ("item", "type", "from", "to", "above_gib", "usd", "source", "date", "note")
-_AS_BILLED = (("GB", "GiB"), ("gb", "GiB"), ("TB", "TiB"), ("MB", "MiB"))
+_BITS_OR_BYTES = ("Mb", "Gb", "Tb")
+"""These are the symbols of bits, but people also write them for bytes."""
+_AS_BILLED = (
+    *(("GB", "GiB"), ("gb", "GiB"), ("TB", "TiB"), ("MB", "MiB")),
+    *((word, UNSURE) for word in _BITS_OR_BYTES),
+)
 """Providers call 2**30 bytes a GB in their price lists."""
 _MOST_NAMED = 5
 _BUILT_IN = Path(__file__).with_name("prices.csv")
@@ -319,6 +324,9 @@ def _usd(
     if said.currency not in ("", "$", "USD"):
         advice = f"give its value in dollars, as in `units: {{{said.currency}: RATE USD}}`"
         table.complain(row, column, f"the price is in {said.currency}; {advice}")
+    elif (word := said.unclear or table.heading(column, _AS_BILLED).unclear) in _BITS_OR_BYTES:
+        advice = f"`units: {{{word}: {word[0]}iB}}` or `units: {{{word}: 0.125 {word[0]}B}}`"
+        table.complain(row, column, f"`{word}` may mean bytes or bits; add {advice}")
     elif not is_clear and item in UNITS:
         advice = f"add `units: {{usd: CURRENCY per UNIT}}`, such as USD per {UNITS[item]}"
         if said.nouns:

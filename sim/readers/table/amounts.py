@@ -23,6 +23,7 @@ from sim.readers.table.rows import flow_text
 from sim.readers.table.units import (
     BYTE_RATES,
     COUNTED,
+    UNSURE,
     Meanings,
     Notation,
     compound_ns,
@@ -59,7 +60,7 @@ class CellTable(ColumnTable):
         header = self.heading(column, meanings)
         words = self._meanings(meanings)
         said = {text: notation(text or "", words).under(header) for text in units.unique()}
-        above = title_notation(self._captions, words)
+        above = title_notation(self._captions, tuple(it for it in words if it[1] != UNSURE))
         codes = (each for each in re.findall(_CODE, self._captions) if each.lower() in above.nouns)
         above = replace(above, currency=above.currency or ("" if fits else next(codes, "")))
         if not self.stated_unit(column) and any(_adds(above, it, not fits) for it in said.values()):

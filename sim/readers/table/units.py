@@ -98,6 +98,8 @@ _VAGUE = ("min", "m", "d", "h", "b", "g", "t", "mm", "mo")
 """Words that are units only in brackets or after `per`: `rtt_min` is a minimum."""
 _UNCLEAR = {"m": "min", "KB": "KiB", "kb": "KiB"}
 """Words with several meanings, each with the one that the advice shows."""
+UNSURE = "?"
+"""Among the meanings of a kind of table, this marks a word that only the user can settle."""
 _CENTS = dict.fromkeys(("cent", "cents", "¢"), "0.01 $")
 _DURATION_PART = re.compile(r"([0-9]{1,12}(?:\.[0-9]{1,12})?) ?([a-z]+)(?:,? and |,? ?)")
 _CLOCK = re.compile(r"(?<![0-9:.])([0-9]+):([0-5][0-9]):([0-5][0-9](?:\.[0-9]+)?)$")
@@ -149,6 +151,9 @@ class Notation:
         is_twice = self.multiple != 1 != header.multiple and not (is_own or self.currency)
         kinds = {kind for kind, _ in self.per}
         more = () if self.of else tuple(term for term in header.periods if term[0] not in kinds)
+        if more and more == header.periods and "" not in kinds:
+            # The number in `per 100 GB` stays with its unit.
+            more += tuple(term for term in header.per if not term[0])
         multiple = self.multiple if is_own else self.multiple * header.multiple
         of = self.of if self.of or is_whole else header.of
         per = self.per + more if self.per or is_whole else header.per
@@ -229,7 +234,10 @@ def _tokens(text: str, meanings: Meanings) -> Iterator[tuple[str, bool]]:
         text = re.sub(pattern, replacement, text)
     known = _CENTS | {word.lower(): meant for word, meant in meanings if word[2:]} | dict(meanings)
     for word in _TOKEN.findall(re.sub(r"\b[x\u00d7] ?(?=[0-9])", "", text)):
-        if meant := known.get(word, known.get(word.lower()) if len(word) > 2 else None):
+        meant = known.get(word, known.get(word.lower()) if len(word) > 2 else None)
+        if meant == UNSURE:
+            yield word + UNSURE, True
+        elif meant:
             yield from ((each, True) for each, _ in _tokens(meant, ()))
         elif word[0].isalnum() or re.fullmatch(f"[/%‰]|{_CURRENCY}", word):
             yield word, False
@@ -252,6 +260,8 @@ def _with_words(
         factor = _factor(word, counts) if is_sure or low not in ("g", "t") else None
         if low in ("/", "per"):
             is_per = True
+        elif word.endswith(UNSURE):
+            found = replace(found, unclear=word.removesuffix(UNSURE))
         elif word in _UNCLEAR and (is_sure or term) and not is_meant and after != ["/"]:
             found = replace(found, unclear=word)
         elif is_per and (term or (follows_per and not re.fullmatch(_CURRENCY, low))):

@@ -20,6 +20,7 @@ from sim.analysis.cost.bill import MonthlyCosts, priced
 from sim.analysis.cost.prices import candidates, mean_usd, price_table
 from sim.analysis.cost.usage import Usage
 from sim.cli.main import app
+from sim.readers.table.files import TableErrors
 from sim.scenario.sizing import Growth
 from sim.world.cloud.machines import machine_types
 from sim.world.network.regions import known_regions
@@ -250,6 +251,33 @@ def test_a_column_of_providers_limits_a_price_to_its_provider(tmp_path: Path) ->
     prices = price_table(file)
     assert mean_usd(prices.find("disk", OHIO), 1) == 0.01
     assert mean_usd(prices.find("disk", "aws:us-east-1"), 1) == 0.08
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "item,price (USD per Gb)\ninternet,0.01\n",
+        "item,price\ninternet,$0.01/Gb\n",
+        "item,usd,unit\ninternet,0.01,Gb\n",
+        "item,price (USD/Gb/month)\ndisk,0.01\n",
+        "item,price per Gb\ndisk,$0.01/month\n",
+    ],
+)
+def test_a_price_per_gb_with_a_small_b_needs_its_meaning(text: str, tmp_path: Path) -> None:
+    file = tmp_path / "prices.csv"
+    file.write_text(text)
+    with pytest.raises(TableErrors, match=r"`units: \{Gb: GiB\}` or `units: \{Gb: 0.125 GB\}`"):
+        price_table(file)
+    for meaning, usd in (("GiB", 0.01), ("0.125 GB", 0.08 * 2**30 / 10**9)):
+        prices = price_table({"file": file, "units": {"Gb": meaning}})
+        item = "disk" if "disk" in text else "internet"
+        assert mean_usd(prices.find(item, GOV), 1) == pytest.approx(usd)
+
+
+def test_a_title_with_a_price_per_gb_is_not_passed_over(tmp_path: Path) -> None:
+    (tmp_path / "prices.csv").write_text("Prices in USD per Gb\nitem,price\ninternet,0.01\n")
+    with pytest.raises(TableErrors, match="a title or note may give the unit"):
+        price_table(tmp_path / "prices.csv")
 
 
 def test_a_list_of_transfer_prices_needs_no_items(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.protocols import Regional
 from sim.settings.spellings import hint
 from sim.world.network.graphs import Underlay
-from sim.world.network.latency_tables import LatencyTable
+from sim.world.network.latency_tables import LatencyTable, read_latencies
 from sim.world.network.paths import FIRST_EDITION, KINDS, LATEST_EDITION
 from sim.world.network.regions import point_of
 
@@ -47,17 +47,28 @@ def regions(
         return _places(network, listed)
     shown = asked if len(asked) > 1 else list(dict.fromkeys([*asked, *listed]))
     paths = paths_between(network, shown)
+    p50_ns, p99_ns = paths.p50_ns, paths.p99_ns
+    if _has_one_way_delays(network):
+        # Each entry is twice the delay of one direction, and a round trip takes both directions.
+        p50_ns, p99_ns = (p50_ns + p50_ns.T) / 2, (p99_ns + p99_ns.T) / 2
     column = pl.Series(shown)
     sources, ends = np.nonzero(~np.eye(len(shown), dtype=np.bool_)[: len(asked)])
     return pl.DataFrame(
         {
             "from": column.gather(sources),
             "to": column.gather(ends),
-            "rtt_p50_ms": paths.p50_ns[sources, ends] / 1e6,
-            "rtt_p99_ms": paths.p99_ns[sources, ends] / 1e6,
+            "rtt_p50_ms": p50_ns[sources, ends] / 1e6,
+            "rtt_p99_ms": p99_ns[sources, ends] / 1e6,
             "kind": pl.Series(KINDS).gather(paths.kind[sources, ends]),
         }
     ).fill_nan(None)
+
+
+def _has_one_way_delays(network: NetworkSettings) -> bool:
+    """Return whether round trips must be added up, since no table gives them as measured."""
+    if isinstance(network.delays, LatencyTable):
+        return read_latencies(network.delays).measures == "one_way"
+    return isinstance(network.delays, Underlay)
 
 
 def _network(scenario: Any, edition: int | None) -> tuple[NetworkSettings, Sequence[str]]:

@@ -288,3 +288,18 @@ def test_agents_are_refused_in_too_many_regions() -> None:
 @pytest.mark.parametrize("name", ["measured", "bad_morning"])
 def test_the_shipped_examples_meet_what_they_expect(name: str) -> None:
     assert sim.run(f"networks/{name}").verdict == "met"
+
+
+@pytest.mark.parametrize(
+    ("keys", "column", "expected_ms"),
+    [
+        ({"kind": "graph", "directed": True}, "latency_ms", [25, 25]),
+        ({"kind": "table"}, "one_way_ms", [25, 25]),
+        ({"kind": "table"}, "rtt_ms", [5, 20]),
+    ],
+)
+def test_a_round_trip_takes_both_directions(keys: Any, column: str, expected_ms: Any) -> None:
+    Path("t.csv").write_text(f"source,target,{column}\na,b,5\nb,a,20\n")
+    delays = {"file": "t.csv", "columns": {"delay": column}, **keys}
+    scenario = {"network": {"delays": delays}, "validators": {"count": 4, "placement": ["a", "b"]}}
+    assert sim.regions("a", "b", scenario=scenario)["rtt_p50_ms"].to_list() == expected_ms

@@ -25,6 +25,15 @@ PROVIDER = "provider"
 VALIDATOR = "validator"
 _FLAGS = ({"true", "false"}, {"yes", "no"})
 _NUMBER = re.compile(r"[-+]?[0-9]+([.,][0-9]+)?")
+_FIGURES = re.compile(r"[-+]?[0-9][-+0-9.,: eTZ%]*")
+"""A number, a list of numbers or a time."""
+_COUNTER = re.compile(
+    r"(?:num|total|last|latest).*"
+    r"|.*(?:credit|vote|slot|height|block|chunk|epoch|(?<!ac)count|counter|nonce|produced|proposed"
+    r"|missed|skipped|time|timestamp|date|commission|rate|fee|price|reward|balance|amount|stake"
+    r"|share|token|power|weight|delegation|delegator|score|rank|priority)s?(?:bps|pct|percent)?"
+)
+"""The names of labels whose figures count or measure something, unlike those of `asn` or `rack`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,9 +150,9 @@ def _known(name: str, columns: Mapping[str, Sequence[str]]) -> str:
 def _is_of_use(grouping: Grouping, found: Mapping[str, Grouping]) -> bool:
     """Return whether a grouping is shown by default.
 
-    A label is left out if it holds measurements or only yes and no, tells no validators apart or
-    all of them, or repeats the regions. Regions that are only coordinates give way to areas, and
-    areas to the label `city` if it makes the same groups.
+    A label is left out if it holds measurements, counters or only yes and no, tells no validators
+    apart or all of them, or repeats the regions. Regions that are only coordinates give way to
+    areas, and areas to the label `city` if it makes the same groups.
     """
     names = [group.name for group in grouping.groups]
     if grouping.by == VALIDATOR:
@@ -160,9 +169,18 @@ def _is_of_use(grouping: Grouping, found: Mapping[str, Grouping]) -> bool:
         return False
     if set(map(folded, names)) in _FLAGS:
         return False
-    numbers = all(map(_NUMBER.fullmatch, names)) and not all(map(str.isdecimal, names))
-    is_measured = numbers and "version" not in grouping.by.lower()
-    return len(members) > 1 and any(len(each) > 1 for each in members) and not is_measured
+    is_divided = len(members) > 1 and any(len(each) > 1 for each in members)
+    return is_divided and not _is_measured(grouping.by, names)
+
+
+def _is_measured(label: str, values: Sequence[str]) -> bool:
+    """Return whether a label's values are measurements or counters, which no loss has in common."""
+    name = re.sub(r"[\W_]", "", label.lower())
+    if "version" in name:
+        return False
+    if _COUNTER.fullmatch(name):
+        return all(map(_FIGURES.fullmatch, values))
+    return all(map(_NUMBER.fullmatch, values)) and not all(map(str.isdecimal, values))
 
 
 def _members(grouping: Grouping) -> list[tuple[int, ...]]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -82,6 +83,19 @@ def test_the_scenario_s_own_weights_and_quorum_decide(network, changes, fewest, 
     found = sim.resilience(network.set(changes), by="validator", simulate=False)
     assert len(found.fewest("validator")) == fewest
     assert found.frame()["chain"][1] == largest
+
+
+def test_counters_make_no_groups_unless_they_are_asked_for(call):
+    rows = [
+        {"votePubkey": f"v{at}", "activatedStake": 10**6 + at, "asn": 100 + at % 2}
+        | {"epochCredits": [[7, at % 2, 0]], "lastVote": at // 2, "commission": at % 3}
+        for at in range(6)
+    ]
+    Path("s.json").write_text(json.dumps({"current": rows, "delinquent": []}))
+    network = sim.load_scenario({"validators": {"file": "s.json", "unplaced": ["aws:us-east-1"]}})
+    found = sim.resilience(network, simulate=False)
+    assert [each.label for each in found.groupings if each.label] == ["asn"]
+    assert len(sim.resilience(network, by="lastVote", simulate=False).groupings[0].groups) == 3
 
 
 def test_an_assumed_place_counts_for_no_region(network):

@@ -21,7 +21,7 @@ from sim.readers.table.headers import (
     title_of,
 )
 from sim.readers.table.json_lists import PLUS
-from sim.readers.table.rows import is_summary, page_sign
+from sim.readers.table.rows import is_summary, page_hint, page_sign
 from sim.readers.table.source import TableFile
 
 if TYPE_CHECKING:
@@ -54,6 +54,8 @@ class InputTable:
         self.format = grid.format
         """The key of the known format that the file has, if any."""
         self.is_gathered = grid.is_gathered
+        self.other_lists = grid.other_lists
+        self.changes = grid.changes
         self._separator = grid.separator
         self._locate = grid.locate
         self._errors = ErrorList(source, has_lines=grid.has_lines or grid.locate is not None)
@@ -102,11 +104,9 @@ class InputTable:
         last = [cell for cell in rows[-1] if cell.strip()]
         footnote = last[0] if len(last) == 1 and width > 1 else ""
         self._captions = f"{self.title}; {footnote}"[-2000:]
-        counts = {path: it for path, it in self.around.items() if not self._is_stake_sum(path, it)}
-        if not source.partial and (sign := page_sign(counts, len(rows), self._captions)):
-            self.fail(
-                f"this is one page of an answer: {sign}; join the pages, or add `partial: true`"
-            )
+        self.page_doubts = [] if source.partial else self._check_pages()
+        """A warning if the rows may be one page of an answer. The account repeats it."""
+        self.remarks += self.page_doubts
 
     def __len__(self) -> int:
         return len(self._lines)
@@ -210,6 +210,15 @@ class InputTable:
     def fail(self, message: str) -> NoReturn:
         """Raise TableErrors with an error of the whole file, and those noted so far."""
         raise TableErrors([error_at(self.source, 0, 0, message), *self._errors.first()])
+
+    def _check_pages(self) -> list[str]:
+        """Refuse one page of a longer answer, and return a warning if the rows may be one."""
+        advice = "join the pages, or add `partial: true`"
+        counts = {path: it for path, it in self.around.items() if not self._is_stake_sum(path, it)}
+        if sign := page_sign(counts, len(self), self._captions):
+            self.fail(f"this is one page of an answer: {sign}; {advice}")
+        hint = page_hint(counts, len(self), is_joined=self.is_gathered)
+        return [f"this may be one page of an answer, since {hint}; {advice}"] if hint else []
 
     def _is_stake_sum(self, path: str, value: str) -> bool:
         """Return whether a key `total` has the sum of the stakes, and so does not count rows."""

@@ -39,6 +39,10 @@ class Grid:
     widest: int = 0
     around: dict[str, str] = field(default_factory=dict)
     """The single values of a JSON file outside its lists, under keys such as `result.total`."""
+    other_lists: dict[str, int] = field(default_factory=dict)
+    """The lengths of the further lists of objects in a JSON file, under such keys."""
+    changes: Sequence[str] = ()
+    """How a file of a known format says that its rows change later, in phrases."""
     format: str = ""
     """The key of the known format that a JSON file has, if the reader recognised one."""
     is_gathered: bool = False

@@ -20,10 +20,11 @@ _TOO_DEEP = "JSON that is nested too deeply to be a table"
 
 
 class Recognised(NamedTuple):
-    """The key of a known format, and the rows of a file that has it."""
+    """The key of a known format, the rows of a file that has it, and their later changes."""
 
     format: str
     rows: Objects
+    changes: Sequence[str] = ()
 
 
 Recogniser: TypeAlias = Callable[[Any], Recognised | None]
@@ -39,6 +40,7 @@ def json_grid(
         if known := recognise and recognise(chosen):
             grid = Grid.counted(_json_rows(known.rows))
             grid.format = known.format
+            grid.changes = known.changes
         elif key := next((key for key in within if not sheet and under(value, key)), None):
             rows = under(value, key)
             grid = Grid.counted(_json_rows(rows))
@@ -51,7 +53,9 @@ def json_grid(
         grid.is_gathered = bool(sheet and not outermost(value, sheet))
         # Of several pages, the last shows whether more follow.
         outer = value[-1] if sheet and isinstance(value, list) else value
-        grid.around = dict(_around(outer)) if isinstance(outer, dict) else {}
+        around = dict(_around(outer)) if isinstance(outer, dict) else {}
+        grid.around = {path: json_cell(it) for path, it in around.items() if type(it) is not list}
+        grid.other_lists = {path: len(it) for path, it in around.items() if _is_other(it, grid)}
         return grid
     except RecursionError:
         refuse(_TOO_DEEP)
@@ -98,12 +102,20 @@ def _check_structure(text: str) -> None:
         check_size(rows=MAX_ROWS + 1)
 
 
-def _around(record: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
+def _around(record: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
     for key, item in record.items():
         if isinstance(item, dict):
             yield from _around(item, f"{prefix}{key}.")
-        elif not isinstance(item, list):
-            yield prefix + key, json_cell(item)
+        else:
+            yield prefix + key, item
+
+
+def _is_other(value: Any, grid: Grid) -> bool:
+    """Return whether a value is a list of objects, and not the one with which a table begins."""
+    if not (isinstance(value, list) and value and isinstance(value[0], dict) and grid.rows[1:]):
+        return False
+    first = dict(zip(grid.rows[0], grid.rows[1], strict=False))
+    return not flat_cells(value[0]).items() <= first.items()
 
 
 def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

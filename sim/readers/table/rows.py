@@ -21,7 +21,9 @@ _SUMMARY = re.compile(rf"\W*(?:(?:grand |sub )?(?:{TOTAL_WORDS})|{_MEANS})\W*")
 _PLAIN = r"[-+]?[0-9]{1,30}(?:\.[0-9]{1,30})?"
 _ORDERS = {"<=": operator.le, ">=": operator.ge, "<": operator.lt, ">": operator.gt}
 _NEXT = r"next(?:key|token|cursor|page|pagetoken|pagelink|link|url)?|has(?:more|next|nextpage)"
-_COUNT = r"total(?:count|items|results|records|elements)?"
+_COUNT = r"total(?:count|items|results|records|elements|rows|entries)?|recordstotal"
+_PAGING = r"(?i)(?:(?:result|data|meta|metadata|_meta|pag\w+)\.)*[^.]+"
+"""The paths at which a common word such as `count` may be about pages."""
 _PAGES = r"(?:total|num|last)pages?|pages|pagecount"
 _PAGE_TEXT = (
     r"(?i)\b(?:top|first) \d+ of \d+"
@@ -71,7 +73,7 @@ def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:
     if found := re.search(_PAGE_TEXT, text):
         return f"it says `{found[0]}`"
     for path, value in around.items():
-        key = re.sub(r"[_ -]", "", path.rpartition(".")[2].lower())
+        key = _key_of(path)
         # GraphQL puts `pageInfo` beside its list, however deep that is.
         is_unrelated = path.count(".") > 2 and ".pageInfo." not in path
         if is_unrelated or value.lower() in ("", "false", "null", "0"):
@@ -83,6 +85,37 @@ def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:
         if re.fullmatch(_NEXT, key):
             return f"`{path}` points to a further page"
     return None
+
+
+def page_hint(around: Mapping[str, str], rows: int, *, is_joined: bool) -> str | None:
+    """Return what suggests that some rows are one page, but may mean something else, or None.
+
+    `is_joined` tells that the rows are from several pages, of which `around` describes the last.
+    """
+    near = {_key_of(path): path for path in around if re.fullmatch(_PAGING, path)}
+    counts = (around[path] for key, path in near.items() if re.fullmatch(_COUNT, key))
+    if str(rows) in counts:
+        return None
+    # `page_sign` has refused an answer that points to a further page.
+    is_last = any(re.fullmatch(_NEXT, key) for key in near)
+    for key, path in near.items():
+        value = around[path]
+        number = int(value) if re.fullmatch("[0-9]{1,7}", value) else 0
+        has_value = value.lower() not in ("", "false", "null", "0")
+        signs = {
+            "count|numresults|recordsfiltered": number > rows,
+            "offset|skip": number > 0 and not is_joined,
+            "page|pagenumber|currentpage": number > 1 and not is_joined,
+            "limit|perpage|pagesize": number == rows and not is_last,
+            "(?:end)?cursor|continuation(?:token)?": has_value and not is_last,
+        }
+        if any(holds and re.fullmatch(names, key) for names, holds in signs.items()):
+            return f"`{path}` is {value:.60}"
+    return None
+
+
+def _key_of(path: str) -> str:
+    return re.sub(r"[_ -]", "", path.rpartition(".")[2].lower())
 
 
 def flow_text(text: str) -> str:

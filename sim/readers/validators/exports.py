@@ -13,7 +13,7 @@ from typing import Any
 from sim.readers.table.headers import folded
 from sim.readers.table.json import Recognised, json_cell
 from sim.readers.table.json_lists import PLUS, Objects, joined, under, unwrapped
-from sim.readers.validators.genesis import DECODERS
+from sim.readers.validators.genesis import CHANGES, DECODERS
 
 _EXAMINED = 20_000
 """The format is judged by so many rows, which is more than any chain lists."""
@@ -35,7 +35,9 @@ class ChainExport:
     weight: Sequence[str] = ()
     stake: str = ""
     voting: Mapping[str, str] = field(default_factory=dict)
+    status: str = ""
     earliest: str = ""
+    changes: str = ""
     remark: str = ""
 
     @property
@@ -55,7 +57,7 @@ def recognise(value: Any) -> Recognised | None:
     """Return the key of the format that a JSON value has, with its validators. Raises TextError."""
     for key, export in chain_exports().items():
         if rows := DECODERS[export.decoder](value) if export.decoder else _listed(export, value):
-            return Recognised(key, rows)
+            return Recognised(key, rows, CHANGES[export.changes](value) if export.changes else ())
     return None
 
 

@@ -7,13 +7,19 @@ from collections.abc import Callable
 from typing import Any
 
 from sim.readers.table.grid import refuse
-from sim.readers.table.json import flat_cells
+from sim.readers.table.json import flat_cells, json_cell
 from sim.readers.table.json_lists import Objects, under, unwrapped
+from sim.settings.quantities import plural
 
 _ADDRESS_BYTES = 20
 _VANITY_BYTES = 32
 _SEAL_BYTES = 65
-_CREATED = {"name": "description.moniker", "stake": "value.amount", "address": "validator_address"}
+_FIELDS = {
+    "name": ("description.moniker",),
+    "stake": ("value.amount", "amount.amount", "delegation.amount"),
+    "address": ("validator_address", "validator_addr"),
+}
+"""The keys that the messages of staking have had in the versions of the Cosmos SDK."""
 
 
 def consumer_validators(genesis: Any) -> Objects:
@@ -33,26 +39,70 @@ def created_validators(genesis: Any) -> Objects:
     """Return the validators of a new Cosmos SDK chain, which transactions in its genesis create."""
     if under(genesis, "validators"):
         return []
-    transactions = under(genesis, "gen_txs") or under(genesis, "gentxs") or ()
-    lists = (under(each, "messages") or under(each, "msg") or () for each in transactions)
-    messages = [flat_cells(each) for listed in lists for each in listed if isinstance(each, dict)]
-    validators = [
-        {name: each.get(key) or each.get(f"value.{key}") for name, key in _CREATED.items()}
-        for each in messages
-        if _has_type(each, "MsgCreateValidator")
-    ]
+    messages = _messages(genesis)
+    validators = _created(messages)
     if validators and under(genesis, "staking.delegations"):
         refuse(
             "`staking.delegations` of this genesis names stake that its transactions do not "
             "create; give the started chain's answer of `/validators` instead"
         )
-    by_address = {each["address"]: each for each in validators}
+    return _with_delegations(validators, messages, "address", "stake")
+
+
+def unstarted_validators(genesis: Any) -> Objects:
+    """Return the validators that a Cosmos SDK genesis lists, and those that it creates.
+
+    A genesis that was exported from a running chain keeps that chain's bonded validators, unless
+    it has transactions. If it lists CometBFT's validators too, the chain must arrive at those.
+    """
+    listed = under(genesis, "validators")
+    if not isinstance(listed, list) or not all(map(_is_operator, listed)):
+        return []
+    messages = _messages(genesis)
+    module = under(genesis, "app_state.staking") or under(genesis, "app_state.stake")
+    if not messages and (not isinstance(module, dict) or module.get("exported")):
+        return []
+    created = [
+        {"operator_address": address, "tokens": stake, "description": {"moniker": name}}
+        for name, stake, address in map(dict.values, _created(messages))
+    ]
+    return _with_delegations([*listed, *created], messages, "operator_address", "tokens")
+
+
+def _is_operator(item: Any) -> bool:
+    return isinstance(item, dict) and {"operator_address", "tokens"} <= item.keys()
+
+
+def _messages(genesis: Any) -> list[dict[str, str]]:
+    """Return the cells of each message in the transactions of a genesis, with lower-case keys."""
+    transactions = under(genesis, "gen_txs") or under(genesis, "gentxs") or ()
+    lists = (under(each, "messages") or under(each, "msg") or () for each in transactions)
+    messages = (flat_cells(each) for listed in lists for each in listed if isinstance(each, dict))
+    return [{key.lower(): cell for key, cell in each.items()} for each in messages]
+
+
+def _field(message: dict[str, str], name: str) -> str | None:
+    """Return one of `_FIELDS`. The older encoding has the fields of a message under `value`."""
+    cells = (message.get(prefix + key) for key in _FIELDS[name] for prefix in ("", "value."))
+    return next(filter(None, cells), None)
+
+
+def _created(messages: list[dict[str, str]]) -> Objects:
+    creations = (each for each in messages if _has_type(each, "MsgCreateValidator"))
+    return [{name: _field(each, name) for name in _FIELDS} for each in creations]
+
+
+def _with_delegations(
+    validators: Objects, messages: list[dict[str, str]], address: str, stake: str
+) -> Objects:
+    """Return validators with what messages delegate to them. `address` and `stake` are keys."""
+    rows = [dict(each) for each in validators]
+    by_address = {json_cell(each[address]): each for each in rows}
     for message in (each for each in messages if _has_type(each, "MsgDelegate")):
-        address = message.get("validator_address") or message.get("value.validator_address")
-        amount = message.get("amount.amount") or message.get("value.amount.amount")
-        if validator := by_address.get(address):
-            validator["stake"] = str(_whole_amount(validator["stake"]) + _whole_amount(amount))
-    return validators
+        if row := by_address.get(_field(message, "address") or ""):
+            amounts = json_cell(row[stake]), _field(message, "stake")
+            row[stake] = str(sum(map(_whole_amount, amounts)))
+    return rows
 
 
 def _has_type(message: dict[str, str], name: str) -> bool:
@@ -94,12 +144,47 @@ def extra_data_validators(genesis: Any) -> Objects:
         addresses = _signers(data) if is_clique else _bft_validators(data)
     except ValueError:
         refuse("`extraData` should hold the validators of this genesis, but it cannot be decoded")
-    if not addresses:
+    changes = _transitions(config)
+    sets = {"0": [f"0x{each.hex()}" for each in addresses]} | changes
+    if not sets["0"]:
         refuse(
             "`extraData` of this genesis has no validators, as when a contract selects them; give "
             "the answer of the RPC method `qbft_getValidatorsByBlockNumber` instead"
         )
-    return [{"address": f"0x{each.hex()}"} for each in addresses]
+    return [
+        {"address": each, "from_block": block} if changes else {"address": each}
+        for block, listed in sets.items()
+        for each in listed
+    ]
+
+
+def validator_transitions(genesis: Any) -> list[str]:
+    """Return a phrase for each transition of an Ethereum genesis that replaces the validators."""
+    return [
+        f"`transitions` has {plural(len(listed), 'validator')} from block {block}"
+        if listed
+        else f"`transitions` lets a contract select the validators from block {block}"
+        for block, listed in _transitions(under(genesis, "config")).items()
+        if block != "0"
+    ]
+
+
+def _transitions(config: dict[str, Any]) -> dict[str, list[Any]]:
+    """Return the validators from each block at which they change, with none for a contract.
+
+    Besu has a list of transitions for each protocol, and GoQuorum has a single list.
+    """
+    written = config.get("transitions")
+    lists = written.values() if isinstance(written, dict) else [written]
+    found: dict[str, list[Any]] = {}
+    for item in (item for each in lists if isinstance(each, list) for item in each):
+        keys = {key.lower(): it for key, it in item.items()} if isinstance(item, dict) else {}
+        block = json_cell(keys.get("block"))
+        if json_cell(keys.get("validatorselectionmode")).lower() == "contract":
+            found[block] = []
+        elif isinstance(listed := keys.get("validators"), list) and listed:
+            found[block] = listed
+    return found
 
 
 def _signers(data: bytes) -> list[bytes]:
@@ -152,5 +237,12 @@ def _rlp_items(data: bytes) -> list[bytes]:
 
 DECODERS: dict[str, Callable[[Any], Objects]] = {
     each.__name__: each
-    for each in (consumer_validators, created_validators, extra_data_validators, listed_addresses)
+    for each in (
+        consumer_validators,
+        created_validators,
+        unstarted_validators,
+        extra_data_validators,
+        listed_addresses,
+    )
 }
+CHANGES: dict[str, Callable[[Any], list[str]]] = {"validator_transitions": validator_transitions}

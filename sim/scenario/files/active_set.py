@@ -53,10 +53,11 @@ _SNAPSHOT = (
 def unvoting_rows(table: CellTable, export: ChainExport) -> list[int]:
     """Return the rows that do not vote by the rules of a chain's own export."""
     found = []
-    for name, value in export.voting.items():
+    for name, pattern in export.voting.items():
         column = table.header(name)
         if column and column not in table.filtered:
-            found += [row for row, cell in enumerate(table.texts(column)) if cell != value]
+            cells = enumerate(table.texts(column))
+            found += [row for row, cell in cells if not re.fullmatch(pattern, cell or "")]
     return found
 
 
@@ -69,6 +70,15 @@ def later_rows(table: CellTable, export: ChainExport) -> list[int]:
     present = min(periods, key=lambda cell: (len(cell), cell))
     table.remarks.append(f"`{column}` is {present}, unless `where` chooses another")
     return [row for row, period in enumerate(periods) if period != present]
+
+
+def change_doubts(table: CellTable, export: ChainExport) -> Iterator[str]:
+    """Yield a warning if an export changes its validators later, and no period was chosen."""
+    if table.changes and table.header(export.earliest) not in table.filtered:
+        yield (
+            f"the first validators are used, but {some(table.changes)}; choose a listed set with "
+            f"`where: {{{export.earliest}: NUMBER}}`, or give the running chain's validators"
+        )
 
 
 def inactive_rows(table: CellTable, free: Sequence[str], stakes: Stakes) -> set[int]:
@@ -161,6 +171,30 @@ def status_doubts(table: CellTable, free: Sequence[str], stakes: Stakes) -> Iter
         has_inactive = any(_STATUS_OUT.fullmatch(folded(cell)) for cell in values)
         if (are_codes or has_inactive) and 1 < len(values) <= _MOST_CHOICES:
             yield f"all rows are kept, but {_unclear(table, column, stakes)}"
+
+
+def missing_status_doubts(
+    table: CellTable, export: ChainExport | None, free: Sequence[str]
+) -> Iterator[str]:
+    """Yield a warning if rows are kept that lack the status which says whether they vote."""
+    own = export.status if export else ""
+    if own and table.header(own) is None and "status" not in (table.source.columns or ()):
+        yield (
+            f"all rows are kept, but none has the `{own}` that says whether it votes; if all do, "
+            "add `columns: {status: none}`"
+        )
+    settled = [*table.filtered, *map(table.header, export.voting if export else ())]
+    for column in (each for each in free if each not in settled and _is_status(table, each)):
+        lines = [table.line(row) for row, cell in enumerate(table.texts(column)) if not cell]
+        active = [cell for cell in _values_of(table, column) if _STATUS_IN.fullmatch(folded(cell))]
+        # Empty cells beside `offline` or `jailed` are the usual rows, and `state` may be a place.
+        is_needed = own or any(not re.fullmatch(_ABSENT, folded(cell)) for cell in active)
+        if lines and is_needed:
+            values = ", ".join(map(flow_text, active)) or "VALUE"
+            yield (
+                f"`{column}` is empty in {some(lines)}; such rows are kept, unless `where: "
+                f"{{{flow_text(column)}: [{values}]}}` leaves them out"
+            )
 
 
 def check_unmarked(table: CellTable, free: Sequence[str]) -> None:

@@ -12,6 +12,7 @@ from sim.readers.table.rows import TOTAL_WORDS
 from sim.readers.table.totals import total_rows
 from sim.readers.validators.exports import ChainExport
 from sim.scenario.files.active_set import (
+    change_doubts,
     check_listed_once,
     check_no_heading,
     check_unmarked,
@@ -19,13 +20,14 @@ from sim.scenario.files.active_set import (
     header_doubts,
     inactive_rows,
     later_rows,
+    missing_status_doubts,
     repeat_doubts,
     status_doubts,
     unseated_rows,
     unvoting_rows,
 )
 from sim.scenario.files.stake_amounts import amount_text, exact_sum, stakes_if_any, summed_stakes
-from sim.scenario.files.stake_columns import rival_doubts
+from sim.scenario.files.stake_columns import delegation_doubts, rival_doubts
 from sim.scenario.files.stated_totals import compare_totals, totals_around
 from sim.settings.selection import MAX_VALIDATORS
 
@@ -68,12 +70,14 @@ def active_stakes(
         )
     rows.describe()
     doubts = [*compare_totals(table, rows.stated, rows.totals(export, whole))]
+    doubts += (*table.page_doubts, *missing_status_doubts(table, export, free))
     if export is None:
         doubts += rival_doubts(table, parts[0], rows.amounts) if parts else ()
+        doubts += delegation_doubts(table, parts[0]) if parts else ()
         doubts += status_doubts(table, free, rows.amounts if parts else None)
         doubts += header_doubts(table) if name is None else ()
     else:
-        doubts += repeat_doubts(table, export)
+        doubts += (*repeat_doubts(table, export), *change_doubts(table, export))
     return ActiveStakes(rows.amounts, rows.unknown, tuple(doubts))
 
 

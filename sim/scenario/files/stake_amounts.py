@@ -17,7 +17,7 @@ EXACT = Context(prec=100)
 _BILLIONS = (("B", "billion"),)
 _FRACTIONS = {"u": "1e-6", **dict.fromkeys(("n", "lamports", "gwei", "mist"), "1e-9")}
 """The parts of a coin, by their name or their prefix."""
-_HEXADECIMAL = re.compile(r"0[xX][0-9a-fA-F]{1,32}")
+HEXADECIMAL = re.compile(r"0[xX][0-9a-fA-F]{1,32}")
 """A quantity as Ethereum writes it. Addresses and hashes are longer."""
 _LISTED = re.compile(r"[0-9]{1,60}(?:\.[0-9]{1,30})?(?:, [0-9]{1,60}(?:\.[0-9]{1,30})?)*")
 
@@ -93,7 +93,7 @@ def _stakes(table: CellTable, column: str) -> tuple[list[Decimal], str]:
         lists = ((cell or "0").split(", ") for cell in table.texts(column))
         return [exact_sum(map(Decimal, each)) for each in lists], ""
     texts = table.texts(column)
-    if any(texts) and all(map(_HEXADECIMAL.fullmatch, filter(None, texts))):
+    if any(texts) and all(map(HEXADECIMAL.fullmatch, filter(None, texts))):
         return [Decimal(int(cell or "0", 16)) for cell in texts], ""
     return _written_stakes(table, column)
 

@@ -16,7 +16,11 @@ from sim.settings.quantities import plural
 from sim.settings.spellings import hint
 
 _MAY_BE_STAKE = "stake|amount|balance|delegat|bond|power|share|weight|token"
-_NAMES_STAKE = "stake|delegat|nominat|bonded|power|weight|token"
+_NAMES_STAKE = (
+    "stake|delegat|nominat|bonded|power|weight|token|topup"
+    "|^(?:total|own|self|others|locked)(?:amount|balance|bond|value)?$"
+)
+_LISTS_STAKE = "delegat(?:ions|ors)|nominat(?:ions|ors)|bonds|stakers|stakes"
 _IS_NO_STAKE = (
     r"count|^num|^n(?=del|stak)|rate|fee|commission|reward|time|height|epoch|rank|change|^min|^max"
     r"|^cum|pending|unbond|unstak|address|(?:id|delegators|nominators|stakers)$"
@@ -131,6 +135,20 @@ def rival_doubts(table: CellTable, column: str, stakes: Sequence[Decimal]) -> It
             f"{_choices_text(shown)}; to confirm or change that, {choose('stake')}, or several "
             "as `A + B`"
         )
+
+
+def delegation_doubts(table: CellTable, column: str) -> Iterator[str]:
+    """Yield a warning if the stake was chosen by its name, and another list may add to it."""
+    if "stake" in (table.source.columns or {}):
+        return
+    for path, size in table.other_lists.items():
+        key = path.rpartition(".")[2]
+        if re.fullmatch(_LISTS_STAKE, folded(key)) and key not in table.joined_lists:
+            confirm = choose("stake", column)
+            yield (
+                f"`{path}` ({plural(size, 'item')}) is not added to `{column}`; put its amounts "
+                f"into the validators' rows, or if the stake includes them, {confirm}"
+            )
 
 
 def _have_same_shares(first: Sequence[Decimal], second: Sequence[Decimal]) -> bool:

@@ -7,13 +7,18 @@ from collections.abc import Mapping, Sequence
 from decimal import Decimal
 
 from sim.readers.table.files import CellTable, folded
-from sim.scenario.files.stake_amounts import EXACT, amount_text
+from sim.readers.table.numbers import NO_VALUE
+from sim.readers.table.units import notation
+from sim.scenario.files.stake_amounts import EXACT, HEXADECIMAL, amount_text
 
 _TOTAL_KEY = re.compile(
     r"(?:last)?total(?:active|activated|bonded|voting|validator)?(?:staked?|power|weight|tokens)"
     r"|(?:stake|power|weight)total|totalbonded|bondedtokens"
 )
-_NUMBER = re.compile(r"[0-9]{1,60}(?:\.[0-9]{1,30})?")
+_AMOUNT = re.compile(
+    r"(?P<whole>[0-9]{1,3}(?:[,'_ ][0-9]{3}){1,20}|[0-9]{1,3}(?:\.[0-9]{3}){2,20}|[0-9]{1,60})"
+    r"(?P<rest>(?:\.[0-9]{1,30})?(?:[eE][-+]?[0-9]{1,2})?) ?(?P<unit>[^\W\d_][\w/ ]*)?"
+)
 _DEEPEST = 3
 """A total under more keys belongs to something else, such as another module of a genesis."""
 _COUNT_DIGITS = 7
@@ -29,12 +34,28 @@ def totals_around(table: CellTable) -> dict[str, Decimal]:
         # A total may be a coin, such as `{amount: 5, denom: uatom}`.
         owner = path.removesuffix(".amount")
         key = folded(owner.rpartition(".")[2])
-        may_count_rows = owner == path and len(value) <= _COUNT_DIGITS
+        amount = _amount(value)
+        is_count = amount == len(table) or (value.isdecimal() and len(value) <= _COUNT_DIGITS)
+        may_count_rows = owner == path and is_count
         is_total = _TOTAL_KEY.fullmatch(key) or (key == "total" and not may_count_rows)
         is_near = owner.count(".") < _DEEPEST and key not in columns
-        if is_total and is_near and _NUMBER.fullmatch(value) and Decimal(value):
-            found[f"`{path}`"] = Decimal(value)
+        if is_total and is_near and amount:
+            found[f"`{path}`"] = amount
+        elif is_total and is_near and amount is None and value.lower() not in NO_VALUE:
+            table.remarks.append(f"`{path}` is not compared, since `{value:.60}` is no amount")
     return found
+
+
+def _amount(text: str) -> Decimal | None:
+    """Return the number in a text such as `5,000`, `0x1388`, `5000uatom` or `5k ATOM`, or None."""
+    if HEXADECIMAL.fullmatch(text):
+        return Decimal(int(text, 16))
+    found = _AMOUNT.fullmatch(text.strip())
+    if found is None:
+        return None
+    number = Decimal(re.sub("[^0-9]", "", found["whole"]) + found["rest"])
+    multiple = notation((found["unit"] or "").partition("/")[0]).multiple
+    return EXACT.multiply(number, int(multiple))
 
 
 def compare_totals(

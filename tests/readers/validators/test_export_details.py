@@ -2,9 +2,20 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
-from tests.readers.validators.test_exports import ADDRESSES, genesis, read, refusal, stakes
+from tests.readers.validators.test_exports import (
+    ADDRESSES,
+    LISTED,
+    cosmos,
+    genesis,
+    read,
+    refusal,
+    rlp_list,
+    stakes,
+)
 
 ROWS = [{"name": f"v{n}", "stake": n} for n in (900, 700, 500, 300)]
 CREATE = {"@type": "MsgCreateValidator", "validator_address": "a", "value": {"amount": "77"}}
@@ -53,3 +64,119 @@ def test_rows_that_may_only_be_candidates_are_shown(column, usual, other):
 
 def test_stakes_may_be_hexadecimal():
     assert stakes([{**row, "stake": hex(row["stake"])} for row in ROWS]) == [900, 700, 500, 300]
+
+
+@pytest.mark.parametrize("status", ["BOND_STATUS_BONDED", "BOND_STATUS_UNBONDED", 3, 1])
+def test_a_genesis_has_its_listed_validators_and_those_that_it_creates(status):
+    lent = {"@type": "MsgDelegate", "validator_address": "valoper1", "amount": {"amount": "9"}}
+    genutil = {"gen_txs": [{"body": {"messages": [CREATE, lent]}}]}
+    staking = {"validators": cosmos(status, status), "delegations": [{"shares": "10.0"}]}
+    roster = read({"app_state": {"staking": staking, "genutil": genutil}})
+    assert [each.stake for each in roster.entries] == [10, 20, 77]
+    assert roster.doubts == ()
+
+
+def test_a_genesis_bonds_the_largest_validators_unless_it_was_exported():
+    rows = cosmos("BOND_STATUS_BONDED", *["BOND_STATUS_UNBONDED"] * 3, jailed=False)
+    rows[3]["jailed"] = True
+    staking = {"params": {"max_validators": 2}, "validators": rows}
+    assert stakes({"app_state": {"staking": staking | {"exported": False}}}) == [11, 12]
+    assert stakes({"app_state": {"staking": staking | {"exported": True}}}) == [10]
+
+
+def test_the_first_transactions_of_a_genesis_had_other_keys():
+    value = {"Description": {"moniker": "ann"}, "delegation": {"denom": "steak", "amount": "100"}}
+    message = {"type": "cosmos-sdk/MsgCreateValidator", "value": value}
+    roster = read({"app_state": {"gentxs": [{"value": {"msg": [message]}}]}})
+    assert (roster.entries[0].stake, roster.labels["name"]) == (100, ("ann",))
+
+
+def test_a_row_without_a_status_is_named():
+    rows = [*cosmos("BOND_STATUS_BONDED"), {"operator_address": "b", "tokens": "5"}]
+    (doubt,) = read(rows).doubts
+    assert "`status` is empty in row 2" in doubt
+    assert "`where: {status: [BOND_STATUS_BONDED]}`" in doubt
+    assert stakes(rows, where={"status": "BOND_STATUS_BONDED"}) == [10]
+    assert "none has the `status`" in read(rows[1:]).doubts[0]
+    assert read(rows[1:], columns={"status": "none"}).doubts == ()
+    assert "empty in line 3" in read("stake,status\n5,active\n7,\n").doubts[0]
+    assert read("stake,status\n5,jailed\n7,\n9,offline\n").doubts == ()
+
+
+@pytest.mark.parametrize("key", ["balance", "remainingBalance"])
+def test_validators_of_an_l1_without_a_balance_are_inactive(key):
+    rows = [{"nodeID": f"NodeID-{n}", "weight": 20 + n, key: str(10 * n)} for n in range(3)]
+    assert stakes(rows) == [21, 22]
+    assert stakes(rows, where={key: ">= 0"}) == [20, 21, 22]
+
+
+def with_transitions(transitions):
+    content = genesis("qbft", rlp_list(b"\xa0" + bytes(32) + LISTED + b"\xc0"))
+    content["config"]["transitions"] = transitions
+    return content
+
+
+@pytest.mark.parametrize("wrap", [list, lambda listed: {"qbft": listed}])
+def test_transitions_that_change_the_validators_are_named_and_can_be_chosen(wrap):
+    later = ("0x" + "a1" * 20, "0x" + "b2" * 20)
+    content = with_transitions(wrap([{"block": 25, "validators": later}]))
+    roster = read(content)
+    assert len(roster.entries) == 4
+    assert "has 2 validators from block 25; choose a listed set with `where" in roster.doubts[0]
+    chosen = read(content, where={"from_block": "25"})
+    assert (chosen.labels["name"], chosen.doubts) == (later, ())
+    first = read(with_transitions(wrap([{"block": 0, "validators": later}])))
+    assert (first.labels["name"], first.doubts) == (later, ())
+    contract = with_transitions(wrap([{"block": 9, "validatorSelectionMode": "contract"}]))
+    assert "a contract select the validators from block 9" in read(contract).doubts[0]
+    assert read(with_transitions(wrap([{"block": 9, "blockperiodseconds": 4}]))).doubts == ()
+
+
+@pytest.mark.parametrize("column", ["total", "topUp", "locked"])
+def test_a_further_amount_beside_the_stake_is_named(column):
+    (doubt,) = read([{**row, column: 1_000} for row in ROWS]).doubts
+    assert f"leaves out `{column}` (4 rows, 4,000 in total)" in doubt
+    assert read([{**row, "total_blocks": 1_000} for row in ROWS]).doubts == ()
+
+
+@pytest.mark.parametrize("key", ["validators", "data"])
+def test_a_separate_list_of_delegations_is_named(key):
+    content = {key: ROWS, "delegations": [{"validator": "v300", "amount": 5_000}]}
+    (doubt,) = read(content).doubts
+    assert doubt.startswith("`delegations` (1 item) is not added to `stake`")
+    assert read(content, columns={"stake": "stake"}).doubts == ()
+    assert read({"stakers": ROWS}).doubts == ()
+
+
+@pytest.mark.parametrize("key", ["total", "total_stake"])
+@pytest.mark.parametrize(
+    ("wrong", "right"),
+    [("5,000", "2,400"), ("0x1388", "0x960"), ("5000uatom", "2400uatom"), ("5k ATOM", "2.4e3")],
+)
+def test_a_total_is_compared_however_it_is_written(key, wrong, right):
+    (doubt,) = read({key: wrong, "validators": ROWS}).doubts
+    assert "states a total of 5,000, but the total of the active set is 2,400" in doubt
+    assert f"`{key}` confirms the total" in read({key: right, "validators": ROWS}).account[-1]
+
+
+def test_a_total_that_is_no_amount_is_named():
+    account = read({"total_stake": "about 5000", "validators": ROWS}).account[-1]
+    assert "`total_stake` is not compared" in account
+
+
+@pytest.mark.parametrize(
+    "sign", [{"count": 40}, {"cursor": "abc"}, {"offset": 4}, {"page": 2}, {"meta": {"limit": 4}}]
+)
+def test_what_may_be_one_page_gets_a_warning(sign):
+    (doubt,) = read({"validators": ROWS, **sign}).doubts
+    assert doubt.startswith("this may be one page of an answer")
+    assert read({"validators": ROWS, **sign}, partial=True).doubts == ()
+    assert read({"validators": ROWS, "total": 4, **sign}).doubts == ()
+
+
+def test_a_whole_answer_is_not_taken_for_a_page():
+    whole = {"count": 4, "offset": 0, "cursor": None, "limit": 100, "blocks": {"count": 90}}
+    assert read({"validators": ROWS, **whole}).doubts == ()
+    pages = (json.dumps({"offset": at, "items": ROWS[at : at + 2]}) for at in (0, 2))
+    assert read("\n".join(pages), sheet="items").doubts == ()
+    assert "it has 4 of 40 rows" in refusal({"recordsTotal": 40, "data": ROWS})

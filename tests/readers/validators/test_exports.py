@@ -111,6 +111,7 @@ DELEGATED = {"nodeID": "NodeID-a", "weight": "5", "delegatorWeight": "7"}
 DELEGATORS = {"nodeID": "NodeID-a", "stakeAmount": "5", "delegators": [{"stakeAmount": "100"}] * 2}
 EXPORTS = [
     ("cosmos_consumer", {"initial_val_set": [{"power": "5"}, {"power": "4"}]}, [5, 4]),
+    ("cosmos_unstarted", {"app_state": {"staking": {"validators": cosmos(1, 1)}}}, [10, 11]),
     ("cosmos_numbered", {"validators": cosmos(1, 3, 1, 2, 1, 3)}, [11, 15]),
     ("cosmos_numbered", [{"operatorAddress": "a", "status": 3, "tokens": "4"}], [4]),
     ("cosmos_before_0_40", {"height": "1", "result": cosmos(0, 2, 1, 2, **OLD_KEY)}, [11, 13]),

@@ -66,9 +66,7 @@ def _row(frame: pl.DataFrame, **values: Any) -> dict[str, Any]:
 def _origin(frame: pl.DataFrame) -> str:
     command = frame["command"][0]
     text = f"`{command}` at commit `{frame['commit'][0]}`"
-    return (
-        f"{text} (**outdated** by later corrections of the model)" if _is_outdated(frame) else text
-    )
+    return f"{text} (now **outdated**)" if _is_outdated(frame) else text
 
 
 def _is_outdated(frame: pl.DataFrame) -> bool:

@@ -12,7 +12,7 @@ from sim.engine.availability.fetching import BatchFetches
 from sim.engine.clients.work import Intake
 from sim.engine.programs.core import ProgramCore
 from sim.engine.transport.coding import Coding
-from sim.engine.transport.overlay import Overlay
+from sim.engine.transport.overlay import Floods
 from sim.protocol.events import Restarted
 from sim.world.cloud.tunnels import Tunnel
 from tests.release.carrier_worlds import CARRIER_WORLDS
@@ -58,8 +58,8 @@ def a_tunnel_drains_one_percent_too_fast(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_flood_returns_to_its_sender(patch: pytest.MonkeyPatch) -> None:
-    shuffled = Overlay._shuffled
-    patch.setattr(Overlay, "_shuffled", lambda self, node, without: shuffled(self, node, node.id))
+    shuffled = Floods._shuffled
+    patch.setattr(Floods, "_shuffled", lambda self, node, without: shuffled(self, node, node.id))
 
 
 def one_full_slice_rebuilds_a_block(patch: pytest.MonkeyPatch) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from sim.world.crypto.signer import FORGED, RealSigner, Signer, key_seed, make_keys
+from sim.world.crypto.signer import FORGED, RealSigner, key_seed, make_keys
 from sim.world.crypto.suites import PqcryptoSuite, PycryptodomeSuite
 from tests.support.signers import ModelledSigner
 
@@ -19,18 +19,22 @@ class _Counting(PycryptodomeSuite):
         return super().verify(public, message, signature, context)
 
 
-def _signers() -> list[Signer]:
-    return [
-        ModelledSigner(),
-        RealSigner(PycryptodomeSuite(), 3, seed=1),
-        RealSigner(PqcryptoSuite(), 3, seed=1),
-        RealSigner(PycryptodomeSuite(), 3, seed=1, threads=2),
-    ]
+def _pqcrypto_suite() -> PqcryptoSuite:
+    pytest.importorskip("pqcrypto")
+    return PqcryptoSuite()
+
+
+SIGNERS = [
+    ModelledSigner,
+    lambda: RealSigner(PycryptodomeSuite(), 3, seed=1),
+    lambda: RealSigner(_pqcrypto_suite(), 3, seed=1),
+    lambda: RealSigner(PycryptodomeSuite(), 3, seed=1, threads=2),
+]
 
 
 @pytest.mark.parametrize("which", range(4))
 def test_every_mode_accepts_what_was_signed_and_refuses_what_was_forged(which: int) -> None:
-    signer = _signers()[which]
+    signer = SIGNERS[which]()
     statements = [(i, b"view 7", signer.sign(i, b"view 7")) for i in range(3)]
     assert signer.verify_all(statements)
     assert signer.verify_all(statements)
@@ -115,5 +119,6 @@ def test_keys_are_random_where_no_suite_takes_a_seed(monkeypatch: pytest.MonkeyP
 
 
 def test_threads_are_refused_where_they_are_useless() -> None:
+    suite = _pqcrypto_suite()
     with pytest.raises(ValueError, match="interpreter lock"):
-        RealSigner(PqcryptoSuite(), 2, seed=1, threads=2)
+        RealSigner(suite, 2, seed=1, threads=2)

@@ -103,7 +103,7 @@ class CarriedTraffic:
         return at_once
 
     def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
-        """Return what a validator does to a message that peers relay, and that `peer` has sent."""
+        """Return the verdict of a validator's attack rules on a relayed message from `peer`."""
         return self._of_hop(node, Hop(sent.message, _part_of(sent), peer, False))
 
     def _of_hop(self, node: Node, hop: Hop) -> LinkVerdict:

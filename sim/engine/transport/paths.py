@@ -55,7 +55,7 @@ class Tampering(Protocol):
         """Return the targets to which a validator relays a message at once, and see to the rest."""
 
     def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
-        """Return what a validator does to a message that peers relay, and that `peer` has sent."""
+        """Return the verdict of a validator's attack rules on a relayed message from `peer`."""
 
 
 class TunnelQueues(Protocol):

@@ -88,7 +88,7 @@ def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:
 
 
 def page_hint(around: Mapping[str, str], rows: int, *, is_joined: bool) -> str | None:
-    """Return what suggests that some rows are one page, but may mean something else, or None.
+    """Return a phrase for a key that hints at paging without proving it, or None.
 
     `is_joined` tells that the rows are from several pages, of which `around` describes the last.
     """

@@ -25,7 +25,7 @@ class RuledLinks(Protocol):
     """The links between all nodes, with their rules."""
 
     def ruled(self, source: int, to: int, sent_ns: int, bits: int) -> LinkVerdict | None:
-        """Return what the rules do to a message with some random bits."""
+        """Return the verdict of the link rules on a message. `bits` seeds their random draws."""
 
     def is_blocked(self, source: int, to: int, now_ns: int) -> bool:
         """Return whether the rules drop every message on a link now."""
@@ -81,7 +81,7 @@ class PeerGraph:
     def ruled(
         self, rules: list[LinkRule], links: RuledLinks, regions: I64, message: int, now_ns: int
     ) -> RuledEdges | None:
-        """Return what the `rules` in force do to a message on each edge; None if there are none."""
+        """Return the effects of the link `rules` on each edge, or None if there are no rules."""
         sites = regions.tolist()
         if not rules:
             return None

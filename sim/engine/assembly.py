@@ -186,7 +186,7 @@ def schedule_agents(
     """Schedule the agents' time steps, changes to their links, and the resending of batches."""
     schedule_steps(resolved.env, agent_model)
     schedule_resending(resolved.env, agent_model)
-    if transport.overlay is not None:
+    if transport.paths.overlay is not None:
         paths = GatewayPaths(transport, agent_model, resolved.regions)
         faults.follow(paths, resolved.env, is_attacked=bool(resolved.validator_attacks))
     faults.follow_links(resolved.env)
@@ -346,9 +346,9 @@ def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Si
         transport.coding = Coding(transport, how, stakes, sizes, key, signs_slices=signs_slices)
     graph = peers_of(how, scenario.validators, count_newcomers(scenario.adversaries))
     if graph is not None:
-        transport.overlay = transport.paths.overlay = Overlay(transport, how, graph, key)
-        transport.floods = transport.overlay.floods
-        transport.overlay.limit_flows(scenario.network.flow_limit_bits_per_s)
+        transport.paths.overlay = overlay = Overlay(transport, how, graph, key)
+        transport.floods = overlay.floods
+        overlay.limit_flows(scenario.network.flow_limit_bits_per_s)
     if scenario.network.sending == "by_stake":
         stakes = resolved.census.stakes
         transport.priorities = [*stakes, *[0] * (len(nodes) - len(stakes))]

@@ -200,7 +200,7 @@ class ProcessNode(LiveNode):
         tables = self._resolved.tables
         ends = nodes[self.id].region, nodes[to].region
         delay_ns = tables.delay_ns(*ends, bits)
-        delay_ns = self._paths.wire_ns(*ends, size_bytes, delay_ns, bits, now_ns)
+        delay_ns = self._paths.wire_ns((self.id, to), ends, size_bytes, delay_ns, bits, now_ns)
         self._links.send(to, size_bytes, (delay_ns, added_ns(verdict)), write)
 
     def _write(

@@ -32,7 +32,6 @@ from sim.analysis.diagnosis.wording import (
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.utilisation import ClassLoad
 from sim.record.metrics.outcomes import few
-from sim.world.network.links import DROP, PPB
 
 _SIGNALS = {"byzantine": "proven offences", "missed": "missed votes"}
 _REGIONS_NAMED = 3
@@ -383,8 +382,7 @@ class StallEvidence:
         connections = self._course.scenario.network.connections
         if connections is None or not connections.backs_off:
             return
-        rules = (rule for _, rule in self._course.rules)
-        cuts = [rule for rule in rules if rule.verdict == DROP and rule.probability_ppb == PPB]
+        cuts = [rule for _, rule in self._course.rules if rule.drops_all]
         ends_ns = [rule.end_ns for rule in cuts if rule.start_ns < self._to_ns]
         healed_ns = max(ends_ns, default=0)
         if self._from_ns < healed_ns < self._to_ns:

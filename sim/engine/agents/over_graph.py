@@ -30,9 +30,9 @@ class GatewayPaths:
     """The open paths between all gateways, as the agent model has last been told of them."""
 
     def __init__(self, transport: Transport, agent_model: AgentModel, sites: Sequence[str]) -> None:
-        assert transport.overlay is not None, "only a graph of peers has paths"
+        assert transport.paths.overlay is not None, "only a graph of peers has paths"
         self._transport = transport
-        self._overlay = transport.overlay
+        self._overlay = transport.paths.overlay
         self._agent_model = agent_model
         self._nodes = range(len(sites))
         self._regions = [node.region for node in transport.nodes]

@@ -55,7 +55,7 @@ class BatchedPayload(QueuedPayload):
 
     def connect(self, transport: Transport, key: int) -> None:
         """Send the batches over a simulated network, and schedule each validator's first one."""
-        kind = BatchCopies if transport.overlay is None else FloodedCopies
+        kind = BatchCopies if transport.paths.overlay is None else FloodedCopies
         self._copies = kind(transport, self._batches.tcp, key, self._check)
         for node in self._nodes:
             # The first batch closes early, so that the gateways do not all send at the same time.

@@ -139,12 +139,16 @@ class ClientPayload:
         """Begin the outages of the connections on which transactions fail to reach a proposer."""
         if self._outages is None:
             return
-        for gateway in unheard:
-            if self._ready_at_gateway_ns(gateway, self._ended[gateway], now_ns) > now_ns:
-                continue
+        waiting = [
+            gateway
+            for gateway in unheard
+            if self._ready_at_gateway_ns(gateway, self._ended[gateway], now_ns) <= now_ns
+        ]
+        if paths.overlay is None:
+            self._outages.use([(gateway, proposer) for gateway in waiting])
+        elif waiting:
             # In a graph of peers, a transaction is passed on over every edge.
-            overlay = paths.overlay
-            self._outages.use([(gateway, proposer)] if overlay is None else overlay.graph.edges)
+            self._outages.use(paths.overlay.graph.edges)
 
     def _submitted(self, now_ns: int) -> int:
         return self._profile.integral(now_ns) // NS_NHZ

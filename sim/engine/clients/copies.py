@@ -301,7 +301,8 @@ class BatchCopies:
         copy.left_ns = left_ns
         copy.span_ns = left_ns - departure.started_ns
         delay_ns = self._delay_ns(route, copy.bits)
-        delay_ns = self._paths.wire_ns(here, there, size, delay_ns, copy.bits, left_ns)
+        link = route.source.id, route.target.id
+        delay_ns = self._paths.wire_ns(link, (here, there), size, delay_ns, copy.bits, left_ns)
         if left_ns + delay_ns > route.arrives_ns:
             route.arrives_ns = left_ns + delay_ns
         if copy.delivery is not None:

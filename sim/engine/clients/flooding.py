@@ -33,7 +33,7 @@ class FloodedCopies(BatchCopies):
         check: Callable[[int, int, int], int],
     ) -> None:
         super().__init__(transport, tcp, key, check)
-        overlay = transport.overlay
+        overlay = transport.paths.overlay
         assert overlay is not None, "batches flood only a graph of peers"
         self._overlay = overlay
         self._peers: list[list[int]] = [list(overlay.graph[node.id]) for node in self._nodes]

@@ -272,7 +272,8 @@ class Replication:
             source = piece.sender.region
             target = self._tables.index(pair.site)
             delay = self._tables.delay_ns(source, target, piece.bits)
-            delay = self._paths.wire_ns(source, target, size, delay, piece.bits, now)
+            link = piece.sender.id, pair.host
+            delay = self._paths.wire_ns(link, (source, target), size, delay, piece.bits, now)
             pair.last_ns = arrives = max(now + delay + piece.extra_ns, pair.last_ns)
             due = (pair, size, pair.stream.left(size))
             self._env.at(arrives, self._came_in, (due, now - piece.begun_ns))

@@ -79,9 +79,8 @@ class ComplianceNetwork:
         if stopped(verdict):
             return None
         opened = target.cpu.serve(now, work_ns) - now
-        delay = self._paths.wire_ns(
-            *ends, size_bytes, self._tables.delay_ns(*ends, bits), bits, now
-        )
+        delay = self._tables.delay_ns(*ends, bits)
+        delay = self._paths.wire_ns((source.id, target.id), ends, size_bytes, delay, bits, now)
         return left - now + delay + added_ns(verdict) + opened
 
     def charge_log_on(self, region: str) -> None:

@@ -239,7 +239,7 @@ def _connected(replicate: Replicate, losses: _Losses) -> set[int]:
     Messages may be relayed, so a group is a strongly connected component of the open links.
     """
     present = [node.id for node in replicate.nodes if node.id not in losses.absent]
-    overlay = replicate.transport.overlay
+    overlay = replicate.transport.paths.overlay
     if overlay is None and not any(rule.verdict in (DROP, CORRUPT) for rule in losses.link_rules):
         return {sum(1 << node for node in present)}
     links = LinkRules(losses.link_rules, replicate.regions)

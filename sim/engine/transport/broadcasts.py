@@ -70,7 +70,7 @@ class Broadcasts:
     def is_relayed(self, message: Message) -> bool:
         """Return whether other validators pass a broadcast on, and not only its sender sends it."""
         how = self._dissemination
-        if isinstance(how, Mesh) or self._transport.overlay is not None:
+        if isinstance(how, Mesh) or self._transport.paths.overlay is not None:
             return True
         return not isinstance(how, Star) and isinstance(message, _SPREAD)
 

@@ -153,7 +153,7 @@ class Outbound:
             self._transport.bounds.works(node.id, peer, now, "uplink", 1, work)
 
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
-        if self._transport.overlay is not None:
+        if self._transport.paths.overlay is not None:
             hop = self.next_hop(source, sent, to)
             sent = sent.copy()  # Copies for other receivers take other ways.
             sent.way = to
@@ -164,7 +164,7 @@ class Outbound:
 
     def next_hop(self, node: Node, sent: Transmission, to: int) -> int:
         """Return the next validator on the way to `to`. If it is NO_HOP, the message is lost."""
-        overlay = self._transport.overlay
+        overlay = self._transport.paths.overlay
         assert overlay is not None, "only a graph of peers has routes"
         hop = overlay.next_hop(node, to)
         if hop is None:
@@ -185,7 +185,7 @@ class Outbound:
         In a graph of peers, they are the next hops of a message that is under way. The copies of
         any other message, such as a chunk, are routed to them.
         """
-        if self._transport.overlay is not None and not is_under_way(sent, source):
+        if self._transport.paths.overlay is not None and not is_under_way(sent, source):
             for to in targets:
                 self._send_copy(source, to, sent, ready_ns)
             return

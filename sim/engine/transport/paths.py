@@ -126,16 +126,23 @@ class NetworkPaths:
         return self.tampering.verdict(kind, source, to, bits, verdict)
 
     def wire_ns(
-        self, here: int, there: int, size_bytes: int, delay_ns: int, bits: int, left_ns: int
+        self,
+        link: tuple[int, int],
+        regions: tuple[int, int],
+        size_bytes: int,
+        delay_ns: int,
+        bits: int,
+        left_ns: int,
     ) -> int:
-        """Return a drawn delay between two regions, with lost packets and the wait for a tunnel.
+        """Return a drawn delay on a link, with lost packets and the wait for a tunnel.
 
         With probability min(1, packets x loss), a message takes one more round trip, as with fast
-        retransmission in TCP and QUIC.
+        retransmission in TCP and QUIC. The rules that delay the link also delay that round trip.
         """
+        here, there = regions
         loss = self._loss_ppb[here][there] * packets_of(size_bytes)
         if (bits & LOSS_MASK) * PPB < loss << LOSS_BITS:
-            delay_ns *= 3
+            delay_ns += 2 * delay_ns + self._ruled_trip_ns(*link, left_ns)
         if self.tunnels is not None:
             delay_ns += self.tunnels.cross(here, there, size_bytes, left_ns)
         return delay_ns
@@ -163,13 +170,15 @@ class NetworkPaths:
 
     def round_trip_ns(self, source: int, to: int, now_ns: int) -> int:
         """Return the usual round trip of a connection, with the mean delay that rules add now."""
-        return self._one_way_ns(source, to, now_ns) + self._one_way_ns(to, source, now_ns)
+        usual_ns = self.usual_ns(source, to) + self.usual_ns(to, source)
+        return usual_ns + self._ruled_trip_ns(source, to, now_ns)
 
-    def _one_way_ns(self, source: int, to: int, now_ns: int) -> int:
-        usual_ns = self.usual_ns(source, to)
-        if self.has_rules and (rules := self._links.on_link(source, to, now_ns)):
-            return usual_ns + mean_delay_ns(tuple(rules))
-        return usual_ns
+    def _ruled_trip_ns(self, source: int, to: int, now_ns: int) -> int:
+        """Return the mean delay that the link rules add to a round trip now."""
+        if not self.has_rules:
+            return 0
+        ways = self._links.on_link(source, to, now_ns), self._links.on_link(to, source, now_ns)
+        return sum(mean_delay_ns(tuple(rules)) for rules in ways if rules)
 
     def is_blocked(self, source: int, to: int, now_ns: int) -> bool:
         """Return whether the link rules drop every packet of a connection now."""

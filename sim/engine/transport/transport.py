@@ -44,7 +44,7 @@ from sim.engine.transport.inbound import Inbound
 from sim.engine.transport.message_trace import MessageTrace
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import Outbound
-from sim.engine.transport.overlay import Floods, Overlay
+from sim.engine.transport.overlay import Floods
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.ties import Ties
 from sim.engine.transport.traffic import ConsensusTraffic, Flow
@@ -127,7 +127,6 @@ class Transport:
         self.limits = limits
         self.bounds = bounds
         bounds.watch(limits, [node.validator for node in nodes])
-        self.overlay: Overlay | None = None
         self.floods: Floods | None = None
         """Floods broadcasts over the graph of peers, or over a random mesh."""
         self.coding: Coding | None = None

@@ -51,8 +51,8 @@ class Wire:
         else:
             bits = 0
             delay = transport.tables.delay_at_ns(here, there, 0)
-        if transport.overlay is not None:
-            delay = transport.overlay.delay_ns(source.id, to, delay, number)
+        if self._paths.overlay is not None:
+            delay = self._paths.overlay.delay_ns(source.id, to, delay, number)
         elif transport.floods is not None and departure.sent.way is not None:
             delay += transport.floods.pause_ns(source.id, to, number)
         return bits, delay
@@ -128,13 +128,14 @@ class Wire:
         size = sent.size_bytes
         pair = transport.pair_of(source, target)
         sent.flow.offer(pair, size)
-        if transport.overlay is not None and transport.overlay.edge_use.bits_per_s:
+        if self._paths.overlay is not None and transport.paths.overlay.edge_use.bits_per_s:
             edge = (source.id, to)
-            use = transport.overlay.edge_use
+            use = self._paths.overlay.edge_use
             use.count(edge, "consensus", departure.size_bytes, departure.started_ns, now)
         paths = self._paths
         if bits & LOSS_MASK < sent.risk or paths.tunnels is not None:
-            delay = paths.wire_ns(source.region, target.region, size, delay, bits, now)
+            regions = source.region, target.region
+            delay = paths.wire_ns((source.id, to), regions, size, delay, bits, now)
         verdict = paths.ruled(source.id, to, now, bits) if paths.has_rules and direct else None
         if verdict is not None and verdict.dropped:
             transport.lose(self.new_copy(departure, sent, target), "link_rule")

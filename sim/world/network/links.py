@@ -97,6 +97,11 @@ class LinkRule:
     cause: str = ""
     shields: bool = False
 
+    @property
+    def drops_all(self) -> bool:
+        """Whether the rule drops every message to which it applies."""
+        return self.verdict == DROP and self.probability_ppb == PPB
+
     def __post_init__(self) -> None:
         if self.verdict not in VERDICTS:
             raise ValueError(f"link rule: verdict {self.verdict}; need one of {VERDICTS}")

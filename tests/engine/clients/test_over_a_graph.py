@@ -154,8 +154,8 @@ def test_newcomers_join_a_graph_and_leave_its_edges_alone(generated, tmp_path):
     if generated:
         sections["consensus"]["dissemination"]["graph"] = {"generator": "regular", "degree": 3}
     attack = {"kind": "double_vote", "nodes": {"stake": "20 %", "identities": 1}}
-    calm = world(tmp_path, **sections).transport.overlay.graph
-    joined = world(tmp_path, **sections, adversaries=[attack]).transport.overlay.graph
+    calm = world(tmp_path, **sections).transport.paths.overlay.graph
+    joined = world(tmp_path, **sections, adversaries=[attack]).transport.paths.overlay.graph
     assert nx.utils.edges_equal(joined.subgraph(calm).edges.data(), calm.edges.data())
     assert len(joined[6]) == 3
     assert ran(tmp_path, **sections, adversaries=[attack]).rows("commits", node=6)

@@ -88,7 +88,7 @@ def test_a_route_avoids_a_validator_only_while_it_is_down(tmp_path: Path) -> Non
     next_hops = []
     for time_ms in (10, 30, 50):
         probe.run(to_ns=time_ms * MS)
-        next_hops.append(transport.overlay.next_hop(transport.nodes[5], 1))
+        next_hops.append(transport.paths.overlay.next_hop(transport.nodes[5], 1))
     assert next_hops == [4, 6, 4]
 
 

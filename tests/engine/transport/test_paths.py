@@ -11,6 +11,7 @@ import sim
 from sim.engine.probe import Probe
 from sim.engine.transport.paths import NetworkPaths
 from sim.world.chance import mix
+from sim.world.network.links import LinkRule, NodeGroup
 from sim.world.network.tables import uniform_tables
 
 SOURCES = Path(sim.__file__).parent
@@ -78,9 +79,17 @@ def test_only_paths_judges_a_message_or_crosses_a_tunnel():
 def test_a_message_loses_a_packet_with_the_stated_probability():
     paths = NetworkPaths([], uniform_tables([WEST], delay_ns=1, loss_ppb=10**7), (), [])
     count = 20_000
-    delays_ns = [paths.wire_ns(0, 0, 2 * 1_460, 10, mix(1, each), 0) for each in range(count)]
+    delays_ns = [paths.wire_ns((0, 1), (0, 0), 2 * 1_460, 10, mix(1, n), 0) for n in range(count)]
     assert set(delays_ns) == {10, 30}
     assert abs(delays_ns.count(30) - 0.02 * count) < 5 * math.sqrt(0.02 * count)
+
+
+@pytest.mark.parametrize(("both_ways", "expected_ns"), [(True, 230), (False, 130)])
+def test_the_round_trip_of_a_lost_packet_includes_the_delay_of_link_rules(both_ways, expected_ns):
+    rule = LinkRule("delay", NodeGroup(nodes=(0,)), delay_ns=100, both_ways=both_ways)
+    tables = uniform_tables([WEST], delay_ns=10, loss_ppb=10**8)
+    paths = NetworkPaths([], tables, [rule], [WEST, WEST])
+    assert paths.wire_ns((0, 1), (0, 0), 10 * 1_460, 10, 0, 0) == expected_ns
 
 
 def test_a_block_reaches_the_living_as_if_the_dead_did_not_exist():

@@ -81,8 +81,9 @@ class Connections:
         if self.outages is not None and is_stalled:
             self.outages.call_at_next_step(source, to, act, item)
         else:
-            pause_ns = 2 * self._paths.usual_ns(source, to) + TIMEOUT_MARGIN_NS
-            self._queue.at(self._queue.now_ns + pause_ns, act, item)
+            now_ns = self._queue.now_ns
+            pause_ns = self._paths.round_trip_ns(source, to, now_ns) + TIMEOUT_MARGIN_NS
+            self._queue.at(now_ns + pause_ns, act, item)
 
     def crashed(self, node: Node) -> None:
         """Close the connections of a validator that crashes now."""

@@ -264,7 +264,7 @@ def compare(
     if len(runs) > len(ascii_uppercase):
         raise RunError(f"{len(runs)} results are too many: compare at most {len(ascii_uppercase)}")
     is_flooded = any(results_of(run).has_attack_traffic for run in runs)
-    distinct = [each for each in honest_first() if is_flooded or not each.name.startswith(HONEST)]
+    distinct = [each for each in honest_first() if is_flooded or not each.repeats_another]
     chosen = [metric_of(name) for name in metrics] or distinct
     found = [_paired(left, run, side, chosen, confidence) for side, run in _others(runs)]
     points = {settings: point for point, settings in enumerate(left.settings)}

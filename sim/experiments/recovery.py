@@ -131,8 +131,19 @@ def _moves(agents: AgentExposure, survivals: Survivals) -> dict[Loss, _Move]:
         elif back_ns and survivals[largest].agents_cut_off and (estimate_ns := estimates[largest]):
             run_ns = survivals[largest].agents_recovery_ns
             back_ns = run_ns and back_ns * run_ns // estimate_ns
+        elif not cut_off and found.chain == GOES_ON:
+            back_ns = _slowest_alike_ns(place, survivals)
         moves[place] = _Move(cut_off, back_ns)
     return moves
+
+
+def _slowest_alike_ns(place: Loss, survivals: Survivals) -> int | None:
+    """Return the agents' longest recovery in the runs of a scope in which all kept a gateway."""
+    runs = [found for each, found in survivals.items() if each.scope == place.scope and found.load]
+    times_ns = [found.agents_recovery_ns for found in runs if not found.agents_cut_off]
+    if None in times_ns:
+        return None
+    return max(filter(None, times_ns), default=0)
 
 
 def _draw(

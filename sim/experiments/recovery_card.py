@@ -174,6 +174,8 @@ def _headline(survivals: Survivals) -> str:
         words += f" Without {place}, the load is not carried{_why(found[place])}."
     elif any(each.load == UNSETTLED for each in found.values()):
         words += " It is unclear whether the load is then carried."
+    elif late := _served_late(found):
+        words += f" Without {late[0]}, {_lateness(found[late[0]])}."
     if _with_unknown_load(found):
         words += " The load was not tested for every region."
     if slowest := _slowest_agents(found):
@@ -202,12 +204,27 @@ def notes_on(survivals: Survivals, scope: str) -> Iterator[str]:
     if unsettled := [name for name, each in found.items() if each.load == UNSETTLED]:
         why = found[unsettled[0]].load_reason
         yield f"  without {_names(unsettled)}, it is unclear whether the load is carried: {why}"
+    if late := _served_late(found):
+        yield f"  without {_names(late)}, {_lateness(found[late[0]])}"
     if unknown := _with_unknown_load(found):
         yield f"  without {_names(unknown)}, no run tested whether the load is carried"
 
 
 def _why(found: LossSurvival) -> str:
     return f" ({found.load_reason})" if found.load_reason else ""
+
+
+def _served_late(found: Mapping[str, LossSurvival]) -> list[str]:
+    """Return the places without which the load is carried but served late, the worst first."""
+    names = [name for name, each in found.items() if each.is_served_late]
+    return sorted(names, key=lambda name: -found[name].unserved_ppm)
+
+
+def _lateness(found: LossSurvival) -> str:
+    return (
+        f"the load is carried, but up to {found.unserved_ppm / 10_000:.0f} % of a region's "
+        "requests keep missing `request_deadline`, so the agents do not count as recovered"
+    )
 
 
 def _with_unknown_load(found: Mapping[str, LossSurvival]) -> list[str]:
@@ -223,6 +240,10 @@ def _of_the_agents(
     """Yield the note on the slowest failover after the loss of one place, if any is needed."""
     agents = scenario.agents
     assert agents is not None
+    in_scope = _in_scope(survivals, scope).values()
+    keeps_a_gateway = any(each.is_served_late and not each.agents_cut_off for each in in_scope)
+    if keeps_a_gateway and not agents.directory.re_home:
+        yield f"requests are late after the loss of a {scope}; see `agents.directory.re_home`"
     slowest = _slowest_agents(_in_scope(survivals, scope))
     if slowest is None:
         if data.filter(scope=scope)["agents_cut_off"].sum():

@@ -440,6 +440,7 @@ class Resilience(Answer):
         troubles: dict[str, Callable[[LossSurvival], bool]] = {
             "The load is not carried": lambda e: e.load == FALLS_BEHIND,
             "It is unclear whether the load is carried": lambda e: e.load == UNSETTLED,
+            "The load is carried, but requests keep being late": lambda e: e.is_served_late,
             "Agents had no gateway yet when the run ended": lambda e: e.are_agents_waiting,
         }
         for words, applies in troubles.items():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import networkx as nx
 import polars as pl
 import pytest
@@ -109,6 +111,21 @@ def test_records_that_were_lost_with_a_region_leave_agents_unserved():
     assert "most often as `lookup_failed`" in found.load_reason
     assert found.agents_back_ns < 10**10
     assert recoveries(scenario, 20, {place: found})["agents_rto_ns"].min() > MINUTE_NS
+
+
+@pytest.mark.parametrize("re_home", [False, True])
+def test_agents_that_keep_trying_a_lost_gateway_first_have_not_recovered(re_home):
+    """A message between two of them gets through at its fourth attempt, which is after 14 s."""
+    scenario = four_regions({"agents.count": 200, "agents.directory.re_home": re_home})
+    place = next(each for each in places(scenario) if each.scope == "zone")
+    found = Trials(scenario).survives(place)
+    assert (found.load, found.is_served_late) == ("carried", not re_home)
+    other = [each for each in places(scenario) if each.scope == "zone"][-1]
+    unrun = replace(found, load="", stays_unserved=False, served_again_ns=None)
+    waits_ns = recoveries(scenario, 20, {place: found, other: unrun})["agents_rto_ns"]
+    assert waits_ns.max() < MINUTE_NS if re_home else waits_ns.min() > MINUTE_NS
+    notes = " ".join(notes_on({place: found}, "zone"))
+    assert ("keep missing `request_deadline`" in notes) == (not re_home)
 
 
 def test_what_the_agents_of_a_place_that_is_cut_off_do_comes_from_a_run():

@@ -14,12 +14,14 @@ import polars as pl
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.judge import LEAST_MARGIN, LONG_S, judge_load
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement
+from sim.analysis.load.requests import FEW_LOST
 from sim.analysis.load.trend import FEW_WAITING
 from sim.engine.judging.machine_use import MachineAccount
 from sim.protocol.leader_reputation import LAG_VIEWS
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.outcomes import GROUPS, Outcomes, few
+from sim.record.metrics.service import TOLERATED, recorded_service
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
 from sim.world.agents.settings import Agents
@@ -51,6 +53,11 @@ class Aftermath:
     """The retries per request afterwards."""
     failed_share: float
     """The share of the requests that failed afterwards."""
+    unserved_share: float
+    """The share of the worst region's requests that were not served in the run's last part.
+
+    It is 0 if that share is tolerated. Late requests count too, although their load is carried.
+    """
     may_improve: bool
     """Whether a load that is not found to be carried may be in a longer run."""
 
@@ -89,6 +96,7 @@ def after_loss(
         lost_requests=int(lost[loss_ns // SECOND_NS : first].sum()),
         retried_share=retried_share,
         failed_share=float(lost[first:].sum() / later),
+        unserved_share=_unserved_share(account, latest),
         may_improve=_may_improve(judgement, may_fade=may_fade, is_long=seconds - first >= LONG_S),
     )
 
@@ -98,6 +106,16 @@ def retry_horizon_ns(agents: Agents) -> int:
     retries = agents.retries
     waits = (retries.timeout_ns * (retries.backoff_micro / 1e6) ** n for n in range(retries.limit))
     return round(sum(min(wait_ns, retries.max_ns) + retries.jitter_ns for wait_ns in waits))
+
+
+def _unserved_share(account: MachineAccount, latest: int) -> float:
+    """Return the highest share of a region's requests that are not served from a second on."""
+    # A request is known to be late only after its deadline, so the period begins that much earlier.
+    from_ns = latest * SECOND_NS - account.scenario.deadline_ns
+    regions = recorded_service(account.tables) or {}
+    counts = (each.unserved_since(from_ns) for each in regions.values())
+    worst = max((failed / decided for failed, decided in counts if failed > FEW_LOST), default=0.0)
+    return worst if worst > TOLERATED else 0.0
 
 
 def _memory_s(scenario: Scenario) -> float:

@@ -70,6 +70,8 @@ class RunMetric:
     title: str = ""
     """What people call the metric, written as it would stand inside a sentence."""
     traits: MetricTraits = field(default_factory=MetricTraits)
+    repeats_another: bool = False
+    """It equals a metric of all requests, unless an attack has sent requests too."""
 
 
 _EXPIRED = {
@@ -136,7 +138,7 @@ def _metrics(needs: str, **stated: Stated) -> Iterator[RunMetric]:
         stem, _, last = name.rpartition("_")
         unit = last if last in ("ns", "ppm", "bytes") else _UNITS.get(name, "count")
         traits = traits_of(stem if unit in ("ns", "ppm") else name)
-        yield RunMetric(name, unit, meaning, measure, needs, title, traits)
+        yield RunMetric(name, unit, meaning, measure, needs, title, traits, name in _HONEST_COPIES)
 
 
 _TRANSACTIONS_OFFERED = total(
@@ -172,6 +174,15 @@ _LATENCIES = {
         f"time from a registration or renewal until its confirmation, {_ADMITTED}",
     ),
 }
+_HONEST_COPIES: dict[str, Stated] = {
+    HONEST + name: (
+        title + OF_HONEST_USERS,
+        f"for honest users only: {meaning}",
+        honest_only(measure),
+    )
+    for stated in (*_OUTCOMES.values(), _LATENCIES)
+    for name, (title, meaning, measure) in stated.items()
+}
 _OF_HONEST_USERS: dict[str, Stated] = {
     "served_in_time_ppm": (
         "honest requests served in time",
@@ -186,15 +197,7 @@ _OF_HONEST_USERS: dict[str, Stated] = {
         )
         for group in GROUPS
     },
-    **{
-        HONEST + name: (
-            title + OF_HONEST_USERS,
-            f"for honest users only: {meaning}",
-            honest_only(measure),
-        )
-        for stated in (*_OUTCOMES.values(), _LATENCIES)
-        for name, (title, meaning, measure) in stated.items()
-    },
+    **_HONEST_COPIES,
 }
 
 METRICS: tuple[RunMetric, ...] = (

@@ -85,6 +85,10 @@ class RegionService:
             unserved[first:] = expected.clip(unserved[first:], most)
         return np.asarray(self.online * unserved / self.requests)
 
+    def unserved_since(self, from_ns: int) -> tuple[int, int]:
+        """Return the unserved and the decided requests among those offered from a time on."""
+        return self._counts(int(self.time_ns.searchsorted(from_ns)), len(self.time_ns) - 1)
+
     @property
     def spans_ns(self) -> I64:
         """The time that each step stands for, which lasts until the next one with requests."""

@@ -14,12 +14,11 @@ from sim.analysis.load.judgement import LoadJudgement, LoadState, worst_of
 from sim.engine.build import Replicate
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
-from sim.protocol.units import SECOND_NS
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND, overall
 from sim.scenario.demand import busiest_times
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
-from sim.settings.quantities import AtLeast
 from sim.study.survival.budget import Budget
 from sim.study.survival.losses import Loss
 from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND, GOES_ON, UNSETTLED, LossSurvival
@@ -50,7 +49,9 @@ class _LossRun(NamedTuple):
     agents: _Agents
     judgement: LoadJudgement
     recovery_ns: int
-    """The time until the agents were served again; an `AtLeast` if they never were."""
+    """The agents' longest outage."""
+    unserved_share: float
+    """The share of the worst region's requests that were still not served at the end."""
 
 
 class LoadTrials:
@@ -93,23 +94,25 @@ class LoadTrials:
     def _decided(
         self, scenario: Scenario, loss: Loss, *, cut_off: bool, is_judged: bool = True
     ) -> _LossRun:
-        """Run a loss, and again for longer if that may change the judgement."""
+        """Run a loss, and again for longer if that may change the judgement or the service."""
         faults = loss.faults(_LOSS_NS, cut_off=cut_off)
         lossy = replace(scenario, faults=faults)
         if not is_judged:
             probe, agents = self._run(lossy, 0)
             probe.world.end_program()
-            return _LossRun(agents, LoadJudgement(), 0)
+            return _LossRun(agents, LoadJudgement(), 0, 0)
         longer_ns = max(_AGAIN * self._span_ns, _AGAIN_NS)
         for span_ns in (self._span_ns, longer_ns):
             probe, agents = self._run(lossy, span_ns)
             end_ns = probe.world.now_ns
             account = MachineAccount(lossy, probe.tables, end_ns)
             after = after_loss(account, _LOSS_NS, self._checks)
-            if not after.may_improve or end_ns >= longer_ns or not self._budget.affords(lossy, 0):
+            may_be_served = after.judgement.state == "carried" and after.unserved_share > 0
+            may_change = after.may_improve or may_be_served
+            if not may_change or end_ns >= longer_ns or not self._budget.affords(lossy, 0):
                 break
         recovery_ns = overall(probe.tables).recovery_ns if scenario.agents else 0
-        return _LossRun(agents, after.judgement, recovery_ns)
+        return _LossRun(agents, after.judgement, int(recovery_ns), after.unserved_share)
 
     def _run(self, scenario: Scenario, span_ns: int) -> tuple[Probe, _Agents]:
         """Run for `span_ns` after the loss, and further until the agents have moved and retried."""
@@ -139,14 +142,15 @@ def _with_agents(found: LossSurvival, run: _LossRun) -> LossSurvival:
     keeps_failing = any(
         each.reason not in ("full", "expectation") for each in run.judgement.findings
     )
-    is_open = isinstance(run.recovery_ns, AtLeast)
+    stays_unserved = run.unserved_share > 0 or keeps_failing
     return replace(
         found,
         agents_cut_off=agents.peak,
         agents_back_ns=agents.back_ns() or agents.extrapolated_ns(),
         is_extrapolated=agents.back_ns() is None and agents.extrapolated_ns() is not None,
-        served_again_ns=None if is_open else int(run.recovery_ns),
-        stays_unserved=run.judgement.state != "carried" and (keeps_failing or is_open),
+        served_again_ns=None if stays_unserved else run.recovery_ns,
+        stays_unserved=stays_unserved,
+        unserved_ppm=round(run.unserved_share * PPM),
     )
 
 

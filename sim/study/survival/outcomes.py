@@ -58,6 +58,8 @@ class LossSurvival:
     """The metric `agent_recovery_time` of the run, if the agents were served again."""
     stays_unserved: bool = False
     """Whether agents were still not served when the run ended."""
+    unserved_ppm: int = 0
+    """The share of the worst region's requests that failed or were late by then, if above 1 %."""
     cut_off_agents: int | None = None
     """The agents that lose their gateways if the place is cut off. None if no run tested that."""
     cut_off_agents_back_ns: int | None = None
@@ -94,6 +96,11 @@ class LossSurvival:
     def are_agents_waiting(self) -> bool:
         """Whether the run ended before 99 % of the agents had a gateway again."""
         return self.is_extrapolated or (self.agents_cut_off > 0 and self.agents_back_ns is None)
+
+    @property
+    def is_served_late(self) -> bool:
+        """Whether the load is carried, but too many of a region's requests miss their deadline."""
+        return self.load == CARRIED and self.stays_unserved
 
     @property
     def agents_recovery_ns(self) -> int | None:

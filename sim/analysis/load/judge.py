@@ -14,7 +14,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement, worst_of
 from sim.analysis.load.requests import LostRequests, out_of_reach
 from sim.analysis.load.service_levels import missed_levels
-from sim.analysis.load.trend import CALM, GROWTH, QUEUE_GROWTH, growth
+from sim.analysis.load.trend import CALM, GROWTH, QUEUE_GROWTH, ROOMY, growth
 from sim.analysis.results import results_of
 from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
 from sim.engine.validators.servers import LEADER
@@ -29,6 +29,8 @@ LEAST_MARGIN = 0.01
 """A resource with less idle time than this hides how much more is asked of it."""
 LONG_S = 60
 """In a period of this length, the estimate of a trend decides without its confidence interval."""
+_FULL_S = 15
+"""A resource that is full for this long is not full by chance, however much a backlog varies."""
 
 
 def judge_load(
@@ -105,8 +107,14 @@ class _LoadJudge:
         return LoadJudgement(*found, self._limits.limit, tuple(refusals))
 
     @cached_property
+    def _busiest(self) -> float:
+        """The utilisation of the busiest resource, apart from the leader's, which takes turns."""
+        loads = (each for each in self._limits.loads if each.lane != LEADER)
+        return max((each.sustained_ppm for each in loads), default=0) / PPM
+
+    @property
     def _is_calm(self) -> bool:
-        return all(e.sustained_ppm < CALM * PPM or e.lane == LEADER for e in self._limits.loads)
+        return self._busiest < CALM
 
     def _judge_losses(self, lost: LostRequests) -> None:
         """Count requests that are refused or fail in both of the period's last two thirds."""
@@ -142,6 +150,7 @@ class _LoadJudge:
             growth,
             offered,
             calm=self._is_calm,
+            has_room=self._busiest < ROOMY,
             tolerance=GROWTH + out_of_reach(self._account.scenario, group),
             first=self._first,
             is_long=self._is_long,
@@ -201,6 +210,7 @@ class _LoadJudge:
         margin = max(self._margin, LEAST_MARGIN)
         if full := next((load for load in self._limits.loads if is_full(load, margin)), None):
             # In a run that is too short for a trend, the busiest of many may be full by chance.
-            is_sure = self._margin > 0 and (self._is_long or not self._doubts)
+            has_lasted = self._seconds - self._first >= _FULL_S
+            is_sure = self._margin > 0 and (has_lasted or not self._doubts)
             finding = LoadFinding("full", detail=f"the {full.description}")
             (self._findings if is_sure else self._doubts).append(finding)

@@ -18,7 +18,9 @@ FEW_WAITING = 10
 _LEAST_SECONDS = 6
 """The fewest seconds after the warm-up from which a trend is estimated."""
 CALM = 0.8
-"""Below this utilisation, a backlog without a clear trend needs no longer trial."""
+"""Below this utilisation, even a period that is too short for a trend needs no longer trial."""
+ROOMY = 0.95
+"""Below this utilisation, a resource is idle too often for a backlog to grow there."""
 
 
 def growth(
@@ -26,6 +28,7 @@ def growth(
     waiting: Sequence[int],
     *,
     calm: bool,
+    has_room: bool = False,
     tolerance: float = GROWTH,
     first: int | None = None,
     is_long: bool = False,
@@ -35,8 +38,9 @@ def growth(
     `waiting` is the backlog in each second, of which those from `first` or the warm-up on count. It
     grows if its slope lies above `tolerance` with 95 % confidence and its minimum rises from each
     third of that period to the next, which a passing fault does not cause. It is steady if the
-    slope lies below `tolerance` with that confidence. If `calm` is true, the estimate alone is
-    enough for that. If the period `is_long`, so is a minimum that does not rise.
+    slope lies below `tolerance` with that confidence. The estimate alone is enough for that if
+    every resource `has_room`, or is even `calm`. If the period `is_long`, so is a minimum that does
+    not rise.
     """
     settled = waiting[int(len(waiting) * WARM_UP_SHARE) if first is None else first :]
     n = len(settled)
@@ -45,7 +49,7 @@ def growth(
         return 0 if calm and waiting and waiting[-1] <= (1 - CALM) * submitted else None
     rate = submitted / len(waiting)
     limit = max(tolerance * rate, FEW_WAITING / n)
-    if line.slope <= limit and (calm or is_long):
+    if line.slope <= limit and (calm or has_room or is_long):
         return 0
     early, middle, late = (min(settled[n * i // 3 : n * (i + 1) // 3]) for i in range(3))
     if is_long and late - early <= limit * n / 3:

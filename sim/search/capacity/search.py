@@ -359,14 +359,15 @@ class _CapacitySearch:
         if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
             raise Unworkable(shortage)
         words = resources.amount_text(self.plan.of, amount)
-        self.work.status(words if not setting else f"{words}, {setting} doubled")
+        words += f", {setting} doubled" if setting else ""
+        self.work.status(words)
         short = self._short_study(peak, amount, relieve, is_aside=is_aside)
         if short and (decided := self._short(short, amount, setting, is_aside=is_aside)):
             return decided
         trial, judgement, asked = self._settled(asked, amount, setting)
         if trial.verdict not in ("met", NOT_TESTED):
             return trial
-        return judged(trial, self._decided(judgement, asked))
+        return judged(trial, self._decided(judgement, asked, words))
 
     @property
     def _longest_ns(self) -> int:
@@ -470,7 +471,7 @@ class _CapacitySearch:
             return overruled(replace(trial, missed=(), reason="backlog"), "missed", words)
         return trial if is_aside and trial.held and not full and not judgement.is_suspect else None
 
-    def _decided(self, judgement: LoadJudgement, asked: Scenario) -> LoadJudgement:
+    def _decided(self, judgement: LoadJudgement, asked: Scenario, words: str) -> LoadJudgement:
         """Repeat a trial for longer while it is unclear whether its load is carried.
 
         The longer runs decide only this, since the expectations are written for the trial's own
@@ -480,6 +481,7 @@ class _CapacitySearch:
             asked = replace(asked, duration_ns=2 * asked.duration_ns)
             if validate(to_plain(asked))[1]:
                 break
+            self.work.status(f"{words}, again for {DURATION.format(asked.duration_ns)}")
             if (run := self.work.study(asked, _TRIALS)).state != "complete":
                 break
             judgement = judge_study(run, asked)

@@ -34,6 +34,14 @@ def test_a_pause_at_the_end_of_a_long_period_is_no_trend():
     assert growth(90_000, list(range(0, 1_800, 20)), calm=True, is_long=True) == pytest.approx(0.02)
 
 
+def test_a_noisy_backlog_with_a_flat_trend_is_steady_only_if_every_resource_has_room():
+    waiting = [900, 1_200, 850, 1_150, 1_000] * 4
+    assert growth(20_000, waiting, calm=False) is None
+    assert growth(20_000, waiting, calm=False, has_room=True) == 0
+    rising = [count + 50 * second for second, count in enumerate(waiting)]
+    assert growth(20_000, rising, calm=False, has_room=True) == pytest.approx(0.05, abs=0.01)
+
+
 def test_requests_that_keep_failing_are_not_carried_although_no_backlog_grows(tmp_path):
     """The lost region held the only copy of a quarter of the records. Caches hide a few."""
     scenario = four_regions(LOSS | ONE_COPY | {"duration": "50 s"})

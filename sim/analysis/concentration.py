@@ -5,14 +5,15 @@ The fewest groups whose loss halts the chain are known as its Nakamoto coefficie
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import accumulate
+from typing import NamedTuple
 
 import numpy as np
 
+from sim.analysis.bookkeeping import bookkeeping_in
 from sim.engine.genesis import Census
 from sim.settings.labels import folded, label_named
 from sim.settings.spellings import hint
@@ -24,16 +25,9 @@ REGION = "region"
 PROVIDER = "provider"
 VALIDATOR = "validator"
 _FLAGS = ({"true", "false"}, {"yes", "no"})
-_NUMBER = re.compile(r"[-+]?[0-9]+([.,][0-9]+)?")
-_FIGURES = re.compile(r"[-+]?[0-9][-+0-9.,: eTZ%]*")
-"""A number, a list of numbers or a time."""
-_COUNTER = re.compile(
-    r"(?:num|total|last|latest).*"
-    r"|.*(?:credit|vote|slot|height|block|chunk|epoch|(?<!ac)count|counter|nonce|produced|proposed"
-    r"|missed|skipped|time|timestamp|date|commission|rate|fee|price|reward|balance|amount|stake"
-    r"|share|token|power|weight|delegation|delegator|score|rank|priority)s?(?:bps|pct|percent)?"
-)
-"""The names of labels whose figures count or measure something, unlike those of `asn` or `rack`."""
+_AS_FLAG = "yes or no"
+_AS_UNDIVIDED = "no groups"
+_AS_REPEATED = "same as region"
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,11 +57,26 @@ class Grouping:
     """The fewest groups whose loss leaves no quorum; none if even the loss of all leaves one."""
     unknown_weight: int
     """The weight of the validators that have no value for the label, and so are in no group."""
+    worst_losses: tuple[tuple[Group, ...], ...] = ()
+    """In a graph of peers: the 0, 1, 2 ... groups whose loss leaves the least weight connected."""
+    at_least: int | None = None
+    """If `halting` is only an upper bound: no fewer groups than this halt the chain."""
+
+    def worst(self, count: int) -> tuple[Group, ...]:
+        """Return the groups whose joint loss is the worst of this many."""
+        return self.worst_losses[count] if count < len(self.worst_losses) else self.groups[:count]
+
+
+class Groupings(NamedTuple):
+    """The groupings to show, and for each label that is left out the reason in a few words."""
+
+    shown: list[Grouping]
+    left_out: dict[str, str]
 
 
 def groupings(
     census: Census, quorum: int, by: Sequence[str] = (), unplaced: Sequence[int] = ()
-) -> list[Grouping]:
+) -> Groupings:
     """Divide the genesis validators in each way that `by` names, or in every way that is of use.
 
     `quorum` is the weight of a certificate. The `unplaced` validators count for no area, region
@@ -91,7 +100,11 @@ def groupings(
         name: _grouping(name, labels.get(name), columns[name], census.weights, quorum)
         for name in [_known(name, columns) for name in by] or columns
     }
-    return [each for each in found.values() if by or _is_of_use(each, found)]
+    if by:
+        return Groupings(list(found.values()), {})
+    reasons = {each.label: _why_left_out(each, found) for each in found.values() if each.label}
+    shown = [each for each in found.values() if _is_of_use(each, found)]
+    return Groupings(shown, {label: why for label, why in reasons.items() if why})
 
 
 def _areas(regions: Sequence[str], weights: Sequence[int]) -> list[str]:
@@ -150,37 +163,33 @@ def _known(name: str, columns: Mapping[str, Sequence[str]]) -> str:
 def _is_of_use(grouping: Grouping, found: Mapping[str, Grouping]) -> bool:
     """Return whether a grouping is shown by default.
 
-    A label is left out if it holds measurements, counters or only yes and no, tells no validators
-    apart or all of them, or repeats the regions. Regions that are only coordinates give way to
-    areas, and areas to the label `city` if it makes the same groups.
+    Regions that are only coordinates give way to areas, and areas to the label `city` if it makes
+    the same groups.
     """
+    if grouping.label is not None:
+        return _why_left_out(grouping, found) is None
     names = [group.name for group in grouping.groups]
-    if grouping.by == VALIDATOR:
-        return True
     if grouping.by == PROVIDER:
         return names not in ([], [CUSTOM])
     if grouping.by == REGION:
         return not all(map(point_of, names))
-    members = _members(grouping)
-    if grouping.by == AREA and grouping.label is None:
+    if grouping.by == AREA:
         city = found.get("city")
-        return city is None or members != _members(city) or not _is_of_use(city, found)
-    if members == _members(found[REGION]) and _is_of_use(found[REGION], found):
-        return False
+        return city is None or _members(grouping) != _members(city) or not _is_of_use(city, found)
+    return True
+
+
+def _why_left_out(labelled: Grouping, found: Mapping[str, Grouping]) -> str | None:
+    """Return why the grouping by a label is not shown by default, or None if it is."""
+    names = [group.name for group in labelled.groups]
+    members = _members(labelled)
+    if len(members) < 2 or all(len(each) == 1 for each in members):
+        return _AS_UNDIVIDED
     if set(map(folded, names)) in _FLAGS:
-        return False
-    is_divided = len(members) > 1 and any(len(each) > 1 for each in members)
-    return is_divided and not _is_measured(grouping.by, names)
-
-
-def _is_measured(label: str, values: Sequence[str]) -> bool:
-    """Return whether a label's values are measurements or counters, which no loss has in common."""
-    name = re.sub(r"[\W_]", "", label.lower())
-    if "version" in name:
-        return False
-    if _COUNTER.fullmatch(name):
-        return all(map(_FIGURES.fullmatch, values))
-    return all(map(_NUMBER.fullmatch, values)) and not all(map(str.isdecimal, values))
+        return _AS_FLAG
+    if members == _members(found[REGION]) and _is_of_use(found[REGION], found):
+        return _AS_REPEATED
+    return bookkeeping_in(labelled.label or "", names)
 
 
 def _members(grouping: Grouping) -> list[tuple[int, ...]]:

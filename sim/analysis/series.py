@@ -16,6 +16,7 @@ import polars as pl
 from sim.analysis.directory import hot_hosts
 from sim.analysis.frames import bucket_limit_ns, in_real_units
 from sim.analysis.replicate import RunData
+from sim.analysis.stated_quorum import StatedQuorum
 from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import per_server, station_loads
 from sim.engine.validators.servers import Servers
@@ -103,7 +104,9 @@ def throughput(data: RunData) -> pl.DataFrame:
 
 def quorums(data: RunData) -> pl.DataFrame:
     """Return when each epoch started, and its quorum as a share of the voting weight."""
-    share = pl.col("quorum") / pl.col("total_weight") * 100
+    stated = StatedQuorum.recorded(data.scenario.protocol, data.table("epochs")).share
+    needed = pl.col("quorum") / pl.col("total_weight")
+    share = 100 * (needed if stated is None else pl.lit(stated))
     rows = data.table("epochs").sort("epoch").select("epoch", "started_ns", quorum_percent=share)
     return in_real_units(rows.collect())
 

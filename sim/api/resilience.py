@@ -45,9 +45,10 @@ def resilience(
         scenario: A scenario, the path of a file, a shipped name or a dict.
         by: How to group the validators: labels of `validators.file`, `region`, `provider`,
             `validator`, or `area` if the file has coordinates. By default these are all that divide
-            the validators into groups.
-        largest: The number of groups of each kind that are shown and lost in a simulation.
-        simulate: With False, only the shares of weight are computed.
+            the validators into groups, except for bookkeeping such as heights, times and addresses.
+        largest: The number of groups of each kind that are shown and lost in a simulation. A
+            smaller group is added if its loss does more harm to the graph of peers.
+        simulate: With False, the answer rests on the weights and the graph of peers alone.
         out: The folder below which the study of the losses is stored, by default "results".
             Without a simulation, the answer is stored only if `out` is given.
         workers: As for `sweep`.

@@ -26,7 +26,8 @@ def resilience(
         typer.Option(
             metavar="LABEL",
             help="Group the validators by this label of their file, or by area, region, provider "
-            "or validator; may be repeated. Default: all that divide them into groups.",
+            "or validator; may be repeated. Default: all that divide them into groups, except "
+            "for bookkeeping such as heights, times and addresses.",
         ),
     ] = None,
     largest: Annotated[

@@ -25,8 +25,8 @@ def loss_of(grouping: Grouping, groups: Sequence[Group]) -> Loss:
     return Loss(first.name, validators, grouping.by if is_outage else "")
 
 
-def lose_groups(scenario: Scenario, grouping: Grouping, largest: int) -> dict[str, Any]:
-    """Lose each of the `largest` groups alone, and then the heaviest ones together.
+def lose_groups(scenario: Scenario, grouping: Grouping, shown: Sequence[Group]) -> dict[str, Any]:
+    """Lose each of the `shown` groups alone, and then the worst combinations.
 
     Return the fields of each `LossSurvival`: a list for `alone`, and for `together` pairs with the
     number of groups. That number is bisected between those that arithmetic expects to be harmless
@@ -34,14 +34,14 @@ def lose_groups(scenario: Scenario, grouping: Grouping, largest: int) -> dict[st
     """
     trials = Trials(scenario)
     groups = grouping.groups
-    alone = trials.survives_each([loss_of(grouping, [each]) for each in groups[:largest]])
+    alone = trials.survives_each([loss_of(grouping, [each]) for each in shown])
     together: dict[int, LossSurvival] = {}
     harmless = 1
     halting = len(grouping.halting) or len(groups) + 1
 
     def stops(count: int) -> bool:
-        loss = loss_of(grouping, groups[:count])
-        # One group fewer than the answer is always run, since it may split a graph of peers.
+        loss = loss_of(grouping, grouping.worst(count))
+        # One group fewer than the answer is always run, since arithmetic does not see every halt.
         if count < halting - 1 and trials.expected(loss).chain == GOES_ON:
             return False
         together[count] = trials.survives(loss, with_load=False)

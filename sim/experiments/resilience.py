@@ -1,7 +1,8 @@
 """Which hosters, clients, regions or providers a chain depends on, and what their loss does.
 
-Shares of weight are exact. Whether the chain survives a loss comes from `Trials`. Latency and
-throughput come from a study with one point for each loss, which lasts for the whole run.
+Shares of weight are exact, and `splitting_groups` searches a graph of peers. Whether the chain
+survives a loss comes from `Trials`. Latency and throughput come from a study with one point for
+each loss, which lasts for the whole run.
 """
 
 from __future__ import annotations
@@ -16,9 +17,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import polars as pl
 
+from sim.analysis import bookkeeping
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.concentration import AREA, PROVIDER, REGION, VALIDATOR, Group, Grouping, groupings
 from sim.analysis.formatting import rounded, time_text
+from sim.analysis.splitting_groups import MOST_GROUPS, SplittingSearch
 from sim.answers.answer import Answer
 from sim.answers.errors import Unworkable
 from sim.engine.resolved import resolve
@@ -35,6 +38,7 @@ from sim.scenario.notes.stake_notes import stake_warnings
 from sim.scenario.sections.validators import DEALT_STAKES
 from sim.settings.quantities import DURATION, AtLeast, plural
 from sim.study.survival.chain import highest_level
+from sim.study.survival.losses import Loss
 from sim.study.survival.outcomes import (
     BY_RUN,
     FALLS_BEHIND,
@@ -92,7 +96,9 @@ class Resilience(Answer):
     """The folder of the answer, which is also that of the study if losses were simulated."""
     followed: Mapping[object, LossSurvival] = field(default_factory=dict)
     """What each loss does in the long run, by the `key` of a group, or by the name of a grouping
-    and the number of its heaviest groups that were lost together."""
+    and the number of its groups that were lost together."""
+    left_out: Mapping[str, str] = field(default_factory=dict)
+    """The labels by which the validators were not grouped by default, each with the reason."""
 
     kind = "resilience"
 
@@ -104,14 +110,18 @@ class Resilience(Answer):
         quorum = resolved.first.quorum
         placement = scenario.validators.placement
         unplaced = placement.unplaced if isinstance(placement, RosterPlacement) else ()
+        unplaced = () if scenario.validators.unplaced else unplaced
         try:
-            found = groupings(census, quorum, by, () if scenario.validators.unplaced else unplaced)
+            found, left_out = groupings(census, quorum, by, unplaced)
         except ValueError as error:
             raise Unworkable(str(error)) from None
         if empty := [each.by for each in found if not each.groups]:
             raise Unworkable(f"the file of validators gives no {empty[0]} by which to group them")
+        if (graph := Trials(scenario).graph) is not None:
+            found = list(map(SplittingSearch(graph, quorum).examined, found))
         found += () if by else cut_groupings(scenario, census, quorum)
-        return cls(scenario, tuple(found), sum(census.weights), quorum, largest, {})
+        total = sum(census.weights)
+        return cls(scenario, tuple(found), total, quorum, largest, {}, left_out=left_out)
 
     def losses(self) -> dict[object, list[dict[str, Any]]]:
         """Return the `faults` of each loss to simulate, by its `key`. The first has none."""
@@ -130,15 +140,15 @@ class Resilience(Answer):
         }
         return replace(self, measured=measured, path=path)._revised()
 
-    def jobs(self) -> list[tuple[Scenario, Grouping, int]]:
+    def jobs(self) -> list[tuple[Scenario, Grouping, tuple[Group, ...]]]:
         """Return the arguments of `lose_groups` for each grouping."""
-        return [(self.scenario, each, len(self._largest(each))) for each in self.groupings]
+        return [(self.scenario, each, self._largest(each)) for each in self.groupings]
 
     def with_survivals(self, results: Sequence[Mapping[str, Any]]) -> Resilience:
         """Return a copy with the results of the `jobs`."""
         followed: dict[object, LossSurvival] = {}
         for grouping, result in zip(self.groupings, results, strict=True):
-            for group, fields in zip(grouping.groups, result["alone"], strict=False):
+            for group, fields in zip(self._largest(grouping), result["alone"], strict=True):
                 known = followed.get(group.key)
                 if known is None or known.basis != BY_RUN:
                     followed[group.key] = LossSurvival(**fields)
@@ -148,13 +158,18 @@ class Resilience(Answer):
 
     def _revised(self) -> Resilience:
         """Return a copy in which the fewest groups are no more than any run has shown to need."""
+        if self._is_split:
+            return self
         revised = []
         for grouping in self.groupings:
             alone = [(g,) for g in self._largest(grouping) if self._survival(grouping, [g]).stops]
             counts = range(2, len(grouping.halting) or len(grouping.groups) + 1)
             runs = ((count, self.followed.get((grouping.by, count))) for count in counts)
-            together = [grouping.groups[:count] for count, run in runs if run and run.stops]
-            revised.append(replace(grouping, halting=[*alone, *together, grouping.halting][0]))
+            together = [grouping.worst(count) for count, run in runs if run and run.stops]
+            halting = [*alone, *together, grouping.halting][0]
+            is_bound = grouping.at_least is not None and grouping.at_least < len(halting)
+            at_least = grouping.at_least if is_bound else None
+            revised.append(replace(grouping, halting=halting, at_least=at_least))
         return replace(self, groupings=tuple(revised))
 
     @cached_property
@@ -162,7 +177,7 @@ class Resilience(Answer):
         return Trials(self.scenario)
 
     def _survival(self, grouping: Grouping, groups: Sequence[Group]) -> LossSurvival:
-        """Return what is known about the loss of one group, or of the heaviest ones together."""
+        """Return what is known about the loss of one group, or of the worst ones together."""
         key = groups[0].key if len(groups) == 1 else (grouping.by, len(groups))
         found = self.followed.get(key) or self._trials.expected(loss_of(grouping, groups))
         run = self.measured.get(key)
@@ -188,11 +203,15 @@ class Resilience(Answer):
     def values(self) -> dict[str, Any]:
         """Return the fewest groups whose loss halts the chain, for each grouping.
 
-        For the cuts of a graph, `at_least` is the size below which there is proven to be none.
+        For the cuts of a graph, and for an answer that is only an upper bound, `at_least` is the
+        number below which the graph is proven to keep a quorum. `left_out` has the labels that
+        were not grouped by, each with the reason.
         """
         values: dict[str, Any] = {"fewest": {g.by: self.fewest(g.by) for g in self.groupings}}
         cuts = {g.by: c.at_least for g in self.groupings if isinstance(c := g.groups[0], CutOff)}
-        return values | ({"at_least": cuts} if cuts else {})
+        bounds = {g.by: g.at_least for g in self.groupings if g.at_least is not None}
+        further = {"at_least": bounds | cuts, "left_out": dict(self.left_out)}
+        return values | {name: value for name, value in further.items() if value}
 
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return one row for each group, after a first row without any loss.
@@ -204,8 +223,8 @@ class Resilience(Answer):
         """
         duration_s = self.scenario.duration_ns / SECOND_NS
         rows = []
-        for grouping, rank, group in self._groups():
-            is_shown = grouping is None or rank < len(self._largest(grouping))
+        for grouping, group in self._groups():
+            is_shown = grouping is None or group in self._largest(grouping)
             found = self.measured.get(group.key) if is_shown else None
             values = (None,) * 4 if found is None else found[:4]
             survival = None if grouping is None else self._survival(grouping, [group])
@@ -235,17 +254,18 @@ class Resilience(Answer):
         """Draw the shares of weight, and throughput and latency after each simulated loss."""
         from sim.plots.resilience import plot_resilience
 
-        spare_percent = 100 * self._spare / self.total_weight
-        return plot_resilience(self.frame(), spare_percent, self._caption())
+        share = self._trials.stated_quorum.share or self.quorum_weight / self.total_weight
+        return plot_resilience(self.frame(), 100 * (1 - share), self._caption())
 
     def card(self) -> Card:
         """Return the answer, the table of losses, and what to keep in mind about them."""
-        limit = f"when more than {self._share(self._spare)} of the voting weight is lost"
+        loss = self._trials.stated_quorum.halting_loss or f"more than {self._share(self._spare)}"
+        limit = f"when {loss} of the voting weight is lost"
         if self._safe < self._spare:
             limit += (
                 f"; if the adaptive quorum rises, more than {self._share(self._safe)} is enough"
             )
-        if any(isinstance(each.groups[0], CutOff) for each in self.groupings):
+        if self._trials.graph or any(isinstance(g.groups[0], CutOff) for g in self.groupings):
             limit += "; less is enough if its loss splits the graph"
         warnings = [*stake_warnings(self.scenario), *self._raised_by_stability()]
         warnings += latency_warnings(self.scenario) if self.measured else []
@@ -268,20 +288,30 @@ class Resilience(Answer):
         return transactions or self.scenario.clients is not None
 
     def _largest(self, grouping: Grouping) -> tuple[Group, ...]:
-        """Return the groups that the table shows. Of single validators, one is enough."""
-        alone = grouping.by == VALIDATOR and len(self.groupings) > 1
-        return grouping.groups[: 1 if alone else self.largest]
+        """Return the groups that the table shows: the heaviest, and the worst one in a graph.
 
-    def _groups(self) -> Iterator[tuple[Grouping | None, int, Group]]:
-        yield None, 0, _NOBODY
+        Of single validators, one of the heaviest is enough.
+        """
+        alone = grouping.by == VALIDATOR and len(self.groupings) > 1
+        heaviest = grouping.groups[: 1 if alone else self.largest]
+        (worst,) = grouping.worst(1)
+        return heaviest if worst in heaviest else (*heaviest, worst)
+
+    def _groups(self) -> Iterator[tuple[Grouping | None, Group]]:
+        yield None, _NOBODY
         for grouping in self.groupings:
-            yield from ((grouping, rank, group) for rank, group in enumerate(grouping.groups))
+            yield from ((grouping, group) for group in grouping.groups)
+
+    @property
+    def _is_split(self) -> bool:
+        """Whether no part of the graph of peers holds a quorum, even without any loss."""
+        return self._trials.expected(Loss(_NOBODY.name, frozenset())).chain == HALTS
 
     @property
     def _idle_outcome(self) -> str:
         """What the chain does without any loss."""
         run = self.measured.get(())
-        return HALTS if run is not None and run.has_halted else GOES_ON
+        return HALTS if self._is_split or (run is not None and run.has_halted) else GOES_ON
 
     @property
     def _safe(self) -> int:
@@ -317,9 +347,12 @@ class Resilience(Answer):
             text += ", confirmed by a run" if run.stops and run.is_confirmed else f", {UNCONFIRMED}"
             text += f": {'; '.join(cut.members[:_NAMED])}" if size else ": the graph is split"
             return text + (f"; and {more:,} more" if more > 0 else "")
+        if self._is_split:
+            return f"0 of {count:,}: the graph is split"
         if halting:
             share = self._share(sum(group.weight for group in halting))
-            text = f"{len(halting):,} of {count:,}, with {share} of the weight"
+            text = "" if grouping.at_least is None else "at most "
+            text += f"{len(halting):,} of {count:,}, with {share} of the weight"
             if len(halting) <= _NAMED or grouping.by != VALIDATOR:
                 text += f": {'; '.join(self._name(grouping, g) for g in halting[:_NAMED])}"
                 text += f"; and {len(halting) - _NAMED:,} more" if len(halting) > _NAMED else ""
@@ -334,6 +367,8 @@ class Resilience(Answer):
         halting = grouping.halting
         if halting:
             found = self._survival(grouping, halting)
+            if self._splits(halting):
+                yield "that loss splits the graph"
             if found.chain in (MAY_HALT, STALLS, RECOVERS):
                 yield f"the chain {found.verb}"
             elif found.has_risen:
@@ -342,13 +377,21 @@ class Resilience(Answer):
                 yield "but a run went on without them"
             elif not found.is_confirmed and self.measured:
                 yield UNCONFIRMED
+        if grouping.at_least is not None:
+            yield f"this is an upper bound, and the fewest are {grouping.at_least:,} or more"
         enough = 0
         for count in reversed(range(1, len(halting) or len(grouping.groups) + 1)):
-            if self._survival(grouping, grouping.groups[:count]).chain != MAY_HALT:
+            if self._survival(grouping, grouping.worst(count)).chain != MAY_HALT:
                 break
             enough = count
         if enough:
             yield f"{enough:,} may be enough" + (f" ({UNCONFIRMED})" if self.measured else "")
+
+    def _splits(self, groups: Sequence[Group]) -> bool:
+        """Return whether a loss leaves the weight of a quorum, but in no one part of the graph."""
+        lost = Loss("", frozenset(each for group in groups for each in group.validators))
+        is_light = sum(group.weight for group in groups) <= self._spare
+        return is_light and self._trials.expected(lost).chain == HALTS
 
     def _table(self) -> TextTable:
         heads = ["lost", "chain", "nodes", "weight"]
@@ -398,6 +441,7 @@ class Resilience(Answer):
                     "quote them, raise `duration` or `replicates`."
                 )
         yield from self._at_two_thirds()
+        yield from self._unexamined()
         if any(each.by == AREA and each.label is None for each in self.groupings):
             yield f"area: the validators within {NEARBY_KM} km of one place."
         placement = self.scenario.validators.placement
@@ -415,6 +459,21 @@ class Resilience(Answer):
             )
         if isinstance(self.scenario.validators.stake, DEALT_STAKES):
             yield "Stakes are dealt at random; the shares are those of the first replicate."
+
+    def _unexamined(self) -> Iterator[str]:
+        """Note the combinations of groups and the columns that were not examined."""
+        if any(each.at_least is not None for each in self.groupings):
+            yield (
+                f"at most: with more than {MOST_GROUPS} groups, not every combination of them is "
+                "examined on the graph."
+            )
+        reasons = [each for each in self.left_out.values() if each in bookkeeping.KINDS]
+        if reasons:
+            yield (
+                f"Left out as bookkeeping: {plural(len(reasons), 'column')} with "
+                f"{', '.join(dict.fromkeys(reasons))}. `--json` names every column that was left "
+                "out, and `--by` groups by any of them."
+            )
 
     def _of_outcomes(self, shown: Mapping[str, LossSurvival]) -> Iterator[str]:
         """Explain the column `chain`, and name the losses after which the service suffers."""
@@ -460,7 +519,7 @@ class Resilience(Answer):
 
     def _at_two_thirds(self) -> Iterator[str]:
         """Note the answers that would differ with a quorum of two thirds instead of 67 %."""
-        if self.quorum_weight != quorum_weight(self.total_weight, 0):
+        if self._trials.graph or self.quorum_weight != quorum_weight(self.total_weight, 0):
             return
         for each in self.groupings:
             lost = accumulate(group.weight for group in each.groups)

@@ -123,7 +123,10 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
     quorums.step([*starts, data.edges[-1]], [*quorum, quorum[-1]], where="post", color=INK, lw=1)
     if few := len(starts) <= 100:
         quorums.plot(starts, quorum, "|", color=INK, markersize=6)
-    quorums.set(ylim=(62, 87), yticks=[67, 75, 82], ylabel="quorum (%)")
+    is_of_levels = data.scenario.protocol.kind == "creto"
+    ticks = [67, 75, 82] if is_of_levels else [round(quorum[0], 1)]
+    limits = min(*ticks, *quorum) - 5, max(*ticks, *quorum) + 5
+    quorums.set(ylim=limits, yticks=ticks, ylabel="quorum (%)")
     data.time_axis(quorums, ("; ticks mark epochs" if few else ""))
     return figure
 

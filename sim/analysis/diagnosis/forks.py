@@ -76,8 +76,12 @@ class ForkEvidence:
         if attackers := self._nodes(*(each for each in causes if each.section == "adversaries")):
             yield from stake_text(self._course, attackers, self._at_ns)
         if not np.isnan(self._quorum):
-            quorum, overlap = shares_text(self._quorum, 2 * self._quorum - 1)
-            yield f"Two quorums of {quorum} need to share only {overlap} of the voting weight."
+            figure, overlap = shares_text(self._quorum, 2 * self._quorum - 1)
+            quorum = self._course.recorded.stated_quorum.text(self._quorum, figure)
+            # Whole stakes may add up to more than the rule asks for.
+            opening = "Two" if quorum == figure else "With these stakes, two"
+            shared = f"{overlap} of the voting weight"
+            yield f"{opening} quorums of {quorum} need to share only {shared}."
         if lying := sorted(set(liars(self._course.scenario))):
             who = validators_text(lying, self._weights[lying].sum())
             yield sentence(f"{who} acted as Byzantine in the `lockstep` schedule")

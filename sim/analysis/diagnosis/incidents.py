@@ -325,7 +325,8 @@ class Diagnosis:
         )
 
     @cached_property
-    def _experiments(self) -> Experiments:
+    def experiments(self) -> Experiments:
+        """The repetitions of the replicate, as far as they are allowed."""
         from sim.analysis.diagnosis.experiments import Experiments
 
         return Experiments(self.recorded, self.result, self._test, self._progress)
@@ -338,7 +339,7 @@ class Diagnosis:
     def _answered(self, question: Question) -> Conclusion:
         from sim.analysis.diagnosis.conclusions import Conclusion
 
-        return Conclusion(self._experiments.answer(question), question.suspects, question.settings)
+        return Conclusion(self.experiments.answer(question), question.suspects, question.settings)
 
     @property
     def _has_stopped_at_a_fork(self) -> bool:
@@ -387,7 +388,8 @@ class Diagnosis:
         if kind == "stall" and signing >= quorum:
             return f"{waited}, but commits may resume" if may_resume else waited
         is_close = SHARE.approximate(signing, DIGITS) == SHARE.approximate(quorum, DIGITS)
-        able, needed = (SHARE.approximate(v, 6 if is_close else DIGITS) for v in (signing, quorum))
+        able, figure = (SHARE.approximate(v, 6 if is_close else DIGITS) for v in (signing, quorum))
+        needed = self.recorded.stated_quorum.text(quorum / PPM, figure)
         lack = (
             f"only {able} of the voting weight can still sign together, and the quorum is {needed}"
         )

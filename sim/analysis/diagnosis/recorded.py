@@ -11,6 +11,7 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.replicate import RunData
+from sim.analysis.stated_quorum import StatedQuorum
 from sim.engine.recording.pauses import PAUSE_TIMERS
 from sim.record.folder.runs import NotRecorded, RunError
 from sim.record.metrics.outcomes import few
@@ -58,6 +59,11 @@ class Recorded:
     def epochs(self) -> pl.DataFrame:
         """The epochs in the order in which they began."""
         return few(self.table("epochs").sort("started_ns", "epoch"))
+
+    @cached_property
+    def stated_quorum(self) -> StatedQuorum:
+        """How the quorum of this run is stated."""
+        return StatedQuorum.recorded(self.scenario.protocol, self.epochs.lazy())
 
     @cached_property
     def committed(self) -> pl.DataFrame:

@@ -324,7 +324,8 @@ class StallEvidence:
                 f"{listed(map(str, largest), _VALIDATORS_NAMED)}."
             )
         if part.lacks_quorum:
-            reach, quorum = shares_text(part.reach, part.quorum)
+            reach, figure = shares_text(part.reach, part.quorum)
+            quorum = self._recorded.stated_quorum.text(part.quorum, figure)
             yield (
                 f"A leader could collect only {reach} of the voting weight in time, and a "
                 f"certificate needs {quorum}."

@@ -30,6 +30,11 @@ function drawEvents() {
   });
 }
 
+/** The quorum as its protocol states it. Comparisons use `weight.quorum`, which counts whole stakes. */
+const statedQuorum = i =>
+  data.stated_quorum.share === null ? weight.quorum[i] : 100 * data.stated_quorum.share;
+const quorumText = i => data.stated_quorum.words || percent(weight.quorum[i]);
+
 /** Return labels for the wide periods that lack a quorum, where the lines may be too close to read. */
 function shortfalls() {
   const lines = [weight.signing, weight.voting, weight.quorum];
@@ -39,7 +44,7 @@ function shortfalls() {
       to = Math.min(steps[changes[k + 1]] ?? Infinity, shown.range[1]);
     const share = weight.signing[i] < weight.quorum[i] ? weight.signing[i] : weight.voting[i];
     const who = share < weight.signing[i] ? " voting" : "";
-    const text = `${percent(share)}${who} &lt; quorum ${percent(weight.quorum[i])}`;
+    const text = `${percent(share)}${who} &lt; quorum ${quorumText(i)}`;
     const fits = share < weight.quorum[i] && pixels(to - from) > 6.5 * text.length;
     return fits ? [{ x: (from + to) / 2, y: share > 15 ? share - 7 : share + 7, text }] : [];
   });
@@ -57,7 +62,7 @@ function drawWeight() {
       hue,
       indices(steps)
         .filter(applies)
-        .map(i => [x[i], x[i + 1], values[i], weight.quorum[i]]),
+        .map(i => [x[i], x[i + 1], values[i], statedQuorum(i)]),
       0.3,
     );
   const isShort = (values, i) => values[i] < weight.quorum[i];
@@ -91,7 +96,7 @@ function drawWeight() {
       stepped("attackers", "purple", weight.attackers, {}, hasAttackers),
       signed("certificate", "green", false),
       signed("timeout certificate", "amber", true),
-      stepped("quorum", "ink", weight.quorum, { dash: "dash", width: 1.5 }),
+      stepped("quorum", "ink", indices(steps).map(statedQuorum), { dash: "dash", width: 1.5 }),
       lacking("short of the quorum", "red", weight.signing, i => isShort(weight.signing, i)),
       lacking(
         "short of votes",

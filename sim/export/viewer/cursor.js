@@ -43,7 +43,7 @@ function factsAt(time) {
   const step = Math.max(0, lastUpTo(steps, time)),
     view = lastUpTo(views.from, time);
   const facts = [
-    ["quorum", percent(weight.quorum[step])],
+    ["quorum", quorumText(step)],
     ["connected", percent(weight.signing[step])],
   ];
   if (weight.voting[step] < weight.signing[step])

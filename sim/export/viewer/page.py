@@ -6,7 +6,7 @@ import json
 import re
 import shlex
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from html import escape
 from importlib.util import find_spec
 from pathlib import Path
@@ -154,6 +154,7 @@ def content(source: ReplicateWindow) -> dict[str, Any]:
         "fork": None if source.fork_ns is None else seconds(source.fork_ns),
         "lanes": events,
         **_standing(standing),
+        "stated_quorum": asdict(diagnosis.recorded.stated_quorum),
         "validators": _validators(source, standing),
         "commits": chain.commit_bands(source, blocks, count, min(_MOST_BANDS, MOST_CELLS // count)),
         "outcomes": chain.OUTCOMES,

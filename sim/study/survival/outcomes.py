@@ -42,6 +42,8 @@ class LossSurvival:
     """The share of the voting weight that could still sign together, when the outcome was clear."""
     quorum_ppm: int
     """The quorum at that time. For `may halt`, this is the one that it can rise to."""
+    quorum_rule: str = ""
+    """The words of `StatedQuorum`, if the protocol has a rule such as `more than two thirds`."""
     has_risen: bool = False
     """Whether the quorum that is out of reach is higher than the one at genesis."""
     stopped_ns: int | None = None
@@ -117,7 +119,7 @@ class LossSurvival:
         if left_ppm < self.quorum_ppm:
             left_ppm = min(left_ppm, self.quorum_ppm - 1_000)  # It must not be rounded to a quorum.
         left = f"{left_ppm / 10_000:.1f} % of the voting weight is left"
-        quorum = f"{self.quorum_ppm / 10_000:.0f} %"
+        quorum = self.quorum_rule or f"{self.quorum_ppm / 10_000:.0f} %"
         if self.chain == STALLS:
             words = f"{left}, which is a quorum, but it commits no block"
         elif not self.has_risen:

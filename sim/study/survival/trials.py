@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from sim.analysis.connected_weight import ConnectedWeight, bitmap_of
+from sim.analysis.stated_quorum import StatedQuorum
 from sim.engine.resolved import resolve
 from sim.engine.validators.protocol_parameters import quorum_parameters
 from sim.protocol.adaptive_quorum import quorum_weight
@@ -50,15 +52,21 @@ class Trials:
         self.weights = first.weights.weights
         self.quorum = first.quorum
         """The weight of a certificate at genesis."""
+        self.stated_quorum = StatedQuorum.of(scenario.protocol, self.quorum, sum(self.weights))
+        peers = peers_of(scenario.consensus.dissemination, scenario.validators)
+        self.graph = None if peers is None else ConnectedWeight(peers, self.weights)
         self._budget = Budget()
         self._load_budget = Budget(_LOAD_SPARES)
         self._checks = scenario.expect
         self._has_cut_off = False
 
     def expected(self, loss: Loss) -> LossSurvival:
-        """Return what arithmetic on the weights at genesis expects, without any run."""
+        """Return what the weights at genesis and the graph of peers predict, without any run."""
         total = sum(self.weights)
-        left = total - self._weight(loss)
+        if self.graph is None:
+            left = total - self._weight(loss)
+        else:
+            left = self.graph.without(bitmap_of(loss.validators))
         top = highest_level(self._scenario, len(loss.validators))
         may_rise = top > self._scenario.quorum.initial_level
         is_exposed = may_rise and self.quorum <= left < quorum_weight(total, top)
@@ -68,6 +76,7 @@ class Trials:
             basis=BY_ARITHMETIC,
             left_ppm=left * PPM // total,
             quorum_ppm=quorum * PPM // total,
+            quorum_rule=self.stated_quorum.words,
             has_risen=is_exposed,
         )
 
@@ -82,6 +91,7 @@ class Trials:
         is_majority = self._weight(loss) >= self.quorum
         if could_be_worse or (self._budget.is_ample and not is_majority):
             found = _both_ways(found, self._one_way(loss, cut_off=True))
+        found = replace(found, quorum_rule=self.stated_quorum.words)
         return self._with_load(loss, found) if with_load else found
 
     def survives_each(
@@ -121,9 +131,8 @@ class Trials:
         if expected.chain != GOES_ON or self._budget.is_ample:
             return None
         # In a graph, and with leaders in a fixed order, it matters who is lost, not just how much.
-        has_graph = peers_of(scenario.consensus.dissemination, scenario.validators) is not None
         is_ordered = scenario.consensus.leader != "weighted" and scenario.protocol.kind != "creto"
-        if has_graph or is_ordered or scenario.network.rules:
+        if self.graph is not None or is_ordered or scenario.network.rules:
             return None
         is_covered = any(each.chain == GOES_ON and each.is_confirmed for each in heavier)
         return replace(expected, basis=BY_HEAVIER) if is_covered else None

@@ -226,7 +226,8 @@ def test_views_without_a_proposal_name_their_scheduled_leader(run_of, name: str)
 def test_protocols_written_as_rules(run_of, kind: str) -> None:
     run = run_of("outage", f"protocol: {{kind: {kind}}}")
     text, data = read(run.view())
-    assert "only 57.1 % of the voting weight in time, and a certificate needs 71.4 %" in text
+    assert "57.1 % of the voting weight in time, and a certificate needs more than two" in text
+    assert data["stated_quorum"]["words"] == "more than two thirds"
     committed = run.table("blocks").filter(status="committed").collect().height
     assert data["views"]["status"].count("committed") == committed > 0
     assert min(data["certificates"]["share"]) >= 71.4

@@ -53,7 +53,7 @@ def test_the_loss_of_a_heavy_newcomer_halts_the_chain(tmp_path):
     run = sim.run(scenario, out=tmp_path, progress=False)
     assert run.table("blocks").collect()["committed_ns"].max() < 2_200_000_000
     assert (
-        "only 57.1 % of the voting weight can still sign together, and the quorum is 71.4 %"
+        "57.1 % of the voting weight can still sign together, and the quorum is more than two"
         in str(run)
     )
     assert "validator 6, which had 42.9 % of the voting weight, was down" in str(run)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from itertools import pairwise
@@ -11,6 +11,8 @@ from typing import Any, TypeAlias
 
 import polars as pl
 
+from sim.analysis.alert_credit import AlertCredit
+from sim.analysis.diagnosis import Cause
 from sim.analysis.diagnosis.recorded import shortest_pause_ns
 from sim.analysis.events import active_spans
 from sim.analysis.results import stored_scenario
@@ -34,7 +36,10 @@ _MAY_OFFEND = ("amnesia_crash", "level_then_silence", "long_range", "adaptive_co
 """The kinds that can lead to evidence although they do not declare `signs_twice`."""
 _OF_OFFENCES = ("offences_proved", "offences_punished", "proven_weight")
 """The alert metrics that only an accusation can raise."""
-_TEXTS = ("alert", "source", "kind", "validators")
+_TEXTS = ("alert", "source", "kind", "validators", "other_alerts", "no_control")
+_CONTROLS_S = 30.0
+"""The nominal CPU time that all control runs for one run or study may take."""
+_SECTIONS = {"adversary": "adversaries", "fault": "faults"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +47,8 @@ class ThreatTimeline:
     """The instants of one attack or fault, in nanoseconds after it began; None if never.
 
     Accusations, punishments and exclusions are those of its own validators. Alerts, levels and
-    gaps are those of the whole network, until this one has ended and another one begins.
+    gaps are those of the whole network, until this one has ended and another one begins. An alert
+    counts only if a control run without this one does not fire it.
 
     Attributes:
         attack_ns: When it began, counted from the start of the run.
@@ -60,6 +66,9 @@ class ThreatTimeline:
         validators: The numbers of its attackers, or of the validators that it struck.
         shared_ns: From when another attack or fault was under way too, and may have caused the
             network's events.
+        other_alerts: The rules that fired before `alerted_ns`, but also fire without this one.
+        no_control: Why no control run was made, as one of the diagnosis's obstacles. The first
+            alert may then have another cause. It is empty if one was made, or no alert fired.
     """
 
     attack_ns: int
@@ -77,6 +86,8 @@ class ThreatTimeline:
     kind: str = ""
     validators: str = ""
     shared_ns: int | None = None
+    other_alerts: str = ""
+    no_control: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,21 +108,31 @@ class _Party:
         return max((min(until_ns, now_ns) for until_ns in begun), default=None)
 
 
-def course(run: Run, *, point: int = 0, replicate: int = 0) -> ThreatTimeline | None:
-    """Return the timeline of a replicate's first attack or fault, or None if none began."""
+def course(
+    run: Run, *, point: int = 0, replicate: int = 0, budget_s: float = _CONTROLS_S
+) -> ThreatTimeline | None:
+    """Return the timeline of a replicate's first attack or fault, or None if none began.
+
+    `budget_s` is the nominal CPU time for control runs. With 0, none is made.
+    """
     scenario = stored_scenario(run).points()[point].scenario
-    return next(iter(_timelines(run, scenario, point, replicate)), None)
+    return next(_timelines(run, scenario, point, replicate, budget_s), None)
 
 
-def _timelines(run: Run, scenario: Scenario, point: int, replicate: int) -> list[ThreatTimeline]:
-    """Return the timeline of each attack and fault of a replicate, in the order of their starts."""
+def _timelines(
+    run: Run, scenario: Scenario, point: int, replicate: int, budget_s: float
+) -> Iterator[ThreatTimeline]:
+    """Yield the timeline of each attack and fault of a replicate, in the order of their starts.
+
+    Their control runs share `budget_s` of nominal CPU time.
+    """
 
     def table(name: str) -> pl.DataFrame:
         return run.table(name, point=point, replicate=replicate).collect()
 
     faults = table("faults")
     if faults.filter(event="begin").is_empty():
-        return []
+        return
     if (ended := table("runs")).is_empty():
         raise RunError(f"{run.path.name}: no replicate has ended, the run {run.standing}")
     end_ns = ended["simulated_ns"][0]
@@ -127,20 +148,20 @@ def _timelines(run: Run, scenario: Scenario, point: int, replicate: int) -> list
     outages = user_outages(
         partial(run.table, point=point, replicate=replicate), scenario.deadline_ns
     )
-    found = []
+    starts_ns = [party.begin_ns for party in parties]
+    credit = AlertCredit(run, point, replicate, starts_ns, end_ns, budget_s / len(parties))
     for party, evidence in zip(parties, _evidence_of(parties, table("evidence")), strict=True):
         later = (each.begin_ns for each in parties if each.begin_ns > party.begin_ns)
         until_ns = min((at_ns for at_ns in later if at_ns >= party.end_ns), default=end_ns + 1)
         gaps = usual_ns, *_recovery(waits, party.begin_ns, until_ns, stall_ns)
-        own = _timeline(party, evidence, rows, of_offences, until_ns, gaps)
+        own = _timeline(party, evidence, rows, of_offences, until_ns, gaps, credit)
         own = _with_users(own, served_again_ns(outages, party.begin_ns, until_ns))
         beside = (
             max(0, each.begin_ns - party.begin_ns)
             for each in parties
             if each is not party and each.end_ns > party.begin_ns and each.begin_ns < until_ns
         )
-        found.append(replace(own, shared_ns=min(beside, default=None)))
-    return found
+        yield replace(own, shared_ns=min(beside, default=None))
 
 
 def _with_users(timeline: ThreatTimeline, served_ns: int | None) -> ThreatTimeline:
@@ -193,6 +214,7 @@ def _timeline(
     of_offences: set[str],
     until_ns: int,
     gaps: tuple[int | None, int, int | None],
+    credit: AlertCredit,
 ) -> ThreatTimeline:
     """Return a party's timeline. The network's events count for it before `until_ns`.
 
@@ -209,11 +231,12 @@ def _timeline(
     def first(times_ns: list[int]) -> int | None:
         return min(times_ns) - party.begin_ns if times_ns else None
 
-    alerts = [
+    fired = [
         row
         for row in rows["alerts"]
         if counts(row["fired_ns"], accused if row["rule"] in of_offences else None)
     ]
+    alerts = credit.of(Cause(_SECTIONS[party.source], party.index, party.kind), fired)
     rises = [
         row["time_ns"]
         for row in rows["levels"]
@@ -223,8 +246,8 @@ def _timeline(
     usual_ns, longest_ns, recovered_ns = gaps
     return ThreatTimeline(
         attack_ns=party.begin_ns,
-        alerted_ns=first([row["fired_ns"] for row in alerts]),
-        alert=", ".join(_first_alerts(alerts)),
+        alerted_ns=first([row["fired_ns"] for row in alerts.first]),
+        alert=_rules_text(alerts.first),
         detected_ns=first(accused),
         level_ns=first(rises),
         punished_ns=first(punished),
@@ -236,17 +259,16 @@ def _timeline(
         index=party.index,
         kind=party.kind,
         validators=", ".join(map(str, sorted(party.spans))),
+        other_alerts=_rules_text(alerts.others),
+        no_control=alerts.no_control,
     )
 
 
-def _first_alerts(alerts: Rows) -> list[str]:
-    """Name the rules that fired first, the most severe first."""
+def _rules_text(alerts: Rows) -> str:
+    """Name the rules of some alerts, the most severe first."""
     grave = ("critical", "warning", "info")
-    earliest = min((r["fired_ns"] for r in alerts), default=None)
-    ranked = sorted(
-        (grave.index(r["severity"]), r["rule"]) for r in alerts if r["fired_ns"] == earliest
-    )
-    return list(dict.fromkeys(rule for _, rule in ranked))
+    ranked = sorted((grave.index(row["severity"]), row["rule"]) for row in alerts)
+    return ", ".join(dict.fromkeys(rule for _, rule in ranked))
 
 
 def _usual_gap_ns(commits: list[int], waits: Waits, calm_until_ns: int) -> int | None:
@@ -297,10 +319,12 @@ def _exclusions(evidence: Rows, epochs: Rows, validators: Rows) -> list[int]:
 def courses(run: Run) -> pl.DataFrame:
     """Return one row for each attack and fault of each replicate, with times in nanoseconds."""
     points = stored_scenario(run).points()
+    replicates = list(run.replicates())
+    budget_s = _CONTROLS_S / max(1, len(replicates))
     found = [
         {"point": point, "replicate": replicate, **asdict(seen)}
-        for point, replicate in run.replicates()
-        for seen in _timelines(run, points[point].scenario, point, replicate)
+        for point, replicate in replicates
+        for seen in _timelines(run, points[point].scenario, point, replicate, budget_s)
     ]
     names = ["point", "replicate", *ThreatTimeline.__dataclass_fields__]
     schema = {name: pl.String if name in _TEXTS else pl.Int64 for name in names}

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.analysis.card import Card, TextTable
+from sim.analysis.diagnosis.conclusions import OBSTACLES
 from sim.analysis.formatting import amount, join, plural
 from sim.analysis.message_trace import GLYPHS, Scene, Stretch, cluster_lines, scene
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
@@ -41,12 +42,13 @@ _TIMES |= {"punished": "punished_s", "out": "excluded_s"}
 _TIMES |= {"worst gap": "longest_gap_s", "recovered": "recovered_s"}
 _LEGEND = (
     "attack: the second of the run at which it began; worst gap: the longest time without a commit",
-    "The other columns count the seconds from then until the first alert, the first proof of an",
-    "offence, a higher quorum level, a punishment, the loss of the offenders' votes (out), and the",
-    "end of the last stall or outage for the users (0 if there was none). A dash means never.",
+    "The other columns count the seconds from then until the first alert that does not fire",
+    "without it, the first proof of an offence, a higher quorum level, a punishment, the loss of",
+    "the offenders' votes (out), and the end of the last stall or outage for the users (0 if there",
+    "was none). A dash means never.",
 )
 _SHARED = "*: another attack or fault was under way too, and may have caused it"
-_OF_THE_NETWORK = ("alerted_s", "level_s", "longest_gap_s", "recovered_s")
+_OF_THE_NETWORK = ("level_s", "longest_gap_s", "recovered_s")
 _RUN = ("scenario", "point", "replicate")
 _PARTY = ("source", "index", "kind")
 _RANGE = r"\s*(\d+)(?:\s*-\s*(\d+))?\s*"
@@ -384,16 +386,28 @@ class Timeline(Answer):
             times = (self._time(row, column) for column in _TIMES.values())
             rows.append([*[self._name(row), row["alert"].replace("_", " ")][: len(labels)], *times])
         is_shared = any(cell.endswith("*") for row in rows for cell in row[len(labels) :])
-        table = TextTable([*labels, *_TIMES], rows, len(labels), _LEGEND + (_SHARED,) * is_shared)
+        notes = (*_LEGEND, *[_SHARED] * is_shared, *self._notes_on_alerts())
+        table = TextTable([*labels, *_TIMES], rows, len(labels), notes)
         title = f"timeline of {plural(len(rows), 'run')}"
         if self.data.n_unique([*_RUN, *_PARTY]) > self.data.n_unique(_RUN):
             title = f"timeline of {len(rows)} attacks and faults"
         footer = "\n".join(f"expectations not met: {name}" for name in self.missed)
         return Card(title=title, table=table, footer=footer)
 
+    def _notes_on_alerts(self) -> Iterator[str]:
+        """Yield which alerts did not count, and why some were not compared with a control run."""
+        named = (rule for rules in self.data["other_alerts"] for rule in rules.split(", "))
+        if others := ", ".join(dict.fromkeys(filter(None, named))).replace("_", " "):
+            yield f"Not counted, since they also fire without the attack or fault: {others}."
+        for obstacle in filter(None, self.data["no_control"].unique(maintain_order=True)):
+            why = OBSTACLES[obstacle]
+            yield f"?: the alert may have another cause. There is no control run, because {why}."
+
     def _time(self, row: dict[str, Any], column: str) -> str:
         if (time_s := row[column]) is None:
             return "-"
+        if column == "alerted_s" and row["no_control"]:
+            return f"{time_s:.2f}?"
         is_shared = column in _OF_THE_NETWORK and row["shared_s"] is not None
         if is_shared and column != "longest_gap_s":
             is_shared = time_s >= row["shared_s"]

@@ -477,11 +477,15 @@ def timeline(*results: ResultLike) -> pl.DataFrame:
     the run. The other times count from the attack, and are null if the event never happened.
 
     `detected_s` (the first accusation with proof), `punished_s` and `excluded_s` (the offenders
-    lost their votes) are about the row's own validators. `alerted_s` (the first alert), `level_s`
-    (the quorum level rose) and `recovered_s` (the chain committed and the users were served
-    again) are about the whole network, so from `shared_s` on another attack or fault may have
-    caused them. `usual_gap_s` and `longest_gap_s` are the longest times between two commits before
-    any attack, and after this one.
+    lost their votes) are about the row's own validators. `level_s` (the quorum level rose) and
+    `recovered_s` (the chain committed and the users were served again) are about the whole network,
+    so from `shared_s` on another attack or fault may have caused them. `usual_gap_s` and
+    `longest_gap_s` are the longest times between two commits before any attack, and after this one.
+
+    `alerted_s` is the first alert that a control run without the row's attack or fault does not
+    fire, and `other_alerts` names the earlier ones that it fires too. A missed expectation is no
+    alert. If `no_control` is not empty, the first alert may have another cause: the control run
+    would have taken too long (`cost`), or the run cannot be repeated here.
 
     Args:
         results: Results of runs or studies, or their folders.

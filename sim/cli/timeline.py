@@ -44,8 +44,9 @@ def timeline(
 ) -> int:
     """List when each attack was alerted, proven and punished, and when the network recovered.
 
-    The table has one row for each attack and fault. It is printed and written as Parquet. With
-    --threats, the exit code is 1 if a scenario does not meet its expectations.
+    The table has one row for each attack and fault. It is printed and written as Parquet. An alert
+    counts only if a control run without that attack or fault does not fire it. With --threats,
+    the exit code is 1 if a scenario does not meet its expectations.
     """
     from sim.api.checks import Timeline
 

@@ -85,8 +85,8 @@ def test_an_attack_is_not_punished_for_the_offences_of_others(tmp_path: Path) ->
     assert 0 < fault["detected_s"] < fault["punished_s"] < 1
     card = Timeline(frame, [], has_alerts=False).card()
     assert card.title == "timeline of 2 attacks and faults"
-    # The first alert after the attack is that of the crash, and is marked as possibly so.
-    assert list(card.table.rows[0][1:4]) == ["1.00", "3.00*", "-"]
+    # The first alert after the attack is that of the crash, and does not count for the attack.
+    assert list(card.table.rows[0][1:4]) == ["1.00", "-", "-"]
     assert card.table.rows[1][0].endswith(": amnesia crash (0, 1, 2)")
 
 

@@ -86,7 +86,7 @@ def test_an_attack_is_shown_from_when_its_trigger_holds(kind: str, tmp_path: Pat
     done = attacked(tmp_path, kind, when={"views": {"from": 4}})
     blocks = done.frame("blocks").sort("proposed_ns", descending=True)
     proposed_ns = dict(blocks.select("view", "proposed_ns").iter_rows())  # The first of each view.
-    seen = course(done.run)
+    seen = course(done.run, budget_s=0)
     assert seen is not None
     # Attacks on agents look at their trigger every 100 ms.
     assert proposed_ns[3] <= seen.attack_ns <= proposed_ns[3] + 300 * MS
@@ -153,7 +153,7 @@ def test_silence_is_shown_from_the_level_that_sets_it_off(tmp_path: Path) -> Non
     ((begin_ns, end_ns),) = spans(done, 0, index=1)
     assert SECOND < risen["time_ns"] <= begin_ns < risen["time_ns"] + 50 * MS
     assert end_ns is None
-    seen = course(done.run)
+    seen = course(done.run, budget_s=0)
     assert seen is not None
     assert seen.attack_ns == SECOND
 

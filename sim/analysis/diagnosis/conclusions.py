@@ -34,7 +34,7 @@ from sim.analysis.diagnosis.wording import (
 
 _OPTION = "`creto-sim show RUN --causes`"
 _NAMED = 5
-_OBSTACLES: dict[Obstacle, str] = {
+OBSTACLES: dict[Obstacle, str] = {
     "cost": "the test takes more than a few seconds",
     "code": "that would execute code or a program that comes with the run",
     "declined": "no test was asked for",
@@ -171,7 +171,7 @@ class Conclusion:
             if self.suspects:
                 names = listed((each.name for each in self.suspects), _NAMED)
                 subject = "suspects are" if self.suspects[1:] else "suspect is"
-                yield f"The {subject} {names}. No cause was tested, because {_OBSTACLES[finding]}."
+                yield f"The {subject} {names}. No cause was tested, because {OBSTACLES[finding]}."
             return
         if not finding.runs:
             return

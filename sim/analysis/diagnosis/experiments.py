@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from functools import cached_property, partial
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
 
 import polars as pl
@@ -114,6 +115,35 @@ class Experiments:
             return "cost"
         return "unrepeatable" if finding.state == "unrepeatable" else finding
 
+    def alerts_without(
+        self, entry: Cause, until_ns: int, budget_s: float
+    ) -> list[dict[str, Any]] | Obstacle:
+        """Return the alerts of a control run, which lacks one entry, or why none can be made.
+
+        `budget_s` is the nominal CPU time that it may take.
+        """
+        if self._run.is_collected:
+            return "collected"
+        if self._cost_until_s(until_ns, until_ns) + _JUDGING_S > budget_s:
+            return "cost"
+        if self._refusal:
+            return self._refusal
+        try:
+            is_comparable = self._is_of_this_version or self._repeats_its_alerts
+            return self._repetitions.alerts(entry, until_ns) if is_comparable else "unrepeatable"
+        except Exception as error:
+            # A user's code or a missing input must not keep the rest of the run from being shown.
+            log.warning("%s could not be repeated: %s", self._run.path.name, error)
+            return "unrepeatable"
+
+    @cached_property
+    def _repeats_its_alerts(self) -> bool:
+        """Whether this version fires the recorded alerts, at the same times."""
+        recorded = self._recorded.table("alerts").collect().to_dicts()
+        repeated = self._repetitions.alerts(None, self._recorded.end_ns)
+        firing = itemgetter("rule", "series", "fired_ns")
+        return sorted(map(firing, recorded)) == sorted(map(firing, repeated))
+
     # -- whether to repeat the run ------------------------------------------------------------
 
     def _obstacle(self, effect: Effect) -> Obstacle | None:
@@ -145,10 +175,15 @@ class Experiments:
 
     def _cost_s(self, effect: Effect) -> float:
         """Return the nominal CPU time of one repetition."""
+        judging_s = _JUDGING_S if isinstance(effect, Shortfall) else 0
+        return self._cost_until_s(effect.horizon_ns, effect.busy_ns) + judging_s
+
+    def _cost_until_s(self, horizon_ns: int, busy_ns: int) -> float:
+        """Return the nominal CPU time to simulate up to a time, with commits until `busy_ns`."""
         scenario = self._recorded.scenario
-        lasted_ns = min(effect.horizon_ns, self._recorded.end_ns)
+        lasted_ns = min(horizon_ns, self._recorded.end_ns)
         seconds = lasted_ns / SECOND_NS
-        cost_s = _RUN_S + (_JUDGING_S if isinstance(effect, Shortfall) else 0)
+        cost_s = _RUN_S
         is_loaded = scenario.agents is not None or scenario.clients is not None
         cost_s += seconds * (_LOADED_SECOND_S if is_loaded else _SECOND_S)
         if scenario.agents is not None:
@@ -156,14 +191,14 @@ class Experiments:
             cost_s += requests * _REQUEST_S * lasted_ns / self._recorded.end_ns
             cost_s += scenario.agents.count * _AGENT_S
         # Without its causes, a chain goes on at full speed during the time of its stall.
-        still_s = max(0, effect.busy_ns - self._last_commit_ns(effect)) / SECOND_NS
+        still_s = max(0, busy_ns - self._last_commit_ns(busy_ns)) / SECOND_NS
         peak = max(self._messages["messages"], default=0) / scenario.record.step_s
         sent = int(self._messages.filter(pl.col("second") < seconds)["messages"].sum())
         return float(cost_s + (sent + peak * still_s) * _MESSAGE_S)
 
-    def _last_commit_ns(self, effect: Effect) -> int:
+    def _last_commit_ns(self, until_ns: int) -> int:
         times = self._recorded.committed["committed_ns"]
-        return int(max(times.filter(times <= effect.busy_ns).tail(1), default=0))
+        return int(max(times.filter(times <= until_ns).tail(1), default=0))
 
     @cached_property
     def _is_of_this_version(self) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import reduce
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from sim.analysis.diagnosis.effects import FAILED, Effect, Halt, Observed, Shortfall
 from sim.analysis.diagnosis.removal import Entries
@@ -69,6 +69,16 @@ class Repetitions:
             with restored_modules(self._scenario):
                 self._seen[key] = self._run(effect, variation, changed)
         return bool(effect.shown_by(self._seen[key]))
+
+    def alerts(self, without: Cause | None, until_ns: int) -> list[dict[str, Any]]:
+        """Return the rows of `alerts` of a repetition up to a time, without one entry or none."""
+        left_out = frozenset([without[:2]] if without else ())
+        with restored_modules(self._scenario):
+            probe = Probe(self._scenario, self._replicate, variation=Variation(left_out))
+            try:
+                return probe.run(to_ns=until_ns).tables("alerts").collect().to_dicts()
+            finally:
+                probe.world.end_program()
 
     def _run(self, effect: Effect, variation: Variation, changed: Changes) -> Observed:
         scenario = reduce(_relaxed, changed, self._scenario)

@@ -125,7 +125,8 @@ def test_the_rto_and_the_timeline_wait_for_the_clients(
     assert chain_ns < 11 * SECOND
     assert isinstance(rto_ns, AtLeast) == (rto_s is None)
     assert rto_ns == pytest.approx((rto_s or 25) * SECOND, abs=2 * SECOND)
-    assert course(done.run).recovered_ns == pytest.approx(rto_s and rto_ns, abs=SECOND)
+    recovered_ns = course(done.run, budget_s=0).recovered_ns
+    assert recovered_ns == pytest.approx(rto_s and rto_ns, abs=SECOND)
 
 
 def test_the_alert_on_rate_limits_does_not_wait_for_the_last_retry() -> None:

@@ -14,6 +14,7 @@ from sim.analysis.results import readable_scenario, settings_text, shown_replica
 from sim.analysis.story.headlines import Headlines
 from sim.analysis.story.peaks import missed_peak
 from sim.analysis.story.requests import in_time_shares, share_text
+from sim.analysis.story.victims import victims_sentences
 from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import Run, RunError, StoredResult
 from sim.scenario.model import Scenario
@@ -51,6 +52,8 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     # Where causes or suspects are named, other faults and attacks would only look guilty.
     if worst is None and not any(each.causes for each in lines.diagnosis.shortfalls):
         happened += _events(run, stored)
+    for sentence in victims_sentences(lines.scenario, stored.result.metrics):
+        happened += f". {capitalised(sentence)}"
     if punished := stored.result.metrics.get("offenders_punished"):
         happened += (
             f". {plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"

@@ -1,12 +1,12 @@
 """Measure what attacks have done to their victims, and what they have cost the attackers.
 
 The victims are the honest validators that some attack names under `victims`, `validators` or
-`gateways`, and the agents that a `censor` attack names.
+`gateways`, and the agents that `censor`, `eclipse` or `agent_spam` names.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, Any, cast
 
@@ -17,9 +17,11 @@ from sim.engine.faults.resolve import ends
 from sim.engine.recording.chain_rows import ChainRows, held
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.node import Chained
+from sim.monitor.base import NOBODY
 from sim.protocol.ledger import Ledger
 from sim.protocol.types import Block, BlockId, EpochParameters, PayloadRef
 from sim.protocol.units import PPM
+from sim.record.metrics.in_time import Timeliness, in_time_ppm
 from sim.record.metrics.summary import Metrics
 from sim.settings.quantities import AtLeast
 from sim.settings.selection import AnyEnd
@@ -73,6 +75,19 @@ class Victims:
         censors = [each for each in resolved.scenario.adversaries if isinstance(each, Censor)]
         self._agents = {who for each in censors if each.agents for who in each.agents.ids}
         self._committed = self._longest_ns = 0
+        named = (ends(each.gateways, resolved.census) for each in censors if each.gateways)
+        self._gateways = {who for each in named for who in each}
+        self._at_gateways: HonestWaits | None = None
+        """The waits of the transactions that enter at censored gateways."""
+        if self._gateways and (agent_model is not None or resolved.scenario.clients is not None):
+            others = set(range(len(resolved.nodes))) - self._gateways
+            self._at_gateways = HonestWaits(
+                others, chain, payload, agent_model, resolved.scenario.deadline_ns
+            )
+        self._blocks_by = Counter[int]()
+        """The number of committed blocks of each proposer."""
+        if self._validators:
+            chain.first_commits.append(self._count_block)
         self.waits: HonestWaits | None = None
         """The waits of honest users. Only a run with the attack `message_rules` measures them."""
         if any(isinstance(each, MessageRules) for each in resolved.scenario.adversaries):
@@ -85,15 +100,29 @@ class Victims:
             chain.first_commits.insert(0, self._count)
 
     def _sent_ns(self, refs: Iterable[PayloadRef]) -> list[int]:
-        """Return when the victims sent their transactions in these uncommitted batches."""
+        """Return when the named agents sent their transactions in these uncommitted batches."""
         assert self._agent_model is not None
-        found = (each for ref in refs for each in self._agent_model.transactions(ref))
+        uncounted = (ref for ref in refs if ref.gateway not in self._gateways)
+        found = (each for ref in uncounted for each in self._agent_model.transactions(ref))
         return [sent_ns for agent, sent_ns in found if agent in self._agents]
 
     def _count(self, block: Block, now_ns: int) -> None:
         for sent_ns in self._sent_ns(block.payload):
             self._committed += 1
             self._longest_ns = max(self._longest_ns, now_ns - sent_ns)
+
+    def _count_block(self, block: Block, now_ns: int) -> None:
+        if block.proposer != NOBODY:
+            self._blocks_by[block.proposer] += 1
+
+    def request_metrics(self) -> Metrics:
+        """Return the metrics about the requests that are addressed to agents under attack."""
+        outcomes = None if self._agent_model is None else self._agent_model.victim_outcomes()
+        if outcomes is None:
+            return {}
+        count = sum(outcomes)
+        served = Timeliness(count, outcomes.in_time, outcomes.in_time + outcomes.undecided)
+        return {"victim_requests": count, "victim_served_in_time_ppm": in_time_ppm([served])}
 
     def metrics(self, now_ns: int, operations: Iterable[dict[str, Any]]) -> Metrics:
         """Return the metrics about attackers and victims, given the rows of `operations`."""
@@ -108,25 +137,43 @@ class Victims:
                 found[f"{name}_stake_slashed"] = burned(ledger, tip, group) if ledger else 0
         if victims:
             found["victim_weight_ppm"] = weight_ppm(epoch, victims)
+            found["victim_blocks_behind"] = self._chain.height - min(map(self._height, victims))
+        if victims and (blocks := self._blocks_by.total()):
+            own = sum(self._blocks_by[who] for who in victims)
+            found["victim_block_share_ppm"] = own * PPM // blocks
         if attackers:
             found["attacker_weight_ppm"] = weight_ppm(epoch, self._controlled())
         if victims and ledger is not None:
             jailed_until = ledger.state(tip).books.stake.jailed_until
             found["victims_jailed"] = sum(jailed_until[who] > 0 for who in victims)
-            chains = (cast("Chained", self._resolved.nodes[who].validator).chain for who in victims)
-            lowest = min(chain.tree.final.height for chain in chains)
-            found["victim_blocks_behind"] = self._chain.height - lowest
             found["victim_operation_wait_ns"] = self._operation_wait_ns(now_ns, operations)
         if self.waits is not None:
             found["mean_honest_wait_ns"] = self.waits.mean_ns(now_ns)
+        return found | self._transaction_metrics(now_ns)
+
+    def _height(self, validator: int) -> int:
+        """Return the height up to which a validator has committed."""
+        if self._resolved.ledger is None:
+            return self._chain.heights[validator]
+        return cast("Chained", self._resolved.nodes[validator].validator).chain.tree.final.height
+
+    def _transaction_metrics(self, now_ns: int) -> Metrics:
+        """Return the metrics about the transactions of censored agents and gateways."""
+        if not self._agents and self._at_gateways is None:
+            return {}
+        committed = self._committed
+        longest_ns = self._longest_ns
+        open_ns = []
         if self._agents and self._agent_model is not None:
-            waits_ns = [
-                now_ns - sent_ns for sent_ns in self._sent_ns(self._agent_model.uncommitted())
-            ]
-            found["victim_transactions_committed"] = self._committed
-            ended_ns = [self._longest_ns] if self._committed else []
-            found["victim_transaction_wait_ns"] = _longest(ended_ns, waits_ns)
-        return found
+            open_ns += [now_ns - at_ns for at_ns in self._sent_ns(self._agent_model.uncommitted())]
+        if self._at_gateways is not None:
+            committed += self._at_gateways.committed
+            longest_ns = max(longest_ns, self._at_gateways.longest_ns)
+            open_ns += self._at_gateways.ages_ns(now_ns)
+        return {
+            "victim_transactions_committed": committed,
+            "victim_transaction_wait_ns": _longest([longest_ns] if committed else [], open_ns),
+        }
 
     def _controlled(self) -> list[int]:
         """Return the attackers, without validators that could be corrupted but are not now."""

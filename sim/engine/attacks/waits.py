@@ -40,6 +40,7 @@ class HonestWaits:
         """The transactions that were committed within the deadline."""
         self.waited_ns = 0
         """The sum of the waits of the committed transactions."""
+        self.longest_ns = 0
         self.submitted_ns = 0
         """The sum of the times at which they were submitted."""
         # The source of the transactions forgets their times as soon as it learns of the commit.
@@ -63,6 +64,7 @@ class HonestWaits:
                 self.committed += count
                 self.in_time += count * (now_ns - sent_ns <= self._deadline_ns)
                 self.waited_ns += count * (now_ns - sent_ns)
+                self.longest_ns = max(self.longest_ns, now_ns - sent_ns)
                 self.submitted_ns += count * sent_ns
 
     def _open(self) -> Iterator[tuple[int, int]]:
@@ -75,6 +77,10 @@ class HonestWaits:
             for gateway, sent_ns, count in self._payload.uncommitted():
                 if gateway not in self._attackers:
                     yield sent_ns, count
+
+    def ages_ns(self, now_ns: int) -> list[int]:
+        """Return how long the uncommitted transactions have waited, once for each submission."""
+        return [max(0, now_ns - sent_ns) for sent_ns, _ in self._open()]
 
     def mean_ns(self, now_ns: int) -> int | None:
         """Return the mean wait in a run that has ended, with the age of those that still wait."""

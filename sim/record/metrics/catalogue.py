@@ -381,8 +381,9 @@ METRICS: tuple[RunMetric, ...] = (
             None,
         ),
         quorum_weight_ppm=(
-            "voting weight needed for a quorum",
-            "voting weight that a certificate needs at the end",
+            "least weight that reaches the quorum",
+            "voting weight that a certificate needs at the end, in whole stakes: for a quorum of "
+            "more than two thirds, it is that of four among five equal validators",
             None,
         ),
         attacker_weight_ppm=(
@@ -422,12 +423,29 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         victim_transactions_committed=(
             "victims' transactions committed",
-            "committed transactions of the agents that `censor` names",
+            "committed transactions of the agents and gateways that `censor` names",
             None,
         ),
         victim_transaction_wait_ns=(
             "longest wait of a victim's transaction",
-            "longest wait of a batched transaction of an agent that `censor` names",
+            "longest wait of a batched transaction of an agent or gateway that `censor` names",
+            None,
+        ),
+        victim_block_share_ppm=(
+            "victims' share of the blocks",
+            "share of the committed blocks whose proposer is a validator that attacks aim at",
+            None,
+        ),
+        victim_requests=(
+            "requests addressed to victims",
+            "honest messages to the agents that `eclipse` or `agent_spam` aims at, and honest "
+            "lookups of them, except those that fail because an agent is offline or unregistered",
+            None,
+        ),
+        victim_served_in_time_ppm=(
+            "share of the requests to victims served in time",
+            "share of `victim_requests` that was served within `request_deadline`; it is a range "
+            "if some still wait, and their deadline has not passed",
             None,
         ),
         mean_honest_wait_ns=(

@@ -19,6 +19,7 @@ from sim.world.agents.parameters import (
     RowSelection,
 )
 from sim.world.agents.population import Neighbours, Population, past_sessions
+from sim.world.agents.service.victims import victims_of
 from sim.world.chance import I64, U64, Chance, mix_array
 from sim.world.network.regions import split_site
 from sim.world.network.tables import NetworkTables
@@ -125,11 +126,7 @@ class ByzantineNodes:
             for place, attack in self._found.items()
         }
         self._victims = {
-            place: attack.victims.rows(
-                population.region,
-                population.home,
-                chance.key(f"agents/assault/{place}/victims"),
-            )
+            place: victims_of(attack, place, population, chance)
             for place, attack in self._found.items()
             if attack.victims is not None
         }

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
@@ -50,13 +51,14 @@ from sim.world.agents.kernels.replicas import forget_missed, lose_shards, publis
 from sim.world.agents.kernels.requests import list_unsure, mark
 from sim.world.agents.kernels.stages import answer_queries, carry, carry_on, deliver, submit
 from sim.world.agents.kernels.sums import count_connected
-from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, NEVER, PPB, TRANSACTION
+from sim.world.agents.kinds import GRID_NS, NEVER, PPB, TRANSACTION
 from sim.world.agents.outages import Outages
 from sim.world.agents.parameters import AgentParameters, DhtAttack
 from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import UNSURE, affine, draw_population
 from sim.world.agents.room import fitted, slice_adds, with_shared, with_step
 from sim.world.agents.service.setbacks import SetbackJudge
+from sim.world.agents.service.victims import VictimOutcomes, VictimRequests, all_victims, is_flooded
 from sim.world.agents.settings import ClosedLoop
 from sim.world.agents.state import (
     CELLS,
@@ -114,11 +116,18 @@ class AgentModel:
         self._network = network
         self._keys = keys = draws.keys_of(chance)
         population = draw_population(parameters, network, keys)
+        self._judge = SetbackJudge(parameters)
+        self._victims: VictimRequests | None = None
+        sampled = parameters
+        if len(victims := all_victims(parameters, population, chance)):
+            sample_ppm = parameters.sample_ppm
+            self._victims = VictimRequests(victims, self._judge, keys["sample"], sample_ppm)
+            sampled = replace(parameters, sample_ppm=PPM)
         # Build in parallel, since both tasks mostly wait for page faults. The copied context says
         # whether kernels are interpreted.
         with ThreadPoolExecutor(1, "building") as thread:
             world = thread.submit(
-                copy_context().run, build_state, parameters, network, population, keys
+                copy_context().run, build_state, sampled, network, population, keys
             )
             self._workload = WorkloadDraws(parameters, population, keys, chance)
         self._world = world.result()
@@ -127,7 +136,6 @@ class AgentModel:
         )
         self._copies = self._payload.network
         self._payload.fit(len(self._world.keys))
-        self._judge = SetbackJudge(parameters)
         self._ledger = TrafficRows(self._world, self._judge)
         self._use = LinkUse()
         self._held = HeldMessages(parameters)
@@ -347,6 +355,8 @@ class AgentModel:
     def _close_second(self, second: int) -> None:
         if self._meter is not None and second >= 0:
             self._meter.before_reset(self._world)
+        if self._victims is not None and second >= 0:
+            self._victims.count_second(self._world)
         self._ledger.close_second(self._world, second)
 
     def _begin_step(self, step: int) -> None:
@@ -735,6 +745,9 @@ class AgentModel:
         if final:
             self._copies.close_second(present)
         seconds = self._ledger.take(present + final) + self._commits.take()
+        if self._victims is not None:
+            for rows in seconds:
+                rows["samples"] = self._victims.asked_for(rows["samples"])
         return drained(seconds + self._copies.take() + self._outages.take(present + final))
 
     def unfinished_copies(self, second: int) -> dict[tuple[int, int], int]:
@@ -763,30 +776,34 @@ class AgentModel:
 
     def waiting(self) -> I64:
         """Return the kind, source region, flood flag and age of each waiting request, as rows."""
-        rows, is_flooded = self._waiting_rows()
+        rows, of_flood = self._waiting_rows()
         ages_ns = self._now_ns - rows["created_ns"]
-        return np.array([rows["kind"], rows["source_region"], is_flooded, ages_ns], np.int64).T
+        return np.array([rows["kind"], rows["source_region"], of_flood, ages_ns], np.int64).T
 
     def last_setbacks(self) -> dict[str, I64]:
         """Return the columns of `tables.SETBACKS` for the requests that wait as the run ends."""
-        rows, is_flooded = self._waiting_rows()
-        judged = self._judge.unfinished(self._world, rows[~is_flooded], self._now_ns)
+        rows, of_flood = self._waiting_rows()
+        judged = self._judge.unfinished(self._world, rows[~of_flood], self._now_ns)
         return dict(zip(SETBACKS, judged, strict=True))
+
+    def victim_outcomes(self) -> VictimOutcomes | None:
+        """Return how the requests to the attacks' victims have fared; None without victims."""
+        if self._victims is None:
+            return None
+        rows, of_flood = self._waiting_rows()
+        return self._victims.outcomes(self._world, rows[~of_flood], self._now_ns)
 
     def _waiting_rows(self) -> tuple[Any, Any]:
         """Return the row of each waiting request, and whether it belongs to a flood."""
         self._join()
         state = self._world
-        first = self._world.first_flooded
         self._commits.free(state)
         used = in_use(state.messages)
         used[state.pending.due[RETURNS, : state.pending.size[RETURNS]]["slot"]] = False
         if len(state.shared):
             used &= state.shared["is_uncounted"][: len(used)] == 0
         rows = state.messages.row[np.flatnonzero(used)]
-        step, index = np.divmod(rows["ident"], 1 << ID_INDEX_BITS)
-        is_flooded = index >= np.append(first, 1 << ID_INDEX_BITS)[np.minimum(step, len(first))]
-        return np.asarray(rows), is_flooded
+        return np.asarray(rows), is_flooded(state, rows["ident"])
 
     def expiring(self) -> int:
         """Return how many stored messages will expire before their receivers come back.

@@ -46,6 +46,7 @@ from sim.world.agents.population import (
     registered_count,
     registration_order,
 )
+from sim.world.agents.service.victims import victims_of
 from sim.world.agents.settings import Bursts, ClosedLoop, Community, Diurnal, Uniform
 from sim.world.chance import I64, Chance, mix_array
 from sim.world.kernels.precompile import KernelCall
@@ -407,12 +408,7 @@ def _senders(
         bits = mix_array(shard_key, owned) >> np.uint64(32)
         shard = (bits * np.uint64(len(p.shards))) >> np.uint64(32)
         owned = owned[shard.astype(np.int64) == flood.shard]
-    to = np.zeros(0, dtype=np.int64)
-    if flood.to is not None:
-        to = flood.to.rows(
-            population.region, population.home, chance.key(f"agents/assault/{place}/to")
-        )
-    return Senders(flood, np.uint64(key), owned, to)
+    return Senders(flood, np.uint64(key), owned, victims_of(flood, place, population, chance))
 
 
 def _words(permutation: Affine) -> I64:

@@ -35,6 +35,14 @@ class SetbackJudge:
         counts.noted[0] = 0
         if not len(requests):
             return np.zeros((len(tables.SETBACKS), 0), np.int64)
+        # The last attempt has failed too, unless it got through or was never sent.
+        was_tried = ~np.isin(requests["reason"], (kinds.DELIVERED, kinds.SENDER_OFFLINE))
+        failed = requests["attempt"].astype(np.int64) + was_tried
+        lasted_ns = np.where(failed > 0, self._last_sent_ns(failed), self._deadline_ns)
+        return _summed(second, requests, self.of_ended(state, requests), lasted_ns)
+
+    def of_ended(self, state: AgentModelState, requests: Requests) -> I64:
+        """Return the outcome of each setback, as its index in `tables.SETBACK_OUTCOMES`."""
         reason = requests["reason"]
         is_served = reason == kinds.DELIVERED
         is_late = requests["ended_ns"] - requests["created_ns"] > self._deadline_ns
@@ -42,28 +50,26 @@ class SetbackJudge:
         is_own &= requests["is_wrongly_refused"] == 0
         # Agents that go offline together must not hide the failures that they had before.
         has_left = reason == kinds.SENDER_OFFLINE
-        outcome = np.select(
+        return np.select(
             [has_left, is_own | _is_excused(state, requests), ~is_served, is_late],
             [tables.FAILED, tables.EXCUSED, tables.FAILED, tables.LATE],
             tables.RECOVERED,
         )
-        # The last attempt has failed too, unless it got through or was never sent.
-        was_tried = ~(is_served | has_left)
-        failed = requests["attempt"].astype(np.int64) + was_tried
-        lasted_ns = np.where(failed > 0, self._last_sent_ns(failed), self._deadline_ns)
-        return _summed(second, requests, outcome, lasted_ns)
 
     def unfinished(self, state: AgentModelState, requests: Requests, now_ns: int) -> I64:
         """Judge the honest requests that are still under way when the run ends."""
-        failed = requests["attempt"].astype(np.int64)
+        second = (now_ns - 1) // SECOND_NS
+        lasted_ns = self._last_sent_ns(requests["attempt"].astype(np.int64))
+        return _summed(second, requests, self.of_waiting(state, requests, now_ns), lasted_ns)
+
+    def of_waiting(self, state: AgentModelState, requests: Requests, now_ns: int) -> I64:
+        """Return the outcome of each request that is still under way."""
         is_late = now_ns - requests["created_ns"] > self._deadline_ns
-        outcome = np.select(
-            [_is_excused(state, requests), is_late, failed > 0],
+        return np.select(
+            [_is_excused(state, requests), is_late, requests["attempt"] > 0],
             [tables.EXCUSED, tables.LATE, tables.RETRYING],
             tables.WAITING,
         )
-        second = (now_ns - 1) // SECOND_NS
-        return _summed(second, requests, outcome, self._last_sent_ns(failed))
 
     def _last_sent_ns(self, attempts: I64) -> I64:
         """Return how long after their creation requests sent the last of so many attempts."""

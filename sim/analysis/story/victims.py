@@ -1,0 +1,64 @@
+"""Say how the agents and validators fared that a scenario's attacks name as their victims.
+
+The figures of all users hide them: an eclipse of one agent among 500 costs 0.2 % of the lookups.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from sim.analysis.formatting import plural, time_text
+from sim.analysis.story.requests import Metrics, share_text
+from sim.scenario.model import Scenario
+from sim.settings.quantities import AtLeast, Between
+from sim.settings.selection import AnyEnd
+
+_USUAL_LAG = 3
+"""A healthy validator may be this many blocks behind the first one to commit."""
+
+
+def victims_sentences(scenario: Scenario, metrics: Metrics) -> list[str]:
+    """Return the victims' own figures as sentences without a full stop; none without victims."""
+    found = [*_of_requests(metrics), *_of_transactions(metrics)]
+    return [*found, *_of_validators(metrics)] if _names_validators(scenario) else found
+
+
+def _names_validators(scenario: Scenario) -> bool:
+    """Return whether an attack singles validators out. By default, it aims at all others."""
+    keys = ("victims", "validators", "gateways")
+    named = (getattr(attack, key, None) for attack in scenario.adversaries for key in keys)
+    return any(isinstance(each, AnyEnd) for each in named)
+
+
+def _of_requests(metrics: Metrics) -> Iterator[str]:
+    count = metrics.get("victim_requests")
+    if (share_ppm := metrics.get("victim_served_in_time_ppm")) is not None:
+        requests = plural(count or 0, "request")
+        served = share_text(int(share_ppm))
+        rest = ", and some still waited" if isinstance(share_ppm, AtLeast | Between) else ""
+        yield f"of the {requests} addressed to the victims, {served} were served in time{rest}"
+    elif count is not None:
+        yield "no honest request was addressed to the victims"
+
+
+def _of_transactions(metrics: Metrics) -> Iterator[str]:
+    if (committed := metrics.get("victim_transactions_committed")) is None:
+        return
+    wait_ns = metrics["victim_transaction_wait_ns"]
+    text = f"the victims had {plural(committed, 'transaction')} committed"
+    yield text if wait_ns is None else f"{text}, and their longest wait was {time_text(wait_ns)}"
+
+
+def _of_validators(metrics: Metrics) -> Iterator[str]:
+    if (weight_ppm := metrics.get("victim_weight_ppm")) is None:
+        return
+    text = f"the victims ended with {share_text(weight_ppm)} of the voting weight"
+    if (blocks_ppm := metrics.get("victim_block_share_ppm")) is not None:
+        text += f", and proposed {share_text(blocks_ppm)} of the committed blocks"
+    yield text
+    if (behind := metrics.get("victim_blocks_behind") or 0) > _USUAL_LAG:
+        yield f"a victim was {behind:,} blocks behind at the end"
+    if jailed := metrics.get("victims_jailed"):
+        yield f"{plural(jailed, 'victim')} ended in jail"
+    if (wait_ns := metrics.get("victim_operation_wait_ns")) is not None:
+        yield f"the longest wait of a victim's operation was {time_text(wait_ns)}"

@@ -1,0 +1,111 @@
+"""Count the honest requests that are addressed to the agents which attacks aim at.
+
+No sum of the kernels says for whom a request was. In a run with such victims, the kernels therefore
+keep every finished request as a sample. The samples that the scenario did not ask for are dropped
+before they reach a table.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from sim.protocol.units import PPM
+from sim.world.agents import kinds, tables
+from sim.world.agents.parameters import AgentParameters, AttackParameters, DhtAttack, Flood
+from sim.world.agents.population import Population
+from sim.world.agents.service.setbacks import Requests, SetbackJudge
+from sim.world.agents.state import AgentModelState
+from sim.world.chance import I64, Chance, mix_array
+
+_IDENT = tables.SAMPLES.index("message")
+_KIND = tables.SAMPLES.index("kind")
+_TARGET = tables.SAMPLES.index("destination")
+
+
+class VictimOutcomes(NamedTuple):
+    """The messages to the victims and the lookups of them, without those that are excused."""
+
+    in_time: int
+    missed: int
+    undecided: int
+    """Those that still wait, and whose deadline has not passed."""
+
+
+def victims_of(attack: AttackParameters, place: int, population: Population, chance: Chance) -> I64:
+    """Return the agents at which the attack at index `place` aims; none if it names none."""
+    if isinstance(attack, DhtAttack) and attack.victims is not None:
+        selection, purpose = attack.victims, "victims"
+    elif isinstance(attack, Flood) and attack.to is not None:
+        selection, purpose = attack.to, "to"
+    else:
+        return np.zeros(0, np.int64)
+    key = chance.key(f"agents/assault/{place}/{purpose}")
+    return selection.rows(population.region, population.home, key)
+
+
+def all_victims(parameters: AgentParameters, population: Population, chance: Chance) -> I64:
+    """Return the agents at which any attack aims."""
+    attacks = enumerate(parameters.attacks)
+    named = [victims_of(attack, place, population, chance) for place, attack in attacks]
+    return np.unique(np.concatenate([np.zeros(0, np.int64), *named]))
+
+
+def is_flooded(state: AgentModelState, idents: I64) -> NDArray[np.bool_]:
+    """Return which of some requests a flood has sent, given their ids."""
+    first = state.first_flooded
+    step, index = np.divmod(idents, 1 << kinds.ID_INDEX_BITS)
+    first_of_step = np.append(first, 1 << kinds.ID_INDEX_BITS)[np.minimum(step, len(first))]
+    return np.asarray(index >= first_of_step)
+
+
+class VictimRequests:
+    """The outcomes so far. A request is excused by the rules of `SetbackJudge`."""
+
+    def __init__(self, victims: I64, judge: SetbackJudge, sample_key: int, sample_ppm: int) -> None:
+        self._victims = victims
+        self._judge = judge
+        self._sample_key = sample_key
+        self._sample_ppm = sample_ppm
+        self._in_time = 0
+        self._missed = 0
+
+    def count_second(self, state: AgentModelState) -> None:
+        """Count the requests that have ended in a second. Call this before its sums are reset."""
+        counts = state.counts
+        ended = counts.samples[: counts.sampled.item()]
+        idents = ended[self._are_addressed(ended[:, _KIND], ended[:, _TARGET]), _IDENT]
+        honest = np.count_nonzero(~is_flooded(state, idents))
+        setbacks = self._addressed(np.asarray(counts.setbacks)[: counts.noted.item()])
+        outcomes = self._judge.of_ended(state, setbacks)
+        missed = _number_of(outcomes, tables.FAILED, tables.LATE)
+        self._missed += missed
+        self._in_time += int(honest) - missed - _number_of(outcomes, tables.EXCUSED)
+
+    def outcomes(self, state: AgentModelState, waiting: Requests, now_ns: int) -> VictimOutcomes:
+        """Return the outcomes of a run that ends now, given the honest requests that wait."""
+        outcomes = self._judge.of_waiting(state, self._addressed(waiting), now_ns)
+        return VictimOutcomes(
+            in_time=self._in_time,
+            missed=self._missed + _number_of(outcomes, tables.LATE),
+            undecided=_number_of(outcomes, tables.RETRYING, tables.WAITING),
+        )
+
+    def asked_for(self, samples: I64) -> I64:
+        """Return those of int64[columns, samples] that the scenario has asked for."""
+        bits = mix_array(self._sample_key, samples[_IDENT]) >> np.uint64(32)
+        draws_ppm = bits * np.uint64(PPM) >> np.uint64(32)
+        return samples[:, draws_ppm < self._sample_ppm]
+
+    def _addressed(self, requests: Requests) -> Requests:
+        return requests[self._are_addressed(requests["kind"], requests["target"])]
+
+    def _are_addressed(self, kind: NDArray[Any], target: NDArray[Any]) -> NDArray[np.bool_]:
+        is_for_an_agent = np.isin(kind, (kinds.MESSAGE, kinds.LOOKUP_ID))
+        return is_for_an_agent & np.isin(target, self._victims)
+
+
+def _number_of(outcomes: I64, *wanted: int) -> int:
+    return int(np.count_nonzero(np.isin(outcomes, wanted)))

@@ -128,11 +128,11 @@ class Wire:
         size = sent.size_bytes
         pair = transport.pair_of(source, target)
         sent.flow.offer(pair, size)
-        if self._paths.overlay is not None and transport.paths.overlay.edge_use.bits_per_s:
-            edge = (source.id, to)
-            use = self._paths.overlay.edge_use
-            use.count(edge, "consensus", departure.size_bytes, departure.started_ns, now)
         paths = self._paths
+        if paths.overlay is not None and paths.overlay.edge_use.bits_per_s:
+            edge = (source.id, to)
+            use = paths.overlay.edge_use
+            use.count(edge, "consensus", departure.size_bytes, departure.started_ns, now)
         if bits & LOSS_MASK < sent.risk or paths.tunnels is not None:
             regions = source.region, target.region
             delay = paths.wire_ns((source.id, to), regions, size, delay, bits, now)

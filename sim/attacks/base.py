@@ -1,9 +1,10 @@
 """The base class of attacks by validators, with their common settings and their coalition.
 
 An attack is one class. Its dataclass fields are the keys of a scenario, and its methods change what
-the attackers do. The attackers are called the members of the attack, which "owns" them. An attack
-holds only its members' keys and cannot forge signatures: the driver signs only their statements,
-and no other statement verifies unless its signer really made it.
+the attackers do. The validators of all attacks are the members of one coalition, which "owns" them,
+unless the scenario names several coalitions. An attack holds only the keys of its coalition and
+cannot forge signatures: the driver signs only the members' statements, and no other statement
+verifies unless its signer really made it.
 
 A core is a validator's protocol state machine. It answers each event with effects, such as sending
 a message or setting a timer, and the driver carries them out on the simulated network.
@@ -13,8 +14,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple, TypeAlias
 
+from sim.attacks.same_kind import EntryPeriod, SameKind
 from sim.attacks.sybils import Attackers
 from sim.attacks.triggers import When
 from sim.protocol.effects import Broadcast, Effect, Send
@@ -25,7 +27,7 @@ from sim.protocol.words import Word
 from sim.settings.distributions import Instant
 from sim.settings.errors import Finding
 from sim.settings.fields import STRICT
-from sim.settings.selection import End
+from sim.settings.selection import ROLLOUT_NAME, End
 from sim.settings.user_code.own import ClassName, ClassSettings
 from sim.world.network.dissemination import star_order
 
@@ -67,14 +69,17 @@ Edited: TypeAlias = Effect | Delayed | Alarm | Corrupted
 
 
 class Coalition:
-    """The validators of one attack, with their state machines, keys and shared random numbers.
+    """The validators that attack together, with their state machines and keys, as one attack sees
+    them.
 
     - `cores` holds the protocol state machines of the members only, in ascending order.
+    - `actors` are the members that carry out this attack. The others carry out other attacks.
+    - `same_kind` describes all entries of this attack's kind in the coalition.
     - `identities` is the number of validators that can be addressed.
     - `key` seeds the attack's random numbers.
     - `weights` are the voting weights at genesis, and `timer_ns` is `consensus.timer_base`.
-    - `running` is set for an attack that a rollout spreads. It holds the validators that run the
-      malicious version now; only they are members.
+    - `running` is set if a rollout spreads one of the attacks. It holds the members of this moment,
+      and so leaves out the validators that do not run the malicious version now.
 
     `transactions(batch)` returns the agent and the sending time of each transaction in a batch that
     is not yet committed, as any validator that holds the batch can read them.
@@ -94,6 +99,8 @@ class Coalition:
         copy: Callable[[int], Validator],
         sign: Callable[[int, Message], Message],
         sign_operation: Callable[[Operation], Operation],
+        actors: Sequence[int] | None = None,
+        same_kind: SameKind | None = None,
         running: Container[int] | None = None,
         transactions: Callable[[PayloadRef], list[tuple[int, int]]] | None = None,
         weights: Sequence[int] = (),
@@ -108,6 +115,8 @@ class Coalition:
         self._transactions = transactions
         self.cores = cores
         self._named = tuple(sorted(cores))
+        self._actors = self._named if actors is None else tuple(actors)
+        self.same_kind = same_kind or SameKind([EntryPeriod(self._actors)], key)
         self._running = running
         self.identities = identities
         self.key = key
@@ -147,17 +156,24 @@ class Coalition:
 
     @property
     def members(self) -> tuple[int, ...]:
-        """The validators that the attack controls now, in ascending order."""
+        """The validators that the coalition controls now, in ascending order."""
         if self._running is None:
             return self._named
         return tuple(member for member in self._named if member in self._running)
 
+    @property
+    def actors(self) -> tuple[int, ...]:
+        """The members that carry out this attack, in ascending order."""
+        if self._running is None:
+            return self._actors
+        return tuple(actor for actor in self._actors if actor in self._running)
+
     def owns(self, who: int) -> bool:
-        """Return whether the attack controls a validator now."""
+        """Return whether the coalition controls a validator now."""
         return who in self.cores and (self._running is None or who in self._running)
 
     def others(self) -> list[int]:
-        """Return the validators that the attack does not control now, in ascending order."""
+        """Return the validators that the coalition does not control now, in ascending order."""
         return [i for i in range(self.identities) if not self.owns(i)]
 
     def _member(self, me: int) -> int:
@@ -171,8 +187,9 @@ class ValidatorAttack:
     """An attack by a coalition of validators. Subclasses override the methods that they need.
 
     The fields are the keys of the scenario. The engine copies the attack for each run and calls
-    `join`. State is kept in plain attributes, which `prepare` creates and all members share. In
-    each method, `me` is the member concerned, and the returned effects are carried out in order.
+    `join`. Entries that differ only in `nodes` share one copy. State is kept in plain attributes,
+    which `prepare` creates and all of the attack's validators share. In each method, `me` is the
+    validator concerned, and the returned effects are carried out in order.
     """
 
     __pydantic_config__ = STRICT
@@ -186,6 +203,9 @@ class ValidatorAttack:
     when: When | None = None
     """A trigger that must also hold for the attack to act. Default: the attack always acts between
     `start` and `end`, but identities that register wait for the second epoch."""
+    coalition_name: Annotated[str, ROLLOUT_NAME] | None = None
+    """The name of the attackers' coalition. They treat the attackers of other coalitions like
+    honest validators. Default: all attacks without a name are one coalition."""
     kind: str
     """Selects the variant."""
 

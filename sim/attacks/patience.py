@@ -116,17 +116,17 @@ class LevelThenSilence(ValidatorAttack):
         self._double_vote.join(self.coalition)
 
     def is_dormant(self, me: int) -> bool:
-        provokes = me in self.coalition.members[: self.provokers]
+        provokes = me in self.coalition.actors[: self.provokers]
         return self.silent if provokes else not self.silent
 
     def withholds_for_good(self, me: int) -> Withheld:
-        is_provoker = me in self.coalition.members[: self.provokers]
+        is_provoker = me in self.coalition.actors[: self.provokers]
         return "everything" if self.silent and not is_provoker else None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         if self.coalition.cores[me].chain.epoch.level >= self.level:
             self.silent = True
-        if me in self.coalition.members[: self.provokers]:
+        if me in self.coalition.actors[: self.provokers]:
             return effects if self.silent else self._double_vote.edit(me, effects, now_ns)
         return without_messages(effects) if self.silent else effects
 

@@ -23,7 +23,8 @@ class Sybils:
     identities: Some
     """Number of identities. Newcomers are numbered after the validators and the candidates."""
     stake_ppm: Annotated[int, share()]
-    """Their share of all stake, the attackers' own included."""
+    """Their share of all stake, the attackers' own included. Their total is rounded up to a whole
+    stake unit."""
     regions: tuple[Annotated[str, REGION_NAME], ...] | None = None
     """Regions of the validators in which the identities run, in turn. Default: they are spread like
     the genesis validators."""

@@ -12,11 +12,12 @@ arXiv:2004.10617.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 from sim.attacks.base import EVERYTHING, Alarm, Edited, ValidatorAttack
+from sim.attacks.same_kind import SameKind
 from sim.protocol import events, messages
 from sim.protocol.effects import (
     Broadcast,
@@ -33,7 +34,7 @@ from sim.protocol.events import Event
 from sim.protocol.messages import Message
 from sim.protocol.words import Certificate, Word
 from sim.settings.errors import Finding
-from sim.settings.fields import Flag, duration, to_plain
+from sim.settings.fields import Flag, duration
 from sim.settings.selection import End
 from sim.world.network.dissemination import star_order
 from sim.world.network.links import LinkRule, NodeGroup
@@ -47,6 +48,9 @@ _SENT_KEPT = 512
 
 Sides = tuple[tuple[int, ...], tuple[int, ...]]
 """The validators on the first copy's side, and those on the second copy's side."""
+
+Select = Callable[[End], tuple[int, ...]]
+"""A function that returns the validators that a setting selects."""
 
 Armed = tuple[tuple[int, int, str], int]
 """A timer's id and the time at which it is due."""
@@ -68,6 +72,9 @@ class DoubledValidators(ValidatorAttack):
     looking it up among those that second copies sent. Two equal messages may thus be swapped, which
     is harmless. Payload that is offered to one copy is not offered to the other. A validator that a
     rollout may still turn into an attacker receives the messages of both copies.
+
+    This holds across all entries of one kind in a coalition. An attacker that runs no second copy,
+    because its entry has another kind or another time, is on one side like an honest validator.
     """
 
     decides = EVERYTHING
@@ -78,10 +85,12 @@ class DoubledValidators(ValidatorAttack):
         self._second: dict[int, Validator] = {}
         self._disk: dict[int, PersistentState] = {}
         self._timers: dict[int, dict[str, Armed]] = {}
-        self._sent: dict[tuple[int, int], deque[object]] = {}
+        self._same_kind = self.coalition.same_kind
+        self._sent: dict[tuple[int, int], deque[object]]
+        self._sent = self._same_kind.memory.setdefault("sent_by_second_copies", {})
 
     def sides_at(self, now_ns: int) -> Sides:
-        """Return which non-attacking validators are on each side at this time."""
+        """Return which validators without a second copy are on each side at this time."""
         raise NotImplementedError
 
     def begin(self, me: int, now_ns: int) -> list[Edited]:
@@ -115,7 +124,7 @@ class DoubledValidators(ValidatorAttack):
 
     def _receiver(self, me: int, sender: int, message: Message, now_ns: int) -> int | None:
         """Return which copy of `me` receives a message: 0, 1, or None if neither does."""
-        if sender in self.coalition.cores:
+        if sender in self._same_kind.scheduled_at(now_ns):
             sent = self._sent.get((sender, me))
             content = _content(message)
             if sent is not None and content in sent:
@@ -131,22 +140,24 @@ class DoubledValidators(ValidatorAttack):
 
     def _routed(self, me: int, effects: list[Edited], number: int, now_ns: int) -> list[Edited]:
         """Return the effects of an attacker's copy, sending only to its side and to attackers."""
-        friends = [member for member in self.coalition.cores if member != me]
+        doubled = self._same_kind.scheduled_at(now_ns)
+        friends = [member for member in doubled if member != me]
         audience = (*friends, *self.sides_at(now_ns)[number])
+        second_copies = doubled if number == 1 else ()
         out: list[Edited] = []
         for effect in effects:
             if isinstance(effect, Broadcast):
                 for to in self.coalition.shuffled(audience, now_ns):
-                    self._note(me, to, _content(effect.message), number)
+                    self._note(me, to, _content(effect.message), second_copies)
                     out.append(Send(to, effect.message))
             elif isinstance(effect, Send):
                 if effect.to == me or effect.to in audience:
-                    self._note(me, effect.to, _content(effect.message), number)
+                    self._note(me, effect.to, _content(effect.message), second_copies)
                     out.append(effect)
             elif isinstance(effect, RequestBlocks):
                 # The driver turns this effect into a BlocksRequest with the same fields.
                 if effect.peer in audience:
-                    self._note(me, effect.peer, ("request", *effect[1:]), number)
+                    self._note(me, effect.peer, ("request", *effect[1:]), second_copies)
                     out.append(effect)
             elif number == 0:
                 out.append(effect)
@@ -154,9 +165,9 @@ class DoubledValidators(ValidatorAttack):
                 out += self._of_second(me, effect, now_ns)
         return out
 
-    def _note(self, me: int, to: int, content: object, number: int) -> None:
-        """Note that a message between attackers is from a second copy, and so is for one too."""
-        if number == 1 and to in self.coalition.cores:
+    def _note(self, me: int, to: int, content: object, second_copies: Container[int]) -> None:
+        """Note that a message is for a second copy, if its receiver is one of `second_copies`."""
+        if to in second_copies:
             self._sent.setdefault((me, to), deque(maxlen=_SENT_KEPT)).append(content)
 
     def _of_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
@@ -196,6 +207,9 @@ class Twins(DoubledValidators):
     timeouts. The attackers' weight counts on both sides. Two conflicting commits require attackers
     with 2q - 1 of the weight, where q is the quorum share, and they are all convicted once the
     sides meet. With less weight, at most one side makes progress and the other catches up later.
+
+    Several entries of one coalition split the network together. An entry that states nothing about
+    the sides takes those of an entry that acts at the same time.
     """
 
     kind: Literal["twins"]
@@ -214,70 +228,69 @@ class Twins(DoubledValidators):
     def findings(self) -> Iterator[Finding]:
         if self.balanced and (self.sides is not None or self.turn_ns is not None):
             yield ("balanced",), "chooses the sides itself: remove `sides` and `turn`"
-        if self.sides is None:
-            return
-        if self.turn_ns is not None:
+        if self.sides is not None and self.turn_ns is not None:
             yield ("turn",), "`turn` applies only to random sides: remove `turn` or `sides`"
-        first, second = map(to_plain, self.sides)
-        common = [name for key in first for name in first[key] if name in second.get(key, ())]
-        if common:
-            yield ("sides", 1), f"`{common[0]}` is on both sides"
+
+    @property
+    def chooses_sides(self) -> bool:
+        """Whether the entry states anything about its sides."""
+        return self.sides is not None or bool(self.balanced) or self.turn_ns is not None
 
     def prepare(self) -> None:
         super().prepare()
-        self._current: tuple[int, Sides] | None = None
+        self._current: tuple[tuple[int, int], Sides] | None = None
 
     def sides_at(self, now_ns: int) -> Sides:
-        turn = now_ns // self.turn_ns if self.turn_ns else 0
-        if self._current is None or self._current[0] != turn:
-            everyone = range(self.coalition.identities)
-            members = self.coalition.cores
-            others = [i for i in everyone if i not in members]
-            sides = self._split(others, self.coalition.key, self.coalition.select, turn)
-            self._current = turn, sides
+        coalition = self.coalition
+        period = self._turn_at(now_ns), self._same_kind.stage_at(now_ns)
+        if self._current is None or self._current[0] != period:
+            sides = self._split(self._same_kind, coalition.identities, coalition.select, now_ns)
+            self._current = period, sides
         return self._current[1]
 
-    def _split(
-        self, others: Sequence[int], key: int, select: Callable[[End], tuple[int, ...]], turn: int
-    ) -> Sides:
-        """Return the two sides of the partition in one period: the scenario's, or random halves."""
+    def _turn_at(self, now_ns: int) -> int:
+        return now_ns // self.turn_ns if self.turn_ns else 0
+
+    def _split(self, twins: SameKind, identities: int, select: Select, now_ns: int) -> Sides:
+        """Return the two sides of the partition at one time: the scenario's, or random halves."""
         if self.sides is None:
-            return halves(others, key, turn)
-        first, second = (select(side) for side in self.sides)
-        return tuple(i for i in first if i in others), tuple(i for i in second if i in others)
+            others = [who for who in range(identities) if who not in twins.nodes]
+            stated = halves(others, twins.key, self._turn_at(now_ns))
+        else:
+            stated = select(self.sides[0]), select(self.sides[1])
+        doubled = twins.scheduled_at(now_ns)
+        first, second = ([who for who in side if who not in doubled] for side in stated)
+        for who in twins.nodes:
+            # Outside the time of its own entry, an attacker on neither side would link the two.
+            if who not in doubled and who not in first and who not in second:
+                min(first, second, key=len).append(who)
+        return tuple(first), tuple(second)
 
     def link_rules(
-        self,
-        others: Sequence[int],
-        key: int,
-        select: Callable[[End], tuple[int, ...]],
-        duration_ns: int,
+        self, twins: SameKind, identities: int, select: Select, duration_ns: int
     ) -> Iterator[LinkRule]:
-        """Yield the link rules that partition the two sides of `others`, one rule per turn.
+        """Yield the link rules that partition the two sides, one for each time that they change.
 
-        `key` seeds the attack's random numbers. `select` returns the validators of a side.
+        `twins` are the coalition's entries of this kind. `select` returns the validators of a side.
         """
         at_ns = self.start_ns
         end_ns = duration_ns + 1 if self.end_ns is None else self.end_ns
         while self.cut and at_ns < end_ns:
-            turn = 0
-            until_ns = end_ns
+            until_ns = min(end_ns, twins.next_change_ns(at_ns) or end_ns)
             if self.turn_ns is not None:
-                turn = at_ns // self.turn_ns
-                until_ns = min(end_ns, (turn + 1) * self.turn_ns)
-            first, second = self._split(others, key, select, turn)
-            if not first or not second:
-                return
-            yield LinkRule(
-                "drop",
-                NodeGroup(nodes=first),
-                NodeGroup(nodes=second),
-                both_ways=True,
-                start_ns=at_ns,
-                end_ns=until_ns,
-                probability_ppb=10**9,
-                delay_ns=0,
-            )
+                until_ns = min(until_ns, (self._turn_at(at_ns) + 1) * self.turn_ns)
+            first, second = self._split(twins, identities, select, at_ns)
+            if first and second:
+                yield LinkRule(
+                    "drop",
+                    NodeGroup(nodes=first),
+                    NodeGroup(nodes=second),
+                    both_ways=True,
+                    start_ns=at_ns,
+                    end_ns=until_ns,
+                    probability_ppb=10**9,
+                    delay_ns=0,
+                )
             at_ns = until_ns
 
 
@@ -309,7 +322,8 @@ class LongRange(DoubledValidators):
         self._victims = self.coalition.select(self.victims)
 
     def sides_at(self, now_ns: int) -> Sides:
-        others = self.coalition.others()
+        doubled = set(filter(self.coalition.owns, self._same_kind.scheduled_at(now_ns)))
+        others = [who for who in range(self.coalition.identities) if who not in doubled]
         rest = tuple(other for other in others if other not in self._victims)
         return rest, tuple(victim for victim in self._victims if victim in others)
 

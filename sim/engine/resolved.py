@@ -102,7 +102,8 @@ def resolve(
 ) -> ResolvedScenario:
     """Return the components of one replicate of a scenario, before they are connected."""
     forget_used_files()
-    scenario = variation.applied(with_numbered_attackers(scenario, chance))
+    unvaried = with_numbered_attackers(scenario, chance)
+    scenario = variation.applied(unvaried)
     luck = variation.chance(chance)
     regions = validator_regions(scenario)
     tables = network_tables(scenario)
@@ -159,7 +160,7 @@ def resolve(
         core=core,
         nodes=nodes,
         releases=tuple(begun),
-        validator_attacks=validator_attacks(scenario, census, chance, rollouts),
+        validator_attacks=validator_attacks(scenario, unvaried, census, chance, rollouts),
         agent_attacks=agent_attacks(scenario, tables, census, chance),
         past=past,
         program=program,

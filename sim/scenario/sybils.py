@@ -41,11 +41,21 @@ def honest_stake(stakes: Sequence[int], seats: int) -> int:
     return sum(stakes) - sum(stakes[seat] for seat in seats_taken(stakes, seats))
 
 
-def stakes_of(groups: Sequence[Sybils], stakes: Sequence[int]) -> dict[Sybils, int]:
-    """Return the stake of one identity of each group, rounded down, given the genesis stakes."""
+def stakes_of(groups: Sequence[Sybils], stakes: Sequence[int]) -> dict[Sybils, list[int]]:
+    """Return the stake of each identity of each group, given the genesis stakes.
+
+    A group's total is rounded up to a whole unit, so that no attacker is weaker than stated.
+    """
     honest = honest_stake(stakes, sum(group.identities for group in groups if group.seated))
     rest_ppm = PPM - sum(group.stake_ppm for group in groups)
-    return {group: honest * group.stake_ppm // (rest_ppm * group.identities) for group in groups}
+    totals = {group: -(-honest * group.stake_ppm // rest_ppm) for group in groups}
+    return {group: _divided(total, group.identities) for group, total in totals.items()}
+
+
+def _divided(total: int, count: int) -> list[int]:
+    """Divide a stake as equally as whole units allow. The first parts get the remainder."""
+    part, remainder = divmod(total, count)
+    return [part + 1] * remainder + [part] * (count - remainder)
 
 
 def with_newcomers(validators: Validators, adversaries: Iterable[Any]) -> Validators:

@@ -40,8 +40,9 @@ RENAMED = {
     "lowest": "from",
     "highest": "to",
     "schema_version": "schema",
+    "coalition_name": "coalition",
 }
-"""Fields whose YAML key is a Python keyword or a method name."""
+"""Fields whose YAML key is a Python keyword, or the name of a method or of another attribute."""
 
 
 @cache

@@ -139,7 +139,7 @@ def test_compatible_attacks_are_accepted_together(
         (
             owned("twins", 1, sides=[{"ids": [0, 2]}, {"ids": [2]}]),
             "adversaries.0.sides.1",
-            "`2` is on both sides",
+            "validator 2 is on both sides",
         ),
         (
             owned("twins", 1, sides=[{"ids": [0]}, {"ids": [2]}], turn="1 s"),

@@ -9,7 +9,7 @@ import polars as pl
 import pytest
 
 import sim
-from sim.engine.attacks.sybils import balanced
+from sim.engine.attacks.twins_sides import balanced
 from sim.engine.probe import Probe
 from sim.settings.quantities import AtLeast
 
@@ -44,7 +44,7 @@ def test_silent_newcomers_register_and_halt_the_chain_with_a_tenth_of_the_stake(
     attack = {"kind": "silent", "nodes": {**SIX, "identities": 7}, "when": when}
     probe = Probe(network(attack)).run()
     assert accounts(probe, 1)["member"].sum() == 7
-    assert accounts(probe, 2)["stake"].to_list() == [1_000_000] * 7 + [111_111] * 7
+    assert accounts(probe, 2)["stake"].to_list() == [1_000_000] * 7 + [111_112] + [111_111] * 6
     if when is None:
         assert probe.metrics["attacker_weight_ppm"] == pytest.approx(340_000, abs=5_000)
         assert probe.metrics["halted_since_ns"] is not None
@@ -59,7 +59,7 @@ def test_attacks_with_equal_values_share_their_identities_and_others_do_not() ->
     )
     assert sim.load_scenario(scenario.to_dict()) == scenario
     second = accounts(Probe(scenario).run(to_ns=10**9), 2)
-    assert second["stake"].to_list()[7:] == [166_666] * 6 + [1_000_000] * 2
+    assert second["stake"].to_list()[7:] == [166_667] * 4 + [166_666] * 2 + [1_000_000] * 2
     assert second["region"].to_list()[7:] == [WEST] * 3 + [EAST] * 5
 
 

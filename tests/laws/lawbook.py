@@ -32,6 +32,7 @@ MODULES = (
     "invariance",
     "commands",
     "survival",
+    "splitting",
 )
 RUNS = "the_scenario_runs"
 """Stands for a law when loading or running the scenario itself raises an exception."""

@@ -18,6 +18,8 @@ from sim.analysis.diagnosis import Cause, Diagnosis, Incident
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.api.results import Result
 from sim.engine import assembly
+from sim.engine.attacks import coalitions
+from sim.engine.attacks import resolve as attack_objects
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.clients import batches
 from sim.engine.clients.clients import ClientPayload
@@ -37,7 +39,7 @@ from sim.faults.kinds import Crash, Partition, Throttle
 from sim.protocol.baselines.pbft import Pbft
 from sim.protocol.mempool import Mempool
 from sim.record.metrics import outcomes
-from sim.scenario import geography
+from sim.scenario import geography, sybils
 from sim.search.capacity import resources
 from sim.study.survival import chain, trials
 from sim.world.agents import state as agent_state
@@ -322,3 +324,15 @@ def plain_clients_pass_every_link(patch: Patch) -> None:
 @caught_by("a_dead_peer_slows_no_message_to_the_living", 64)
 def dead_peers_are_served_too(patch: Patch) -> None:
     patch.setattr(Connections, "refusals", lambda self, source, targets: {})
+
+
+@caught_by("splitting_an_attack_keeps_its_fork_or_halt", 0)
+def each_entry_attacks_alone(patch: Patch) -> None:
+    patch.setattr(attack_objects, "differ_only_in_nodes", lambda first, second: False)
+    for module in (coalitions, resolve):
+        patch.setattr(module, "places_of_same_kind", lambda adversaries, place: [place])
+
+
+@caught_by("splitting_a_stake_keeps_its_fork_or_halt", 0)
+def the_remainder_of_a_stake_is_lost(patch: Patch) -> None:
+    patch.setattr(sybils, "_divided", lambda total, count: [total // count] * count)

@@ -4,23 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import copy
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from simpy.events import URGENT
 
-from sim.attacks.base import Coalition, OwnAttack, ValidatorAttack
+from sim.attacks.base import OwnAttack, ValidatorAttack
+from sim.attacks.sybils import Newcomers
 from sim.attacks.triggers import trigger_of
 from sim.engine.attacks.attach import AttackedCore, TimedAttack
+from sim.engine.attacks.coalitions import join_coalitions, shared_draws
 from sim.engine.faults.injector import attack_row
-from sim.engine.faults.resolve import attack_key, ends, members_of, version_of
+from sim.engine.faults.resolve import members_of, version_of
 from sim.engine.faults.rollouts import RolloutState
 from sim.engine.genesis import Census
 from sim.engine.validators.driver import Driver
 from sim.monitor.monitors import Monitors
 from sim.protocol.validator import Validator
 from sim.record.tables.recorder import Sink
+from sim.scenario.coalitions import differ_only_in_nodes
 from sim.scenario.model import Scenario
+from sim.settings.selection import Ids
 from sim.settings.user_code.own import instance
 from sim.world.chance import Chance
 from sim.world.network.links import FOREVER_NS
@@ -30,13 +35,19 @@ if TYPE_CHECKING:
 
 
 def validator_attacks(
-    scenario: Scenario, census: Census, chance: Chance, releases: Sequence[RolloutState]
+    scenario: Scenario,
+    unvaried: Scenario,
+    census: Census,
+    chance: Chance,
+    releases: Sequence[RolloutState],
 ) -> dict[int, list[TimedAttack]]:
     """Return the attacks of each Byzantine validator, in ascending order of validators.
 
-    The members of a coalition share one attack object. `releases` are the rollouts, since an attack
-    may belong to a software version.
+    `unvaried` is the scenario before a `Variation` has changed the times of some entries, which
+    must not change who shares an attack object. `releases` are the rollouts, since an attack may
+    belong to a software version.
     """
+    objects = _attack_objects(unvaried, census)
     courses = {release.index: release.course for release in releases}
     found: dict[int, list[TimedAttack]] = {}
     for index, attack in enumerate(scenario.adversaries):
@@ -45,15 +56,52 @@ def validator_attacks(
         place = version_of(scenario, attack.nodes)
         timed = TimedAttack(
             index,
-            instance(attack, ValidatorAttack) if isinstance(attack, OwnAttack) else copy(attack),
+            objects[index],
             attack.start_ns,
             FOREVER_NS if attack.end_ns is None else attack.end_ns,
-            trigger_of(attack.when, chance, attack_key(index)),
+            trigger_of(attack.when, chance, shared_draws(scenario, census, index)),
             None if place is None else courses[place],
         )
         for member in members_of(scenario, census, index):
             found.setdefault(member, []).append(timed)
     return dict(sorted(found.items()))
+
+
+def _attack_objects(scenario: Scenario, census: Census) -> dict[int, ValidatorAttack]:
+    """Return the object that carries out each entry. The parts of one attack share an object."""
+    objects = {}
+    for places in _parts_by_attack(scenario, census):
+        attack: Any = scenario.adversaries[places[0]]
+        if len(places) > 1:
+            ids = sorted(who for place in places for who in members_of(scenario, census, place))
+            selection = Newcomers if isinstance(attack.nodes, Newcomers) else Ids
+            attack = replace(attack, nodes=selection(ids=tuple(ids)))
+        made = instance(attack, ValidatorAttack) if isinstance(attack, OwnAttack) else copy(attack)
+        objects.update(dict.fromkeys(places, made))
+    return objects
+
+
+def _parts_by_attack(scenario: Scenario, census: Census) -> list[list[int]]:
+    """Group the entries that state the same attack for different validators."""
+    adversaries: Any = scenario.adversaries
+
+    def are_parts(one: int, other: int) -> bool:
+        if not differ_only_in_nodes(adversaries[one], adversaries[other]):
+            return False
+        first, second = (members_of(scenario, census, place) for place in (one, other))
+        return set(first).isdisjoint(second)
+
+    groups: list[list[int]] = []
+    for index, attack in enumerate(adversaries):
+        if not isinstance(attack, ValidatorAttack):
+            continue
+        for places in groups:
+            if all(are_parts(place, index) for place in places):
+                places.append(index)
+                break
+        else:
+            groups.append([index])
+    return groups
 
 
 def attach(
@@ -66,17 +114,15 @@ def attach(
     agent_model: AgentModel | None = None,
 ) -> None:
     """Wrap Byzantine validators in their attacks, and schedule the attacks' starts and ends."""
-    cores = {node: driver.nodes[node].validator for node in attacks}
-    joined: dict[int, None] = {}
+    join_coalitions(scenario, attacks, driver, census, agent_model)
+    recorded: set[int] = set()
     for node, owners in attacks.items():
         # A baseline's core has all that an attack needs: an id, an epoch and a view.
-        core = cast("Validator", cores[node])
+        core = cast("Validator", driver.nodes[node].validator)
         driver.nodes[node].take_over(AttackedCore(core, tuple(owners)))
         for timed in owners:
-            if timed.place not in joined:
-                joined[timed.place] = None
-                members = {member: cores[member] for member in cores if timed in attacks[member]}
-                timed.attack.join(_coalition(scenario, timed, members, driver, census, agent_model))
+            if timed.place not in recorded:
+                recorded.add(timed.place)
                 timed.strikes.listeners.append(partial(_record, scenario, recorder, timed))
             driver.env.at(timed.start_ns, _begin, (driver, node))
             if timed.end_ns <= scenario.duration_ns:
@@ -103,38 +149,3 @@ def _begin(due: tuple[Driver, int]) -> None:
     driver, index = due
     node = driver.nodes[index]
     driver.wake((node, node.life, None))
-
-
-def _coalition(
-    scenario: Scenario,
-    timed: TimedAttack,
-    cores: dict[int, Any],
-    driver: Driver,
-    census: Census,
-    agent_model: AgentModel | None,
-) -> Coalition:
-    """Return the coalition of an attack, with the attackers' state machines and signing keys."""
-
-    def second_core(me: int) -> Validator:
-        core = cores[me]
-        if callable(getattr(core, "twin", None)):
-            return cast("Validator", core.twin())
-        made = Validator(me, core.parameters, core.ledger)
-        driver.nodes[me].copies.append(made)
-        return made
-
-    return Coalition(
-        cores,
-        len(driver.nodes),
-        key=census.key(attack_key(timed.place)),
-        select=partial(ends, census=census),
-        copy=second_core,
-        sign=driver.signatures.sign,
-        sign_operation=driver.signatures.sign_operation,
-        running=None if timed.version is None else timed.version.running,
-        transactions=None if agent_model is None else agent_model.transactions,
-        weights=census.weights,
-        timer_ns=scenario.consensus.timer_base_ns,
-        is_relayed=driver.transport.broadcasts.is_relayed,
-        is_coded=driver.transport.broadcasts.is_coded,
-    )

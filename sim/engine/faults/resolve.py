@@ -9,6 +9,7 @@ from itertools import groupby, product
 from operator import attrgetter
 from typing import Any
 
+from sim.attacks.same_kind import EntryPeriod, SameKind
 from sim.attacks.twins import Twins
 from sim.engine.agents.parameters import region_names, registration_bytes, shard_hosts
 from sim.engine.genesis import Census
@@ -16,6 +17,7 @@ from sim.faults.base import AgentTargets, Injection, OwnFault, Span, ValidatorFa
 from sim.faults.kinds import Incidents, LinkFault, OnLinks, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
+from sim.scenario.coalitions import places_of_same_kind
 from sim.scenario.files.incidents import IncidentSetting, injections_of
 from sim.scenario.model import Scenario
 from sim.settings.selection import End, RunningVersion
@@ -51,11 +53,9 @@ def link_rules(
             rules.extend(replace(r, cause=cause) for r in injection.fault.link_rules(injection))
     for index, attack in enumerate(scenario.adversaries):
         if isinstance(attack, Twins):
-            owned = members_of(scenario, census, index)
-            others = [i for i in range(len(census.regions)) if i not in owned]
-            key = census.key(attack_key(index))
+            twins = same_kind_as(scenario, census, index)
             select = partial(ends, census=census)
-            cuts = attack.link_rules(others, key, select, scenario.duration_ns)
+            cuts = attack.link_rules(twins, len(census.regions), select, scenario.duration_ns)
             rules.extend(replace(rule, cause=attack_key(index)) for rule in cuts)
     return tuple(rules)
 
@@ -95,6 +95,17 @@ def members_of(scenario: Scenario, census: Census, index: int) -> tuple[int, ...
         return census.select(adversary.nodes, attack_key(index))
     rollout: Any = scenario.faults[place]
     return census.select(rollout.nodes, fault_key(scenario, place))
+
+
+def same_kind_as(scenario: Scenario, census: Census, index: int) -> SameKind:
+    """Return the entries that have the kind and the coalition of the adversary at `index`."""
+    places = places_of_same_kind(scenario.adversaries, index)
+    entries = []
+    for place in places:
+        attack = scenario.adversaries[place]
+        nodes = members_of(scenario, census, place)
+        entries.append(EntryPeriod(nodes, attack.start_ns, attack.end_ns))
+    return SameKind(entries, census.key(attack_key(places[0])))
 
 
 def attack_key(index: int) -> str:

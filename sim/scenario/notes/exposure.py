@@ -222,11 +222,17 @@ def _least_share(
     stakes = genesis_stakes(validators)
     table = genesis_weights(validators, weights, ledger=ledger)
     settled: dict[int, None] = {}
+    listed: set[int] = set()
     least = 0
     for selection in selections:
         chosen = _named(selection, validators, stakes, table.weights)
         if chosen is None:
-            number = _fewest(selection, validators, stakes, table.weights)
+            if isinstance(selection, Random | ByCount | DrawnShare):
+                number = _fewest(selection, stakes, table.weights)
+            else:
+                # Chance decides the stakes of these validators, but not who they are.
+                listed.update(_fixed(selection, validators))
+                number = len(listed)
             least = max(least, sum(sorted(table.weights)[:number]))
         else:
             settled.update(dict.fromkeys(chosen))
@@ -235,18 +241,12 @@ def _least_share(
 
 
 def _fewest(
-    selection: Any, validators: Validators, stakes: list[int], weights: tuple[int, ...]
+    selection: Random | ByCount | DrawnShare, stakes: list[int], weights: tuple[int, ...]
 ) -> int:
     """Return the smallest number of validators that a selection left to chance can choose."""
     if isinstance(selection, DrawnShare):
         return len(up_to_share(*measured_by(selection, stakes, weights), heaviest=True))
-    if isinstance(selection, ByCount):
-        return selection.count
-    if isinstance(selection, Random):
-        return selection.random
-    if isinstance(selection, Ids):
-        return len(selection.ids)
-    return len(_fixed(selection, validators))
+    return selection.count if isinstance(selection, ByCount) else selection.random
 
 
 def _named(

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from sim.attacks.base import ValidatorAttack
 from sim.attacks.twins import Twins
 from sim.faults.kinds import ClockSkew, Crash, OnLinks, Outage, Partition
+from sim.faults.places import members
 from sim.protocol.rules import FaultModel
 from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
@@ -126,9 +127,9 @@ def _disturbance(scenario: Scenario, item: Any, slack_ns: int) -> str:
     """Return how a link rule or a fault breaks synchrony, or an empty string if it does not."""
     is_copy = "duplicat" in item.kind
     if isinstance(item, OnLinks):
-        ends = (
-            getattr(end, "ids", None) for end in (item.source, item.target, *(item.between or ()))
-        )
+        validators = scenario.validators
+        stated = filter(None, (item.source, item.target, *(item.between or ())))
+        ends = (members(end, validators.regions(), validators.labels) for end in stated)
         if is_copy or _spares_honest(scenario, *ends):
             return ""
         delay_ns = getattr(item, "amount_ns", None) or getattr(item, "within_ns", None)

@@ -10,6 +10,7 @@ from sim.protocol.weighted_voting import WeightParameters, effective_cap_ppm
 from sim.readers.load.tables import NS_NHZ
 from sim.scenario.geography import mean_round_trip_ns
 from sim.scenario.model import Scenario
+from sim.scenario.notes.attacker_notes import attacker_warnings
 from sim.scenario.notes.data_notes import graph_warnings, latency_warnings
 from sim.scenario.notes.exposure import (
     WeightRules,
@@ -46,7 +47,7 @@ def warnings_of(scenario: Scenario) -> list[str]:
         # The other protocols use stakes as weights, and a quorum of n - f.
         found += [*_effective_cap(scenario), *_liveness(scenario), *_unstable(scenario)]
     found += fault_model_warnings(scenario) + stake_warnings(scenario) + latency_warnings(scenario)
-    found += graph_warnings(scenario)
+    found += graph_warnings(scenario) + attacker_warnings(scenario)
     if scenario.protocol.kind == "autobahn" and scenario.clients and not scenario.clients.batches:
         found.append(
             "clients: without `batches`, transactions travel inside the leader's blocks and not in "

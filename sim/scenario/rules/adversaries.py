@@ -16,7 +16,10 @@ from sim.attacks.on_agents import AgentAttack, LyingHost, TablePoisoning
 from sim.attacks.patience import LevelThenSilence, Sleeper
 from sim.attacks.sybils import Sybils
 from sim.attacks.triggers import ByLevel, Range, exclude_each_other
+from sim.attacks.twins import Twins
 from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLoss
+from sim.faults.places import members
+from sim.scenario.coalitions import overlap_in_time, simultaneous_twins
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, named
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
@@ -25,6 +28,7 @@ from sim.scenario.sybils import groups_of, stakes_of
 from sim.settings import selection
 from sim.settings.errors import Path
 from sim.settings.fields import to_plain
+from sim.settings.labels import labelled
 from sim.settings.quantities import SHARE
 from sim.world.agents.directory_settings import AgentNodes, OneHop
 from sim.world.agents.settings import ClosedLoop
@@ -56,14 +60,17 @@ def _attacks_agree(
         )
         if whom is None:
             return None
-        return whom, f" both control {shared}; give them other validators or other times", "nodes"
+        remedy = "give them other validators or other times"
+        if isinstance(first.nodes, Sybils) and first.nodes == second.nodes:
+            remedy = "give them other times, or give one group of identities a `name`"
+        return whom, f" both control {shared}; {remedy}", "nodes"
 
     yield from _contradictions(adversaries, ValidatorAttack, contradiction, consensus)
 
 
-@needs("adversaries", "agents", "consensus")
+@needs("adversaries", "agents", "consensus", "validators")
 def _attacks_on_agents_agree(
-    adversaries: Any, agents: Any, consensus: Consensus
+    adversaries: Any, agents: Any, consensus: Consensus, validators: Validators
 ) -> Iterator[Finding]:
     """Refuse simultaneous attacks that disagree about a DHT node, a routing table or a host."""
 
@@ -79,7 +86,7 @@ def _attacks_on_agents_agree(
         else:
             nodes = isinstance(first, ON_NODES) and isinstance(second, ON_NODES)
             apart = not nodes or first.then == second.then
-        if apart or _disjoint(getattr(first, key), getattr(second, key)):
+        if apart or _disjoint(getattr(first, key), getattr(second, key), validators):
             return None
         return what, _OTHERS, key
 
@@ -100,10 +107,8 @@ def _contradictions(
     `find` returns the subject of the message, its ending, and the key at which it is reported.
     """
     for (path, first), (other, second) in combinations(each("adversaries", adversaries, kind), 2):
-        before = first.end_ns is not None and first.end_ns <= second.start_ns
-        after = second.end_ns is not None and second.end_ns <= first.start_ns
         in_turn = exclude_each_other(first.when, second.when, consensus.epoch_blocks)
-        found = None if before or after or in_turn else find(first, second)
+        found = None if in_turn or not overlap_in_time(first, second) else find(first, second)
         if found is not None:
             whom, rest, key = found
             pair = f"adversaries {path[1]} ({first.kind}) and {other[1]} ({second.kind})"
@@ -138,13 +143,23 @@ def _both(one: Any, other: Any, validators: Validators, weight_rules: WeightRule
     return None if common is None else f"validator {common} is"
 
 
-def _disjoint(first: Any, second: Any) -> bool:
+def _disjoint(first: Any, second: Any, validators: Validators) -> bool:
     """Return whether two selections certainly share nobody."""
-    for kind, key in ((selection.AtGateways, "gateways"), (selection.Ids, "ids")):
-        if isinstance(first, kind) and isinstance(second, kind):
-            return not set(getattr(first, key)) & set(getattr(second, key))
+    one, other = (_listed_validators(each, validators) for each in (first, second))
+    if one is not None and other is not None:
+        return set(one).isdisjoint(other)
     both = isinstance(first, selection.InRegion) and isinstance(second, selection.InRegion)
     return both and first.region != second.region
+
+
+def _listed_validators(chosen: Any, validators: Validators) -> Sequence[int] | None:
+    """Return the validators that a selection names by number or by label, or else None."""
+    match chosen:
+        case selection.AtGateways(gateways=ids) | selection.Ids(ids=ids):
+            return ids
+        case selection.WithLabel(label=wanted):
+            return labelled(wanted, validators.labels)
+    return None
 
 
 # -- attacks by validators ------------------------------------------------------------------------
@@ -219,6 +234,23 @@ def _attacks_can_be(
                 )
 
 
+@needs("adversaries", "validators", "weight_rules")
+def _sides_are_apart(
+    adversaries: Any, validators: Validators, weight_rules: WeightRules
+) -> Iterator[Finding]:
+    """Refuse sides of Twins that share a validator, unless it is one of the twins."""
+    for place, attack in enumerate(adversaries):
+        if not isinstance(attack, Twins) or attack.sides is None:
+            continue
+        regions = validators.regions()
+        first, second = (members(side, regions, validators.labels) for side in attack.sides)
+        common = set(first).intersection(second)
+        for other in simultaneous_twins(adversaries, place) if common else ():
+            common -= set(_members(adversaries[other].nodes, validators, weight_rules) or ())
+        if common:
+            yield ("adversaries", place, "sides", 1), f"validator {min(common)} is on both sides"
+
+
 @needs("adversaries", "validators", "ledger", "protocol", "start_from")
 def _identities_can_join(
     adversaries: Any, validators: Validators, ledger: LedgerSettings, protocol: Any, start_from: Any
@@ -248,18 +280,19 @@ def _identities_can_join(
     if found or not paths:
         return
     least = ledger.min_stake if protocol.kind == "creto" else 1
-    for group, amount in stakes_of(list(paths), genesis_stakes(validators)).items():
-        if amount < least:
-            enough = amount * group.identities // least
+    for group, amounts in stakes_of(list(paths), genesis_stakes(validators)).items():
+        if min(amounts) < least:
+            enough = sum(amounts) // least
             yield (
                 (*paths[group], "identities"),
-                f"each would hold {amount:,} stake units, below the minimum stake of {least:,}: "
-                f"give them more stake{f', or use at most {enough:,}' if enough else ''}",
+                f"an identity would hold {min(amounts):,} stake units, below the minimum stake of "
+                f"{least:,}: give them more stake"
+                f"{f', or use at most {enough:,}' if enough else ''}",
             )
-        elif amount > (ledger.max_stake or amount):
+        elif ledger.max_stake and max(amounts) > ledger.max_stake:
             yield (
                 (*paths[group], "identities"),
-                f"each would hold {amount:,} stake units, above the maximum stake of "
+                f"an identity would hold {max(amounts):,} stake units, above the maximum stake of "
                 f"{ledger.max_stake:,}: use more identities",
             )
 
@@ -341,8 +374,7 @@ def _chosen(
         case selection.RandomAgents(random=number) if number > count:
             yield (*path, "random"), f"{number:,} of {count:,} {what}"
         case selection.AtGateways(gateways=gateways):
-            chosen = agents.gateways
-            known = chosen.ids if isinstance(chosen, selection.Ids) else range(validators.count)
+            known = _listed_validators(agents.gateways, validators) or range(validators.count)
             if not gateways:
                 yield (*path, "gateways"), "names nobody"
             for rank, gateway in enumerate(gateways):

@@ -574,7 +574,7 @@ LIKELY = ("hide_certificate", "double_vote", "invented_history")
 def attacks(
     rng: Rng, bad: Sequence[int], everyone: Sequence[int], heal_ms: int, kinds: Sequence[str]
 ) -> list[Settings]:
-    """Divide the validators `bad` into coalitions, and draw an attack from `kinds` for each."""
+    """Divide the validators `bad` into groups, and draw an attack from `kinds` for each."""
     left = list(bad)
     found = list[Settings]()
     while left:

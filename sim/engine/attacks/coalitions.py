@@ -1,0 +1,110 @@
+"""Form the coalitions of a replicate, and bind each attack to its own."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
+
+from sim.attacks.base import Coalition
+from sim.attacks.same_kind import SameKind
+from sim.engine.attacks.attach import TimedAttack
+from sim.engine.faults.resolve import attack_key, ends, members_of, same_kind_as
+from sim.engine.genesis import Census
+from sim.engine.validators.driver import Driver
+from sim.protocol.validator import Validator
+from sim.scenario.coalitions import are_allied, places_of_same_kind
+from sim.scenario.model import Scenario
+
+if TYPE_CHECKING:
+    from sim.world.agents.model import AgentModel
+
+
+def shared_draws(scenario: Scenario, census: Census, place: int) -> str:
+    """Return the name that seeds an attack's random choices and its trigger.
+
+    Entries of one kind in a coalition draw alike, so that they choose the same views and peers. An
+    entry that adds to the attack of an earlier one's validators draws for itself.
+    """
+    earlier = [each for each in places_of_same_kind(scenario.adversaries, place) if each < place]
+    taken = {who for each in earlier for who in members_of(scenario, census, each)}
+    if earlier and taken.isdisjoint(members_of(scenario, census, place)):
+        return attack_key(earlier[0])
+    return attack_key(place)
+
+
+@dataclass(frozen=True, slots=True)
+class _ControlledNow:
+    """The validators that are in any of some groups, which may change during the run."""
+
+    groups: tuple[Container[int], ...]
+
+    def __contains__(self, who: object) -> bool:
+        return any(who in group for group in self.groups)
+
+
+def join_coalitions(
+    scenario: Scenario,
+    attacks: dict[int, list[TimedAttack]],
+    driver: Driver,
+    census: Census,
+    agent_model: AgentModel | None,
+) -> None:
+    """Give each attack the state machines and the signing keys of its coalition.
+
+    Call this before the attacks take over their validators.
+    """
+    nodes_of: dict[TimedAttack, list[int]] = {}
+    for node, entries in attacks.items():
+        for timed in entries:
+            nodes_of.setdefault(timed, []).append(node)
+    of_kind: dict[int, SameKind] = {}
+    for timed in nodes_of:
+        joint = [each for each in nodes_of if each.attack is timed.attack]
+        if timed.place != min(each.place for each in joint):
+            continue
+        allied = [each for each in nodes_of if are_allied(timed.attack, each.attack)]
+        members = sorted({node for each in allied for node in nodes_of[each]})
+        cores: dict[int, Any] = {node: driver.nodes[node].validator for node in members}
+        first = places_of_same_kind(scenario.adversaries, timed.place)[0]
+        if first not in of_kind:
+            of_kind[first] = same_kind_as(scenario, census, first)
+        coalition = Coalition(
+            cores,
+            len(driver.nodes),
+            key=census.key(shared_draws(scenario, census, timed.place)),
+            select=partial(ends, census=census),
+            copy=partial(_second_core, driver, cores),
+            sign=driver.signatures.sign,
+            sign_operation=driver.signatures.sign_operation,
+            actors=sorted(node for each in joint for node in nodes_of[each]),
+            same_kind=of_kind[first],
+            running=_controlled_now(allied, nodes_of),
+            transactions=None if agent_model is None else agent_model.transactions,
+            weights=census.weights,
+            timer_ns=scenario.consensus.timer_base_ns,
+            is_relayed=driver.transport.broadcasts.is_relayed,
+            is_coded=driver.transport.broadcasts.is_coded,
+        )
+        timed.attack.join(coalition)
+
+
+def _controlled_now(
+    allied: Sequence[TimedAttack], nodes_of: dict[TimedAttack, list[int]]
+) -> Container[int] | None:
+    """Return the members of a coalition if a rollout changes them, and otherwise None."""
+    running = [each.version.running for each in allied if each.version is not None]
+    if not running:
+        return None
+    always = frozenset(node for each in allied if each.version is None for node in nodes_of[each])
+    return _ControlledNow((always, *running))
+
+
+def _second_core(driver: Driver, cores: dict[int, Any], me: int) -> Validator:
+    core = cores[me]
+    if callable(getattr(core, "twin", None)):
+        return cast("Validator", core.twin())
+    made = Validator(me, core.parameters, core.ledger)
+    driver.nodes[me].copies.append(made)
+    return made

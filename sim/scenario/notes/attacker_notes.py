@@ -1,0 +1,217 @@
+"""Warns where attackers get another share than a scenario states, or may fail to cooperate."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import combinations
+from typing import Any
+
+from sim.attacks.base import ValidatorAttack
+from sim.attacks.sybils import Sybils
+from sim.attacks.twins import Twins
+from sim.faults.places import members
+from sim.protocol.units import PPM
+from sim.scenario.coalitions import are_allied, differ_only_in_nodes, overlap_in_time
+from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import WeightRules, genesis_stakes, named
+from sim.scenario.notes.stake_notes import voting_weights
+from sim.scenario.sections.protocols import Creto
+from sim.scenario.sybils import groups_of, seats_taken, stakes_of
+from sim.settings.quantities import SHARE
+from sim.settings.selection import (
+    ByCount,
+    DrawnShare,
+    Heaviest,
+    Lightest,
+    Random,
+    fill_share,
+    measured_by,
+    up_to_share,
+)
+from sim.world.chance import Chance
+
+_NOTABLE_PPM = 10_000
+"""A share that is off by less than one percentage point is reported only if it crosses a third."""
+_TRIAL_DRAWS = 16
+"""The number of orders that are tried to see how little a random selection may hold."""
+
+
+def attacker_warnings(scenario: Scenario) -> list[str]:
+    """Return one sentence for each way in which the attackers differ from what is stated."""
+    attacks = {
+        f"adversaries.{place}": attack
+        for place, attack in enumerate(scenario.adversaries)
+        if isinstance(attack, ValidatorAttack)
+    }
+    found = list(_of_identities(scenario, attacks))
+    for key, attack in attacks.items():
+        found += [f"{key}.nodes: {text}" for text in _of_selection(scenario, attack.nodes)]
+    for (earlier, first), (key, second) in combinations(attacks.items(), 2):
+        if first.kind == second.kind and are_allied(first, second):
+            found += [f"{key}: {text}" for text in _of_pair(scenario, earlier, first, second)]
+    return found
+
+
+def _differs(stated_ppm: int, held_ppm: int) -> bool:
+    """Return whether a share differs enough from the stated one to change a conclusion."""
+    crosses_a_third = (3 * stated_ppm > PPM) != (3 * held_ppm > PPM)
+    return crosses_a_third or abs(stated_ppm - held_ppm) >= _NOTABLE_PPM
+
+
+def _percent(share_ppm: int) -> str:
+    return f"{100 * share_ppm / PPM:.4g} %"
+
+
+def _share_ppm(amounts: Sequence[int], chosen: Sequence[int]) -> int:
+    return sum(amounts[who] for who in chosen) * PPM // sum(amounts)
+
+
+# -- validators that are selected by a share ------------------------------------------------------
+
+
+def _of_selection(scenario: Scenario, nodes: Any) -> Iterator[str]:
+    """Warn if whole validators cannot fill the share that a selection states."""
+    if not isinstance(nodes, Heaviest | Lightest | DrawnShare):
+        return
+    if scenario.start_from is not None:
+        return  # The stakes are those of an earlier run.
+    stakes = genesis_stakes(scenario.validators)
+    amounts = voting_weights(scenario, stakes)
+    if isinstance(nodes, DrawnShare):
+        amounts, stated_ppm = measured_by(nodes, stakes, amounts)
+        stream = Chance(scenario.seed, 0).stream("trial selections")
+        orders = (stream.permutation(len(amounts)).tolist() for _ in range(_TRIAL_DRAWS))
+        choices = [fill_share(amounts, stated_ppm, order) for order in orders]
+    else:
+        stated_ppm = nodes.heaviest_ppm if isinstance(nodes, Heaviest) else nodes.lightest_ppm
+        choices = [up_to_share(amounts, stated_ppm, heaviest=isinstance(nodes, Heaviest))]
+    shares_ppm = [_share_ppm(amounts, chosen) for chosen in choices]
+    if _differs(stated_ppm, min(shares_ppm)):
+        when = "" if min(shares_ppm) == max(shares_ppm) else " in some draws"
+        yield (
+            f"validators are taken whole, so the attackers get {_percent(min(shares_ppm))}{when} "
+            f"instead of {SHARE.format(stated_ppm)}; `identities` gives them an exact share of "
+            "the stake"
+        )
+
+
+# -- identities of the attacker's own -------------------------------------------------------------
+
+
+def _of_identities(scenario: Scenario, attacks: dict[str, ValidatorAttack]) -> Iterator[str]:
+    """Warn of each rule that keeps a group of identities from its share."""
+    groups = groups_of(scenario.adversaries)
+    if not groups:
+        return
+    stakes, numbers = _stakes_after_joining(scenario, groups)
+    for group in groups:
+        key = next(key for key, attack in attacks.items() if attack.nodes == group)
+        texts = list(_of_stake(scenario, group, stakes, numbers[group]))
+        if isinstance(scenario.protocol, Creto):
+            texts += _of_weight(scenario, group, stakes, numbers[group])
+        yield from (f"{key}.nodes: {text}" for text in texts)
+    newcomers = sum(group.identities for group in groups if not group.seated)
+    room = scenario.consensus.max_block_operations * scenario.consensus.epoch_blocks
+    if newcomers > room:
+        yield (
+            f"consensus.max_block_operations: an epoch has room for about {room:,} registrations, "
+            f"so the attack may begin before all {newcomers:,} identities have joined"
+        )
+
+
+def _stakes_after_joining(
+    scenario: Scenario, groups: list[Sybils]
+) -> tuple[list[int], dict[Sybils, range]]:
+    """Return the stakes of all validators, and the positions of each group among them."""
+    genesis = genesis_stakes(scenario.validators)
+    taken = seats_taken(genesis, sum(group.identities for group in groups if group.seated))
+    stakes = [stake for who, stake in enumerate(genesis) if who not in taken]
+    numbers = {}
+    for group, amounts in stakes_of(groups, genesis).items():
+        numbers[group] = range(len(stakes), len(stakes) + len(amounts))
+        stakes += amounts
+    return stakes, numbers
+
+
+def _of_stake(scenario: Scenario, group: Sybils, stakes: list[int], own: range) -> Iterator[str]:
+    stated = SHARE.format(group.stake_ppm)
+    held_ppm = _share_ppm(stakes, own)
+    if _differs(group.stake_ppm, held_ppm):
+        yield (
+            f"stakes are rounded up to whole units, so the identities get {_percent(held_ppm)} of "
+            f"the stake instead of {stated}; state the validators' stakes in smaller units"
+        )
+    added = sum(each.amount for each in scenario.operations if each.kind in ("register", "top_up"))
+    diluted_ppm = _share_ppm([*stakes, added], own)
+    if _differs(held_ppm, diluted_ppm):
+        yield (
+            f"`operations` add stake, which lowers the identities' share from {stated} to "
+            f"{_percent(diluted_ppm)}"
+        )
+
+
+def _of_weight(scenario: Scenario, group: Sybils, stakes: list[int], own: range) -> Iterator[str]:
+    joined = replace(scenario, validators=replace(scenario.validators, count=len(stakes)))
+    weight_ppm = _share_ppm(voting_weights(joined, stakes), own)
+    without_limit = {
+        "ledger.max_seats": replace(joined, ledger=replace(joined.ledger, max_seats=None)),
+        "weights.cap": replace(joined, weights=replace(joined.weights, cap_ppm=PPM)),
+    }
+    for limit, unlimited in without_limit.items():
+        free_ppm = _share_ppm(voting_weights(unlimited, stakes), own)
+        if weight_ppm < free_ppm and _differs(free_ppm, weight_ppm):
+            yield (
+                f"`{limit}` leaves the identities {_percent(weight_ppm)} of the voting weight "
+                f"instead of {_percent(free_ppm)}; another number of identities may get more"
+            )
+    join_ppm = scenario.ledger.max_join_ppm
+    if not group.seated and join_ppm is not None and join_ppm < weight_ppm:
+        yield (
+            f"`ledger.max_join` admits {SHARE.format(join_ppm)} of the voting weight in each "
+            f"epoch, so the identities have their full weight in epoch "
+            f"{1 + -(-weight_ppm // join_ppm)} at the earliest; `when` can make the attack wait"
+        )
+
+
+# -- two entries of one kind in a coalition -------------------------------------------------------
+
+
+def _of_pair(scenario: Scenario, earlier: str, first: Any, second: Any) -> Iterator[str]:
+    """Warn if two entries do not add up. `earlier` is the key of the first one."""
+    if not overlap_in_time(first, second):
+        return
+    is_drawn = any(
+        isinstance(each.nodes, Random | ByCount | DrawnShare) for each in (first, second)
+    )
+    if differ_only_in_nodes(first, second) and is_drawn:
+        yield f"may get the same validators as {earlier}, so their shares need not add up"
+    elif isinstance(first.nodes, Sybils) and first == second:
+        yield f"controls the same identities as {earlier}; a `name` in `nodes` gives it its own"
+    if not isinstance(first, Twins):
+        return
+    if first.when != second.when:
+        yield (
+            f"has another trigger than {earlier}, and twins that wait for theirs link the two "
+            "sides, which can prevent a fork; give both the same `when`"
+        )
+    if first.chooses_sides and second.chooses_sides and not _split_alike(scenario, first, second):
+        yield (
+            f"splits the network differently from {earlier}, which can prevent a fork; state the "
+            "sides in only one of the entries"
+        )
+
+
+def _split_alike(scenario: Scenario, first: Twins, second: Twins) -> bool:
+    """Return whether two entries state the same sides, in any order and in any notation."""
+    if first.sides is None or second.sides is None:
+        same_rule = bool(first.balanced) == bool(second.balanced)
+        return same_rule and (first.sides, first.turn_ns) == (second.sides, second.turn_ns)
+    validators = scenario.validators
+    rules = WeightRules.of(scenario.protocol, scenario.weights, scenario.ledger)
+    twins = {who for each in (first, second) for who in named(each.nodes, validators, rules) or ()}
+
+    def without_twins(side: Any) -> frozenset[int]:
+        return frozenset(members(side, validators.regions(), validators.labels)) - twins
+
+    return set(map(without_twins, first.sides)) == set(map(without_twins, second.sides))

@@ -53,9 +53,11 @@ class Equivocate(ValidatorAttack):
             sides[1] = effect.message._replace(value=twin_of(twin))
         elif twin.id == block.id:
             return [effect]
-        friends = [member for member in self.coalition.members if member != me]
+        # An accomplice with another attack would convict the leader if it held both blocks.
+        fellows = [*filter(self.coalition.owns, self.coalition.same_kind.scheduled_at(now_ns))]
+        friends = [member for member in fellows if member != me]
         out: list[Edited] = [Send(to, side) for to in friends for side in sides]
-        others = self.coalition.others()
+        others = [who for who in range(self.coalition.identities) if who not in fellows]
         misled = len(others) * self.twin_share_ppm // 1_000_000
         for rank, to in enumerate(self.coalition.shuffled(others, block.view)):
             out.append(Send(to, sides[rank < misled]))

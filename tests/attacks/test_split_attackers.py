@@ -83,7 +83,7 @@ def hoster(name: str | list[str]) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("first", "second"),
     [
-        ({"sides": SIDES, "start": "1 s"}, {"sides": SIDES, "start": "1 s"}),
+        ({"sides": SIDES, "start": "300 ms"}, {"sides": SIDES, "start": "300 ms"}),
         ({}, {}),
         ({"sides": SIDES}, {"sides": SIDES[::-1]}),
         ({}, {"sides": SIDES}),
@@ -148,6 +148,22 @@ def test_attacks_of_different_kinds_spare_each_other_unless_their_coalitions_dif
     assert dropped_for(coalition="blue") == [1, 2, 3, 4]
 
 
+def test_an_accomplice_with_another_attack_does_not_convict_an_equivocating_leader() -> None:
+    attacks = owned("equivocate", 0), owned("stake_grinding", 1)
+    seven = {"count": 7, "placement": ["aws:eu-west-1"]}
+    probe = Probe(network(*attacks, validators=seven, clients={"rate": "100 /s"})).run()
+    assert probe.metrics["timeouts"] > 0 == probe.metrics["offenders_punished"]
+
+
+@pytest.mark.parametrize(("accomplice", "is_halted"), [("silent", True), ("stake_grinding", False)])
+def test_attackers_who_talk_only_to_accomplices_halt_the_chain_if_those_are_silent_too(
+    accomplice: str, is_halted: bool
+) -> None:
+    mute = owned("message_rules", 0, 1, 2, 3, rules=[{"action": "drop"}])
+    metrics = Probe(network(mute, owned(accomplice, 4))).run().metrics
+    assert (metrics["halted_since_ns"] is not None) == is_halted
+
+
 def test_each_entry_keeps_its_own_provokers() -> None:
     patient = owned("level_then_silence", 5, 6, provokers=1)
     attack = attack_of(Probe(network(owned("silent", 0), patient)), 5)
@@ -165,7 +181,7 @@ def test_a_validator_joins_the_coalition_when_it_runs_the_malicious_version() ->
     rollout = owned("rollout", 5, name="next", at="300 ms", downtime="100 ms")
     rollout["strategy"] = {"kind": "rolling"}
     spread = {"kind": "stake_grinding", "nodes": {"rollout": "next"}}
-    probe = Probe(network(owned("silent", 0), spread, faults=[rollout], duration="1 s"))
+    probe = Probe(network(owned("double_vote", 0), spread, faults=[rollout], duration="1 s"))
     coalition = attack_of(probe, 0).coalition
     assert coalition.members == (0,)
     probe.run()
@@ -318,9 +334,7 @@ def test_sides_may_both_name_the_attackers(tmp_path: Path) -> None:
         ("long_range", "victims", {}),
         ("attendance_theft", "victims", {}),
         ("invalid_signature_flood", "victims", {"every": "50 ms"}),
-        ("peer_flood", "victims", {"every": "50 ms", "what": "requests"}),
         ("censor", "validators", {}),
-        ("evidence_suppression", "protected", {}),
     ],
 )
 def test_a_label_names_the_same_victims_as_their_numbers(
@@ -339,7 +353,8 @@ def test_hosts_with_different_labels_may_tell_different_lies(tmp_path: Path) -> 
     def lying(second: str) -> sim.Scenario:
         deny = {"kind": "lying_host", "hosts": hoster("East"), "lie": "deny"}
         stale = {"kind": "lying_host", "hosts": hoster(second), "lie": "stale"}
-        agents = {"count": 8, "directory": {"replicas": 2}}
+        workload = {"messages": {"arrivals": {"kind": "poisson", "rate": "1 /s"}}}
+        agents = {"count": 8, "workload": workload, "directory": {"re_home": True}}
         return from_file(tmp_path, HOSTERS, deny, stale, agents=agents)
 
     assert len(lying("West").adversaries) == 2

@@ -16,7 +16,7 @@ from tests.laws.lawbook import Claims, law
 _KEPT = ("name", "seed", "protocol", "consensus", "network", "signatures", "quorum")
 _BY_STAKE = {"stake": "100 %", "reputation": "0 %", "uptime": "0 %", "cap": "100 %"}
 _HONEST = 4
-_UNITS = 10
+_UNITS = 3
 """The stake of each validator. It is so small that a lost remainder weakens the attacker."""
 _ATTACKS = (
     {"kind": "twins"},
@@ -40,7 +40,8 @@ def _calm(case: Case, count: int) -> Draft:
     stake = {"kind": "equal", "amount": _UNITS}
     settings["validators"] = {"count": count, "placement": draft.regions, "stake": stake}
     if "protocol" not in settings:
-        settings |= {"weights": _BY_STAKE, "ledger": {"min_stake": 1}}
+        block_time = {"block_time": time} if (time := draft.get("ledger.block_time")) else {}
+        settings |= {"weights": _BY_STAKE, "ledger": {"min_stake": 1, **block_time}}
     return replace(draft, settings=settings | {"duration": "3 s"})
 
 

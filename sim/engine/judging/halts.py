@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import cast
 
+from sim.attacks.message_rules import RuleAttack
 from sim.attacks.triggers import ByProbability, ByReputation, ByViews, Trigger
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.build import Replicate
@@ -151,6 +152,8 @@ class _Losses:
             for timed in attacks
             if self._lasts(timed, node) and (what := timed.attack.withholds_for_good(node))
         ]
+        mute = {node for node, _, what in lasting if what == "everything"}
+        lasting = [each for each in lasting if not _is_heard_through_others(each[1], mute)]
         # The main protocol leaves a view only with a quorum of votes or of timeouts.
         views_stop = self._replicate.ledger is not None and all(w != "votes" for _, _, w in lasting)
         for node, timed, what in lasting:
@@ -212,6 +215,13 @@ def _movable(replicate: Replicate, down: set[int], struck_later: set[int]) -> It
 def _saw_conflict(node: Node) -> bool:
     """Return whether a validator has stopped for good because it saw two conflicting commits."""
     return bool(getattr(core_of(node), "halted", False))
+
+
+def _is_heard_through_others(timed: TimedAttack, mute: set[int]) -> bool:
+    """Return whether an attack's rules spare an accomplice that still talks to everybody."""
+    attack = timed.attack
+    spares_accomplices = isinstance(attack, RuleAttack) and attack.spared() == "attackers"
+    return spares_accomplices and not mute.issuperset(attack.coalition.members)
 
 
 def _keeps_holding(replicate: Replicate, trigger: Trigger, node: int, views_stop: bool) -> bool:

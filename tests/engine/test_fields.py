@@ -505,6 +505,8 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
             return True
     elif kind.__name__ in STAKES + PLACES:
         beside = "sim.scenario.notes.exposure"
+    elif module == "sim.scenario.coalitions":
+        return True  # It decides for the engine which attacks cooperate.
     elif kind.__module__.startswith(("sim.attacks", "sim.faults", "sim.settings.", "sim.world.")):
         beside = ".".join(kind.__module__.split(".")[:2])
     return module.startswith(("sim.engine", "sim.monitor", "sim.faults.places", beside)) or (

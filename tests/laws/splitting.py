@@ -15,6 +15,7 @@ from tests.laws.lawbook import Claims, law
 
 _KEPT = ("name", "seed", "protocol", "consensus", "network", "signatures", "quorum")
 _BY_STAKE = {"stake": "100 %", "reputation": "0 %", "uptime": "0 %", "cap": "100 %"}
+_DIRECT = {"kind": "star"}
 _HONEST = 4
 _UNITS = 3
 """The stake of each validator. It is so small that a lost remainder weakens the attacker."""
@@ -34,15 +35,16 @@ def _calm(case: Case, count: int) -> Draft:
     settings = {key: draft.settings[key] for key in _KEPT if key in draft.settings}
     network = settings.get("network", {})
     settings["network"] = {key: value for key, value in network.items() if key != "rules"}
-    if draft.get("consensus.dissemination.graph"):
-        # The graph was drawn for another number of validators.
-        settings["consensus"] = settings["consensus"] | {"dissemination": {"kind": "star"}}
     stake = {"kind": "equal", "amount": _UNITS}
     settings["validators"] = {"count": count, "placement": draft.regions, "stake": stake}
     if "protocol" not in settings:
         block_time = {"block_time": time} if (time := draft.get("ledger.block_time")) else {}
         settings |= {"weights": _BY_STAKE, "ledger": {"min_stake": 1, **block_time}}
     return replace(draft, settings=settings | {"duration": "3 s"})
+
+
+def _with_consensus(draft: Draft, **settings: object) -> Draft:
+    return draft.having(consensus=draft.settings["consensus"] | settings)
 
 
 def _harm(case: Case) -> set[str]:
@@ -78,6 +80,9 @@ def splitting_an_attack_keeps_its_fork_or_halt(case: Case, rng: Rng) -> Claims:
     first = rng.some(attackers, 1, 2)
     second = [each for each in attackers if each not in first]
     calm = _calm(case, _HONEST + len(attackers))
+    if calm.get("consensus.dissemination.graph"):
+        # The graph was drawn for another number of validators.
+        calm = _with_consensus(calm, dissemination=_DIRECT)
 
     def by(*groups: list[int]) -> Draft:
         return calm.having(adversaries=[attack | {"nodes": {"ids": ids}} for ids in groups])
@@ -101,8 +106,10 @@ def splitting_a_stake_keeps_its_fork_or_halt(case: Case, rng: Rng) -> Claims:
         nodes: Settings = {"stake": stake, "identities": identities, "seated": is_seated}
         # Seated identities replace validators, and the honest ones must stay the same.
         calm = _calm(case, _HONEST + (identities if is_seated else 0))
+        # Where peers relay blocks, each identity is also a relay, and so changes the paths.
+        calm = _with_consensus(calm, dissemination=_DIRECT)
         if not is_seated:
-            calm = calm.having(consensus=calm.settings["consensus"] | {"epoch_blocks": 6})
+            calm = _with_consensus(calm, epoch_blocks=6)
         return calm.having(adversaries=[attack | {"nodes": nodes}], duration=duration)
 
     # Other identities draw other leaders, so the harm may come later.

@@ -29,7 +29,7 @@ def one_attack_each() -> list[dict[str, Any]]:
         {"level": {"at_least": 0, "at_most": 1}},
         {"reputation": "10 %"},
     ]
-    return [
+    attacks = [
         *(owned("silent", 10 + i, when=when) for i, when in enumerate(whens)),
         owned("withhold", 0, what=["proposals", "timeouts"], victims=some, end="980 ms"),
         owned("selective_send", 1, reach="50 %"),
@@ -52,6 +52,11 @@ def one_attack_each() -> list[dict[str, Any]]:
         owned("hide_certificate", 27),
         owned("invented_history", 28, start="500 ms"),
     ]
+    # As one coalition they would spare each other, and leave too few victims.
+    for place, attack in enumerate(attacks):
+        if attack["kind"] != "adaptive_corruption":
+            attack["coalition"] = f"group{place}"
+    return attacks
 
 
 def one_fault_each() -> list[dict[str, Any]]:

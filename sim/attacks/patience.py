@@ -174,10 +174,6 @@ class AdaptiveCorruption(ValidatorAttack):
         self._pace_ns = 0
         self._now_ns = 0
 
-    def findings(self) -> Iterator[Finding]:
-        if self.coalition_name is not None:
-            yield ("coalition",), "corrupted validators are only silenced, and join no coalition"
-
     def is_dormant(self, me: int) -> bool:
         return not any(each.node == me and each.owned_ns <= self._now_ns for each in self._targets)
 

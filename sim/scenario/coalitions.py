@@ -18,9 +18,9 @@ def are_allied(first: ValidatorAttack, second: ValidatorAttack) -> bool:
 
     An attack that corrupts validators names its possible targets, which are nobody's accomplices.
     """
-    if first.corrupts or second.corrupts:
-        return first is second
-    return first.coalition_name == second.coalition_name
+    if first.coalition_name != second.coalition_name:
+        return False
+    return first is second or not (first.corrupts or second.corrupts)
 
 
 def places_of_same_kind(adversaries: Sequence[Any], place: int) -> list[int]:

@@ -175,8 +175,6 @@ def test_validators_that_could_be_corrupted_are_no_accomplices() -> None:
     scenario = network(owned("silent", 0), owned("adaptive_corruption", 1, 2, 3, budget=1))
     assert coalition_of(scenario, 0).members == (0,)
     assert coalition_of(scenario, 1).members == (1, 2, 3)
-    with pytest.raises(sim.ScenarioErrors, match="join no coalition"):
-        network(owned("adaptive_corruption", 1, budget=1, coalition="red"))
 
 
 def test_a_validator_joins_the_coalition_when_it_runs_the_malicious_version() -> None:

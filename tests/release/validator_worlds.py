@@ -53,10 +53,7 @@ def one_attack_each() -> list[dict[str, Any]]:
         owned("invented_history", 28, start="500 ms"),
     ]
     # As one coalition they would spare each other, and leave too few victims.
-    for place, attack in enumerate(attacks):
-        if attack["kind"] != "adaptive_corruption":
-            attack["coalition"] = f"group{place}"
-    return attacks
+    return [attack | {"coalition": f"group{place}"} for place, attack in enumerate(attacks)]
 
 
 def one_fault_each() -> list[dict[str, Any]]:

@@ -39,7 +39,7 @@ _TRIAL_DRAWS = 16
 
 def attacker_warnings(scenario: Scenario) -> list[str]:
     """Return one sentence for each way in which the attackers differ from what is stated."""
-    attacks = {
+    attacks: dict[str, ValidatorAttack] = {
         f"adversaries.{place}": attack
         for place, attack in enumerate(scenario.adversaries)
         if isinstance(attack, ValidatorAttack)

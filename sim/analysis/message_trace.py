@@ -13,8 +13,9 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 import polars as pl
 
 from sim.analysis.replicate import RunData
+from sim.faults.effects import FaultEffect
 from sim.record.folder.runs import Run
-from sim.record.metrics.unfinished import DOWN_KINDS
+from sim.record.metrics.fault_effects import RecordedEffects
 from sim.scenario.model import Scenario
 
 Kind: TypeAlias = Literal[
@@ -127,8 +128,11 @@ class _ReplicateRows:
         self._run = run
         self._of = {"point": stretch.point, "replicate": stretch.replicate}
 
+    def table(self, name: str) -> pl.LazyFrame:
+        return self._run.table(name, **self._of)
+
     def frame(self, name: str) -> pl.DataFrame:
-        return self._run.table(name, **self._of).collect()
+        return self.table(name).collect()
 
     def of(self, name: str) -> Iterator[Mapping[str, Any]]:
         return self.frame(name).iter_rows(named=True)
@@ -185,11 +189,11 @@ def _branches(commits: pl.DataFrame, blocks: pl.DataFrame) -> dict[int, int]:
 
 
 def _disorder(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
+    effects = RecordedEffects(rows.table)
     for r in rows.of("faults"):
         note = f"{r['kind']} {r['index']} {r['event']}s"
         kind: Kind = "disturbed"
-        restarts = r["kind"] == "rollout" and r["target"] == "restart"
-        if r["kind"] in DOWN_KINDS or restarts:
+        if FaultEffect.DOWN in effects.of(r):
             kind = "down" if r["event"] == "begin" else "up"
         yield ReplayEvent(r["time_ns"], kind, r["node"], note=note)
 

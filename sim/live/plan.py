@@ -12,20 +12,21 @@ from typing import NamedTuple
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.validators.processes import KEPT_A_VALIDATOR
-from sim.faults.kinds import Crash, LinkDelay, LinkLoss, LinkReordering, Outage, Partition
+from sim.faults.base import Fault, TimedFault
+from sim.faults.effects import FaultEffect, FaultEffects, stated_effects, with_own_classes
 from sim.live.node import HOST
 from sim.scenario.model import Scenario
 from sim.scenario.sections.protocols import may_idle
 from sim.world.crypto.ed25519 import Ed25519Suite
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.suites import suite
+from sim.world.network.links import CORRUPT, DUPLICATE
 
 MAX_LIMIT_NS = 600_000_000_000
 MAX_PROCESSES = 64
 SIMULATED_CLIENTS = ("batches", "costs", "mempool")
 """The keys of `clients` that real processes cannot honour."""
 NO_IDLE_PERIODS = "real validators record no idle periods, so `empty_blocks` must be true"
-_FAULTS = (Crash, Outage, Partition, LinkLoss, LinkDelay, LinkReordering)
 _ONLY_SIMULATED = (
     "agents adversaries clouds compliance lockstep monitors operations start_from sweep"
 )
@@ -91,8 +92,8 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
         yield "signatures: real processes sign with ml-dsa-87 or ed25519"
     if scenario.consensus.dissemination.kind != "star":
         yield "consensus.dissemination: real processes send to each other directly (star)"
-    for index, fault in enumerate(scenario.faults):
-        if not isinstance(fault, _FAULTS):
+    for index, fault in enumerate(with_own_classes(scenario.faults)):
+        if not _can_be_carried_out(fault):
             yield f"faults.{index}: {fault.kind} can only be simulated"
     for index, rule in enumerate(scenario.network.rules):
         if rule.kind not in ("drop", "delay"):
@@ -103,13 +104,23 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
         yield "duration: a live run lasts at most 10 min; try --set duration=20s"
 
 
+def _can_be_carried_out(fault: Fault) -> bool:
+    """Return whether a fault has planned times, and only crashes, drops or delays."""
+    if not isinstance(fault, TimedFault) or fault.part:
+        return False
+    effects = stated_effects(fault)
+    if any(rule.verdict in (CORRUPT, DUPLICATE) for rule in effects.link_rules):
+        return False
+    return effects.is_known and effects.on_any_node <= {FaultEffect.DOWN, FaultEffect.LINKS}
+
+
 def downtimes(resolved: ResolvedScenario) -> list[list[tuple[int, int]]]:
     """Return each validator's intervals of downtime, in order and without overlap."""
     end_ns = resolved.scenario.duration_ns
     found: list[list[tuple[int, int]]] = [[] for _ in resolved.nodes]
     for each in sorted(fault_injections(resolved.scenario, resolved.census), key=lambda e: e.at_ns):
-        crashes = isinstance(each.fault, Crash | Outage) and not getattr(each.fault, "cut_off", 0)
-        for spans in (found[node] for node in each.nodes if crashes and each.at_ns < end_ns):
+        crashed = FaultEffects.of(each).nodes_with(FaultEffect.DOWN)
+        for spans in (found[node] for node in crashed if each.at_ns < end_ns):
             before = spans.pop() if spans and spans[-1][1] >= each.at_ns else (each.at_ns, 0)
             spans.append((before[0], max(before[1], each.until_ns or end_ns)))
     return found

@@ -12,6 +12,7 @@ from dataclasses import dataclass, fields, replace
 from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 
 from sim.attacks.kinds import Attack
+from sim.faults.effects import with_own_classes
 from sim.faults.kinds import AnyFault
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.rules.applied import broken_rules
@@ -276,10 +277,21 @@ def validate(
     """
     valid, findings = read_fields(Scenario, plain, rest)
     findings += complete_validators(plain, valid)
-    whole = dict(valid)
-    if valid.get("shortened_from") and "duration" in valid:
-        whole["duration"] = max(valid["duration"], valid["shortened_from"])
-    findings += broken_rules(whole)
+    findings += _broken_rules(valid)
     if findings:
         return None, findings
     return Scenario(**{item.name: valid[yaml_key(item.name)] for item in fields(Scenario)}), []
+
+
+def own_fault_findings(scenario: Scenario) -> list[Finding]:
+    """Apply the rules again, now that the classes of the user's faults say what these do."""
+    valid = {yaml_key(item.name): getattr(scenario, item.name) for item in fields(Scenario)}
+    return _broken_rules(valid | {"faults": with_own_classes(scenario.faults)})
+
+
+def _broken_rules(valid: Mapping[str, Any]) -> list[Finding]:
+    """Return the findings of all rules. A shortened run is judged by its whole duration."""
+    whole = dict(valid)
+    if valid.get("shortened_from") and "duration" in valid:
+        whole["duration"] = max(valid["duration"], valid["shortened_from"])
+    return broken_rules(whole)

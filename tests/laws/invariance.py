@@ -62,7 +62,7 @@ def a_fault_that_does_nothing_changes_nothing(case: Case, rng: Rng) -> Claims:
         draft = _with_late(draft, "faults", rng.pick(late))
     other = case.edited("idle_fault", draft)
     # The table `pauses` begins a new period wherever a fault begins.
-    yield from _same_tables(case, other, but=("faults", "pauses"))
+    yield from _same_tables(case, other, but=("faults", "fault_effects", "pauses"))
     yield from _same_metrics(case, other)
 
 
@@ -125,5 +125,5 @@ def reordering_a_file_changes_nothing(case: Case, rng: Rng) -> Claims:
     reordered = Draft(*_with_shuffled_keys([settings, files], rng), case.draft.texts)
     other = case.edited("reordered", reordered)
     # These two tables state the position of each fault in the file.
-    yield from _same_tables(case, other, but=("faults", "rollouts"))
+    yield from _same_tables(case, other, but=("faults", "fault_effects", "rollouts"))
     yield from _same_metrics(case, other)

@@ -23,24 +23,24 @@ from sim.engine.attacks.sybils import with_numbered_attackers
 from sim.engine.faults.resolve import fault_injections, fault_key, link_rules
 from sim.engine.genesis import census_of, validator_regions
 from sim.faults.base import Injection
+from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffect
 from sim.faults.kinds import Incidents, LinkFault, Outage, Partition
+from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.metrics.outcomes import few
-from sim.record.metrics.unfinished import DOWN_KINDS
 from sim.scenario.geography import network_tables, peers_of
 from sim.world.chance import Chance
 from sim.world.network.links import DUPLICATE, FOREVER_NS, PPB, LinkRule, NodeGroup
 from sim.world.network.tables import NetworkTables
 
 Mask: TypeAlias = NDArray[np.bool_]
-UNABLE = {"kms_outage": "could not sign", "full_disk": "could not write to disk"}
-"""The faults under which a validator runs but signs nothing, with their words."""
 _SECTIONS = {"fault": "faults", "adversary": "adversaries"}
 
 
 class ActivePeriod(NamedTuple):
     """A period in which a fault or an attack was in force on some validators, or on none.
 
-    `kind` is the recorded kind, which for a table of incidents or a rollout says what it did.
+    `kind` is the recorded kind, which for a table of incidents is that of the incident. `effects`
+    says what a fault did to these validators.
     """
 
     cause: Cause
@@ -48,6 +48,7 @@ class ActivePeriod(NamedTuple):
     nodes: tuple[int, ...]
     from_ns: int
     to_ns: int
+    effects: tuple[FaultEffect, ...] = ()
 
     @property
     def span_ns(self) -> tuple[int, int]:
@@ -59,7 +60,12 @@ class ActivePeriod(NamedTuple):
 
     @property
     def is_down(self) -> bool:
-        return self.kind in DOWN_KINDS
+        """Whether its validators do not run, because they have crashed or are frozen."""
+        return any(effect in NOT_RUNNING for effect in self.effects)
+
+    @property
+    def prevents_signing(self) -> bool:
+        return any(effect in NOT_SIGNING for effect in self.effects)
 
 
 class EffectOnLinks(NamedTuple):
@@ -234,18 +240,20 @@ class RunCourse:
         rows = self._faults.filter(pl.col("kind") != "partition")
         grouped = rows.group_by("source", "index", "kind", "target", "node").agg(begun, ended)
         together: dict[ActivePeriod, list[int]] = {}
-        for source, index, kind, target, node, begins, ends in grouped.iter_rows():
+        recorded_effects = RecordedEffects(self.recorded.table)
+        for row in grouped.iter_rows(named=True):
+            source, index, kind, target, node, begins, ends = row.values()
             section = _SECTIONS[source]
             cause = Cause(section, index, getattr(self.scenario, section)[index].kind)
-            does = {"restart": "crash", "bad_version": "slow_node"}.get(target, kind)
-            does = does if kind == "rollout" else kind
+            effects = recorded_effects.of(row)
             for from_ns, to_ns in zip(begins, [*ends, *[FOREVER_NS] * len(begins)], strict=False):
                 if source == "fault" and (index, kind, target, from_ns) in on_links:
                     continue
                 # A validator whose standby is promoted runs again, although its outage goes on.
                 back = [at for who, at in promoted if who == node and at > from_ns]
-                until_ns = min([to_ns, *back]) if does in DOWN_KINDS else to_ns
-                nodes = together.setdefault(ActivePeriod(cause, does, (), from_ns, until_ns), [])
+                until_ns = min([to_ns, *back]) if FaultEffect.DOWN in effects else to_ns
+                period = ActivePeriod(cause, kind, (), from_ns, until_ns, effects)
+                nodes = together.setdefault(period, [])
                 nodes.extend([node] if node >= 0 else [])
         for period, nodes in together.items():
             yield period._replace(nodes=tuple(sorted(nodes)))

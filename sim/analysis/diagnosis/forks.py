@@ -17,11 +17,11 @@ from sim.analysis.diagnosis.wording import (
 )
 from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
+from sim.faults.effects import FaultEffect
 
 _WORDS = {
     "twins": "signed on both sides",
     "long_range": "signed a second history",
-    "amnesia_crash": "restarted without their signed state",
     "double_vote": "voted twice",
     "equivocate": "proposed rival blocks",
     "sleeper": "signed twice",
@@ -30,7 +30,13 @@ _WORDS = {
     "invented_history": "certified a history of their own",
     "false_snapshot": "offered a false snapshot",
 }
-"""What the validators of some kinds do. These words describe a cause, and do not choose one."""
+"""What the validators of some attacks do. These words describe a cause, and do not choose one."""
+_OF_FAULTS = {
+    FaultEffect.DATA_LOST: "restarted without their signed state",
+    FaultEffect.DOWN: "had been down",
+    FaultEffect.FROZEN: "had been frozen",
+}
+"""The words for the effects of faults. The first that applies is used."""
 
 
 class ForkEvidence:
@@ -63,10 +69,12 @@ class ForkEvidence:
         """Return what a cause did; empty if the records do not show it."""
         if nodes := self._nodes(cause):
             who = validators_text(nodes, self._weights[nodes].sum())
-            if cause.kind in _WORDS or cause.section == "adversaries":
+            if cause.section == "adversaries":
                 return f"{who} {_WORDS.get(cause.kind, 'departed from the protocol')}"
-            if any(period.is_down for period in self._periods if period.cause == cause):
-                return f"{who} had been down"
+            effects = [e for each in self._periods if each.cause == cause for e in each.effects]
+            for effect, words in _OF_FAULTS.items():
+                if effect in effects:
+                    return f"{who} {words}"
         is_cut = cause in self._links and not self._links[cause].passes.all()
         return "links between validators were cut" if is_cut else ""
 

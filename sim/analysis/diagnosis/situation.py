@@ -14,10 +14,12 @@ import numpy as np
 from scipy.sparse.csgraph import connected_components
 
 from sim.analysis.diagnosis.activity import ValidatorActivity
-from sim.analysis.diagnosis.course import UNABLE, ActivePeriod, EffectOnLinks, Mask, RunCourse
+from sim.analysis.diagnosis.course import ActivePeriod, EffectOnLinks, Mask, RunCourse
 from sim.analysis.diagnosis.wording import Cause, instant_text, shares_text, validators_text
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.stats.intervals import F64
+from sim.faults.effects import FaultEffect
+from sim.world.network.links import DELAY
 
 ROUNDING = 1e-9
 WAITS = {
@@ -35,6 +37,13 @@ _ENDLESS = {
     "transactions": "waited in vain for a block's transactions",
 }
 """The words for a wait that is longer than the run."""
+_ABSENCES = {
+    FaultEffect.DOWN: "{} down",
+    FaultEffect.FROZEN: "{} frozen",
+    FaultEffect.NO_DISK: "could not write to disk",
+    FaultEffect.NO_KEYS: "could not sign",
+}
+"""The words for the effects that keep a validator from voting. The first that applies is used."""
 _MISSING = 0.75
 """A validator withholds messages if it sends less than this share of what the others send."""
 _SLIGHT = 0.1
@@ -98,7 +107,7 @@ class Situation:
     @cached_property
     def silent(self) -> Mask:
         """The validators with weight that ran under a fault or an attack, and sent no votes."""
-        silent = self._mask([n for s in self._periods if s.kind in UNABLE for n in s.nodes])
+        silent = self._mask([n for s in self._periods if s.prevents_signing for n in s.nodes])
         for period in self._periods:
             silent |= self._mask(period.nodes) & (self._taking_part(period.nodes) == 0)
         mask: Mask = silent & ~self.down & (self.weights > 0)
@@ -214,8 +223,9 @@ class Situation:
         return [node for node in period.nodes if self.weights[node]]
 
     def _absent(self, period: ActivePeriod) -> Iterator[Observation]:
-        if (nodes := self._members(period)) and (period.is_down or period.kind in UNABLE):
-            yield self._observation(nodes, UNABLE.get(period.kind, "{} down"), period)
+        absences = [words for effect, words in _ABSENCES.items() if effect in period.effects]
+        if absences and (nodes := self._members(period)):
+            yield self._observation(nodes, absences[0], period)
 
     def _jailed(self, period: ActivePeriod) -> Iterator[Observation]:
         """Yield the loss of the weight of validators that were punished."""
@@ -279,7 +289,8 @@ class Situation:
             yield Observation(clause, harm * min(1, delays.max() / self._timer_ns), (), span_ns)
         elif passes[lossy].any():
             lost = float(1 - passes[lossy].mean())
-            fate = "delayed" if cause.kind in ("delay", "link_delay", "link_reordering") else "lost"
+            verdicts = {rule.verdict for by, rule in self._course.rules if by == cause}
+            fate = "delayed" if verdicts == {DELAY} else "lost"
             clause = f"{links} {fate} {shares_text(lost)[0]} of their messages"
             yield Observation(clause, harm * lost, (), span_ns)
         elif nodes := self._cut_off(passes):
@@ -302,11 +313,10 @@ class Situation:
 
 
 def _joined(periods: Sequence[ActivePeriod]) -> list[ActivePeriod]:
-    """Return one period for each cause and kind, with all its validators and its latest start."""
-    found: dict[tuple[Cause, str], ActivePeriod] = {}
+    """Join the periods that differ only in validators and times. Each gets the latest start."""
+    found: dict[tuple[object, ...], ActivePeriod] = {}
     for period in periods:
-        known = found.get((period.cause, period.kind), period)
-        found[period.cause, period.kind] = period._replace(
-            nodes=tuple(sorted({*known.nodes, *period.nodes}))
-        )
+        key = (period.cause, period.kind, period.effects)
+        known = found.get(key, period)
+        found[key] = period._replace(nodes=tuple(sorted({*known.nodes, *period.nodes})))
     return list(found.values())

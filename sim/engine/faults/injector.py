@@ -21,6 +21,7 @@ from sim.engine.transport.node import Node
 from sim.engine.validators.driver import Driver
 from sim.engine.validators.impairment import ImpairedValidator
 from sim.faults.base import Injection
+from sim.faults.effects import FaultEffects
 from sim.faults.machine import FaultyDisk, switch
 from sim.monitor.base import NOBODY
 from sim.protocol.units import PPM
@@ -112,6 +113,8 @@ class FaultInjector:
         self._rates = [node.links[0].bits_per_s for node in self.nodes]
         self._machines: dict[int, ImpairedValidator] = {}
         self._services: dict[tuple[object, ...], list[KeyService]] = {}
+        self._begun: dict[tuple[object, ...], Injection] = {}
+        """The first occurrence of each fault on each group of targets."""
 
     def schedule(self, injections: list[Injection], duration_ns: int) -> None:
         """Schedule the start and end of each fault, ahead of other events at the same time."""
@@ -155,6 +158,9 @@ class FaultInjector:
     def carry_out(self, injection: Injection, *, begins: bool) -> None:
         """Begin or end a fault of the scenario's list now, and write it to the table `faults`."""
         self._record(injection, "begin" if begins else "end")
+        if begins:
+            targets = (injection.index, injection.kind, injection.target, injection.nodes)
+            self._begun.setdefault(targets, injection)
         self.clouds.struck(injection, self.env.now, begins=begins)
         self._switch(injection, on=begins)
         change = injection.changes[0 if begins else 1]
@@ -164,6 +170,22 @@ class FaultInjector:
             self._healed(self.env.now)
         if self.told is not None:
             self.told(injection, begins)
+
+    def record_effects(self, recorder: Sink) -> None:
+        """Write the table `fault_effects`.
+
+        This applies each fault once more, so it waits until the run has ended.
+        """
+        rows = {
+            (each.index, each.kind, each.target, node, effect.value)
+            for each in self._begun.values()
+            for node, effects in FaultEffects.of(each).by_node.items()
+            for effect in effects
+        }
+        for index, kind, target, node, name in sorted(rows):
+            recorder.append_row(
+                "fault_effects", index=index, kind=kind, target=target, node=node, effect=name
+            )
 
     def _switch(self, injection: Injection, *, on: bool) -> None:
         """Switch a fault. All validators that it starts are up before the first of them sends."""

@@ -18,7 +18,7 @@ from sim.engine.attacks.attach import TimedAttack
 from sim.engine.build import Replicate
 from sim.engine.faults.rollouts import RolloutState
 from sim.engine.transport.node import Node, core_of
-from sim.faults.machine import FaultyDisk
+from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffects
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.types import EpochParameters
 from sim.protocol.units import PPM
@@ -66,36 +66,6 @@ def may_be_silenced_for_good(replicate: Replicate) -> bool:
     return not any(replicate.now_ns < ns < FOREVER_NS for ns in ends_ns if ns is not None)
 
 
-class _PermanentFaults:
-    """A `System` that only notes which validators a fault stops from signing.
-
-    Each permanent fault is applied to it once more, so user-defined faults count like built-in
-    ones.
-    """
-
-    def __init__(self) -> None:
-        self.down: set[int] = set()
-        self.without_keys: set[int] = set()
-        self.disks: defaultdict[int, FaultyDisk] = defaultdict(lambda: FaultyDisk(0))
-
-    def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
-        (self.down.add if on else self.down.discard)(node)
-
-    def stop_signing(self, node: int, *, on: bool) -> None:
-        (self.without_keys.add if on else self.without_keys.discard)(node)
-
-    def disk(self, node: int) -> FaultyDisk:
-        return self.disks[node]
-
-    def by_region(self, nodes: tuple[int, ...]) -> list[tuple[int, ...]]:
-        return [nodes]
-
-    def _slows_only(self, *values: object, on: bool, **named: object) -> None:
-        """Ignore a fault that makes validators slow, but leaves them able to sign."""
-
-    slow = throttle = skew = limit_signing = _slows_only
-
-
 class _Losses:
     """The validators and links that are lost for good."""
 
@@ -119,30 +89,32 @@ class _Losses:
 
     def _add_faults(self) -> None:
         replicate = self._replicate
-        faults = _PermanentFaults()
+        stopped: set[int] = set()
+        unable: set[int] = set()
         injections = replicate.resolved.injections()
         for each in injections:
             if each.until_ns is None and each.at_ns <= replicate.now_ns:
-                each.fault.switch(faults, each, on=True)
+                effects = FaultEffects.of(each)
+                stopped.update(effects.nodes_with(*NOT_RUNNING))
+                unable.update(effects.nodes_with(*NOT_SIGNING))
                 self.last_ns = max(self.last_ns, each.at_ns)
         for state in replicate.resolved.releases:
             for wave in state.course.dead if _stays(state, replicate.now_ns) else ():
-                faults.down.update(wave.nodes)
+                stopped.update(wave.nodes)
                 self.last_ns = max(self.last_ns, wave.at_ns)
         later = {
             node for each in injections if each.at_ns > replicate.now_ns for node in each.nodes
         }
-        self.movable = set(_movable(replicate, faults.down, later))
+        self.movable = set(_movable(replicate, stopped, later))
         # An adversary holds the keys of its validators, and may run further cores under them.
         attacks = replicate.resolved.validator_attacks
         owned = {
             node for node in attacks if any(a.end_ns > replicate.now_ns for a in attacks[node])
         }
-        down = {node for node in faults.down if not replicate.nodes[node].up}
+        down = {node for node in stopped if not replicate.nodes[node].up}
         in_conflict = {node.id for node in replicate.nodes if _saw_conflict(node)} - owned
         self.absent = (down | in_conflict) - self.movable
-        no_disk = {node for node, disk in faults.disks.items() if disk.never_writes}
-        self.unsigned = (faults.without_keys | no_disk) - owned
+        self.unsigned = unable - owned
 
     def _add_attacks(self) -> None:
         lasting = [

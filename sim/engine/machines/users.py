@@ -16,7 +16,7 @@ from sim.engine.machines.queues import MachineQueues, Users
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.node import Node
 from sim.engine.validators.servers import Servers
-from sim.faults.of_machines import Throttle
+from sim.faults.effects import stated_effects, with_own_classes
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
 from sim.world.agents.changes import MachineBacklogs
@@ -134,8 +134,8 @@ def _may_wait(scenario: Scenario, nodes: list[Node], has_cores: bool) -> bool:
     assert clients is not None
     if has_cores and clients.costs is not None and clients.costs.execute_ns:
         return True
-    throttles = (fault for fault in scenario.faults if isinstance(fault, Throttle))
-    left = min((fault.bandwidth_left_ppm / PPM for fault in throttles), default=1)
+    effects = map(stated_effects, with_own_classes(scenario.faults))
+    left = min((each.bandwidth_left_ppm / PPM for each in effects), default=1)
     slowest_bits_per_s = left * min(node.links[1].bits_per_s for node in nodes)
     per_s = clients.profile().highest_nhz(scenario.duration_ns) / SECOND_NS / len(nodes)
     return 8 * per_s * clients.size_bytes > _SMALL_SHARE * slowest_bits_per_s

@@ -10,14 +10,24 @@ from numpy.typing import NDArray
 from scipy.sparse.csgraph import connected_components
 
 from sim.analysis.diagnosis import Incident
-from sim.analysis.diagnosis.course import UNABLE, ActivePeriod, Mask, RunCourse
+from sim.analysis.diagnosis.course import ActivePeriod, Mask, RunCourse
 from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
 from sim.export.viewer.source import ReplicateWindow
+from sim.faults.effects import FaultEffect
 
-STATES = ("up", "impaired", "attacking", "cut off", "cannot sign", "down", "no voting weight")
+STATES = (
+    "up",
+    "impaired",
+    "attacking",
+    "cut off",
+    "cannot sign",
+    "frozen",
+    "down",
+    "no voting weight",
+)
 """A validator that is in several states is shown in the last of them."""
-UP, IMPAIRED, ATTACKING, CUT_OFF, UNSIGNED, DOWN, NO_WEIGHT = range(len(STATES))
+UP, IMPAIRED, ATTACKING, CUT_OFF, UNSIGNED, FROZEN, DOWN, NO_WEIGHT = range(len(STATES))
 MOST_CELLS = 300_000
 """The limit on validators times steps of time, which bounds the size of the page."""
 MOST_STEPS = 2_000
@@ -91,9 +101,11 @@ def standing_of(
 def _state_in(period: ActivePeriod) -> int:
     if period.is_attack:
         return ATTACKING
-    if period.is_down:
+    if FaultEffect.DOWN in period.effects:
         return DOWN
-    return UNSIGNED if period.kind in UNABLE else IMPAIRED
+    if FaultEffect.FROZEN in period.effects:
+        return FROZEN
+    return UNSIGNED if period.prevents_signing else IMPAIRED
 
 
 def _sides(course: RunCourse, now_ns: int, honest: Mask, attacking: Mask) -> list[Mask]:

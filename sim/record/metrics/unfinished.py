@@ -13,14 +13,14 @@ from typing import NamedTuple
 
 import polars as pl
 
+from sim.faults.effects import FaultEffect
+from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.metrics.outcomes import Outcomes, few
 from sim.record.metrics.outcomes import Tables as Tables
 from sim.record.metrics.outcomes import ended_ns as ended_ns
 from sim.record.metrics.outcomes import flows as flows
 from sim.settings.quantities import AtLeast
 
-DOWN_KINDS = ("crash", "amnesia_crash", "zone_outage", "region_outage", "provider_outage")
-"""The kinds of faults that take a validator down."""
 _USUAL_GAPS = 10
 """A chain has stalled when it waits for this many usual gaps between commits."""
 _OVERDUE_GAPS = 3
@@ -163,9 +163,7 @@ def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
     end_ns = ended_ns(tables) or 0
     blocks = tables("blocks").filter(pl.col("status") != "tail", pl.col("proposer").ne_missing(-1))
     lasted = blocks.filter(pl.col("quorum_committed_ns") >= 0, status="committed")
-    faults = few(tables("faults").filter(pl.col("kind").cast(pl.String).is_in(DOWN_KINDS)))
-    downs = Counter(faults.filter(event="begin")["node"])
-    if down := list(downs - Counter(faults.filter(event="end")["node"])):
+    if down := _down_at_the_end(tables):
         latest_ns = pl.col("proposed_ns").filter(status="committed").max().fill_null(-1)
         is_lost = pl.col("proposer").is_in(down) & (pl.col("proposed_ns") < latest_ns)
         blocks = blocks.filter(~(is_lost & (pl.col("status") == "pending")))
@@ -180,6 +178,18 @@ def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
     ended = (had_ns - proposed_ns)[has_ended]
     waiting = end_ns - proposed_ns[(had_ns < 0) & (proposed_ns <= end_ns)]
     return Counter(ended.tolist()), Counter(waiting.tolist())
+
+
+def _down_at_the_end(tables: Tables) -> list[int]:
+    """Return the validators that a fault has crashed and not restarted."""
+    is_begin = pl.col("event") == "begin"
+    by_target = tables("faults").group_by("source", "index", "kind", "target", "node")
+    counts = by_target.agg(begun=is_begin.sum(), ended=(~is_begin).sum())
+    in_force = few(counts.filter(pl.col("begun") > pl.col("ended"))).rows(named=True)
+    if not in_force:
+        return []
+    effects = RecordedEffects(tables)
+    return [row["node"] for row in in_force if FaultEffect.DOWN in effects.of(row)]
 
 
 def backlog(tables: Tables, kind: str) -> tuple[dict[int, int], list[int]]:

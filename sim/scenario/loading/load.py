@@ -12,13 +12,21 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
 from typing import Any, TypeAlias
 
+from sim.faults.base import OwnFault
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.loading import library, own
 from sim.scenario.loading.inputs import read_files
 from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.run_folders import LATEST, pinned
 from sim.scenario.loading.settle import AmbiguityResolver, settled
-from sim.scenario.model import DURATION_NS, Point, Scenario, checked_points, validate
+from sim.scenario.model import (
+    DURATION_NS,
+    Point,
+    Scenario,
+    checked_points,
+    own_fault_findings,
+    validate,
+)
 from sim.scenario.rules.validators import MAX_AGENT_REGIONS
 from sim.scenario.sections.sweep import MAX_POINTS
 from sim.scenario.sections.validators import GOVERNMENT_REGIONS, Validators
@@ -159,7 +167,13 @@ def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError
     varies = scenario and any(path.partition(".")[0] in own.BASES for path, _ in axes)
     plains = scenario.plain_points() if scenario and varies else [root.plain()]
     found = map(own.checked, plains)
-    return [error for findings, in_files in found for error in _placed(root, findings) + in_files]
+    errors = [error for findings, in_files in found for error in _placed(root, findings) + in_files]
+    if errors or scenario is None:
+        return errors
+    if not (varies or any(isinstance(fault, OwnFault) for fault in scenario.faults)):
+        return []
+    broken = (each for point in scenario.points() for each in own_fault_findings(point.scenario))
+    return _placed(root, list(dict.fromkeys(broken)))
 
 
 def _checked(

@@ -14,14 +14,8 @@ from typing import Any, NamedTuple
 from sim.attacks.base import ValidatorAttack
 from sim.attacks.patience import LevelThenSilence
 from sim.attacks.sybils import Sybils
-from sim.faults.kinds import (
-    AmnesiaCrash,
-    Crash,
-    FailingDisk,
-    FullDisk,
-    KmsOutage,
-    Outage,
-)
+from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffect, lasts_for_good, stated_effects
+from sim.faults.kinds import Outage
 from sim.faults.places import in_place, places_of
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.membership import seated
@@ -53,8 +47,6 @@ from sim.settings.selection import (
 )
 
 _WHOLE = 1_000_000
-GONE = (Crash, FailingDisk, FullDisk, KmsOutage)
-"""Faults whose validators do not vote while they last."""
 
 
 class WeightRules(NamedTuple):
@@ -107,15 +99,19 @@ def byzantine_ppm(
             members = named(item.nodes, validators, WeightRules(weights, ledger))
             if members is not None:
                 bad.append(Ids(ids=tuple(members[: item.provokers])))
-    bad += [item.nodes for item in faults if isinstance(item, AmnesiaCrash)]
+    for fault in faults:
+        bad += _struck_by(fault, FaultEffect.DATA_LOST)
     return _least_share(validators, weights, bad, ledger)
 
 
-def _for_good(fault: Any) -> bool:
-    """Return whether a fault lasts until the end of the run on all validators that it selects."""
-    partial = isinstance(fault, FailingDisk) and fault.share_ppm < _WHOLE
-    drawn = fault.every is not None or fault.lasting is not None
-    return fault.until_ns is None and not drawn and not partial
+def _struck_by(fault: Any, *effects: FaultEffect) -> list[Any]:
+    """Return selections of the validators on which a fault has one of some effects."""
+    nodes = stated_effects(fault).nodes_with(*effects)
+    if not nodes:
+        return []
+    if isinstance(fault, Outage):
+        return places_of(fault)
+    return [Ids(ids=nodes) if isinstance(fault.nodes, Ids) else fault.nodes]
 
 
 def _by_version(adversary: Any) -> bool:
@@ -139,11 +135,8 @@ def unavailable_ppm(
         and not _by_version(item)
         and not item.corrupts
     ]
-    for fault in faults:
-        if isinstance(fault, GONE) and _for_good(fault):
-            bad.append(fault.nodes)
-        elif isinstance(fault, Outage) and not fault.cut_off and _for_good(fault):
-            bad += places_of(fault)
+    for fault in filter(lasts_for_good, faults):
+        bad += _struck_by(fault, *NOT_RUNNING, *NOT_SIGNING)
     return _least_share(validators, weights, bad, ledger)
 
 

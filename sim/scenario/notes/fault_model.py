@@ -6,18 +6,21 @@ A protocol promises nothing under such faults, so a violation that follows them 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from sim.attacks.base import ValidatorAttack
 from sim.attacks.twins import Twins
-from sim.faults.kinds import ClockSkew, Crash, OnLinks, Outage, Partition
+from sim.faults.effects import FaultEffect, FaultEffects, stated_effects, with_own_classes
+from sim.faults.kinds import Incidents, OnLinks
 from sim.protocol.rules import FaultModel
+from sim.scenario.files.incidents import IncidentSetting, injections_of
 from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, named
 from sim.scenario.sections.protocols import OwnProtocol, ProgramSettings, rules_of
 from sim.settings.quantities import DURATION
+from sim.world.network.links import CORRUPT, DELAY, DROP, LinkRule
 
 
 class UntoleratedFault(NamedTuple):
@@ -29,6 +32,17 @@ class UntoleratedFault(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.key} {self.reason}"
+
+
+class _StatedFault(NamedTuple):
+    """An entry of `faults`, or one incident of its table, with what it does."""
+
+    key: str
+    fault: Any
+    effects: FaultEffects
+
+    def untolerated(self, reason: str) -> UntoleratedFault:
+        return UntoleratedFault(self.key, reason, _start_ns(self.fault.at_ns))
 
 
 def fault_model_of(scenario: Scenario) -> FaultModel:
@@ -49,19 +63,26 @@ def excesses(scenario: Scenario) -> list[UntoleratedFault]:
         found += [
             UntoleratedFault(key, reason, from_ns) for key, _, from_ns in _byzantine(scenario)
         ]
+        reason = "erases the data of validators, but the protocol tolerates only crashes"
+        for each in _stated_faults(scenario):
+            if each.effects.has(FaultEffect.DATA_LOST):
+                found.append(each.untolerated(reason))
     if isinstance(scenario.protocol, ProgramSettings) and not scenario.protocol.restarts:
         reason = "restarts validators, but the program declares `restarts: false`"
-        for index, fault in enumerate(scenario.faults):
-            if _restarts(fault) and not getattr(fault, "cut_off", False):
-                key = f"faults.{index} ({fault.kind})"
-                found.append(UntoleratedFault(key, reason, _start_ns(getattr(fault, "at_ns", 0))))
+        for each in _stated_faults(scenario):
+            if each.effects.restarts:
+                found.append(each.untolerated(reason))
     if (bound_ns := model.delay_bound_ns) is not None:
         bound = (
             f"the protocol assumes that every message arrives within {DURATION.format(bound_ns)}"
         )
         late = (*_late_in_network(scenario, bound_ns), *_late_in_lockstep(scenario, bound_ns))
         found += [each._replace(reason=f"{each.reason}, but {bound}") for each in late]
-    return found
+    earliest: dict[tuple[str, str], UntoleratedFault] = {}
+    for excess in found:
+        # The incidents of a table share their key, and come in the order of their starts.
+        earliest.setdefault((excess.key, excess.reason), excess)
+    return list(earliest.values())
 
 
 def excuse(scenario: Scenario, time_ns: int) -> str:
@@ -80,6 +101,17 @@ def fault_model_warnings(scenario: Scenario) -> list[str]:
 def _start_ns(instant: Any) -> int:
     """Return a fixed time, or 0 for one that is drawn at random."""
     return instant if isinstance(instant, int) else 0
+
+
+def _stated_faults(scenario: Scenario) -> Iterator[_StatedFault]:
+    for index, fault in enumerate(with_own_classes(scenario.faults)):
+        key = f"faults.{index} ({fault.kind})"
+        if isinstance(fault, Incidents):
+            setting = IncidentSetting(fault, scenario.network, scenario.validators)
+            for each in injections_of(setting, index, scenario.duration_ns):
+                yield _StatedFault(key, each.fault, FaultEffects.of(each))
+        else:
+            yield _StatedFault(key, fault, stated_effects(fault))
 
 
 def _byzantine(scenario: Scenario) -> Iterator[tuple[str, list[int], int]]:
@@ -115,36 +147,37 @@ def _late_in_network(scenario: Scenario, bound_ns: int) -> Iterator[UntoleratedF
             key = f"adversaries.{index} (twins)"
             from_ns = _start_ns(attack.start_ns)
             yield UntoleratedFault(key, "partitions the honest validators", from_ns)
-    for section, items in (("network.rules", scenario.network.rules), ("faults", scenario.faults)):
-        for index, item in enumerate(items):
-            if reason := _disturbance(scenario, item, bound_ns - usual_ns):
-                start = getattr(item, "start_ns", None) or getattr(item, "at_ns", 0)
-                yield UntoleratedFault(f"{section}.{index} ({item.kind})", reason, _start_ns(start))
+    slack_ns = bound_ns - usual_ns
+    for index, rule in enumerate(scenario.network.rules):
+        made = rule.link_rule(rule.kind, ((), ()), 0, None)
+        if reason := _on_links(scenario, rule, [made], slack_ns):
+            key = f"network.rules.{index} ({rule.kind})"
+            yield UntoleratedFault(key, reason, _start_ns(rule.start_ns))
+    for each in _stated_faults(scenario):
+        on_links = _on_links(scenario, each.fault, each.effects.link_rules, slack_ns)
+        if reason := on_links or _on_validators(each.effects):
+            yield each.untolerated(reason)
 
 
-def _disturbance(scenario: Scenario, item: Any, slack_ns: int) -> str:
-    """Return how a link rule or a fault breaks synchrony, or an empty string if it does not."""
-    is_copy = "duplicat" in item.kind
-    if isinstance(item, OnLinks):
-        ends = (
-            getattr(end, "ids", None) for end in (item.source, item.target, *(item.between or ()))
-        )
-        if is_copy or _spares_honest(scenario, *ends):
+def _on_links(scenario: Scenario, entry: Any, rules: Sequence[LinkRule], slack_ns: int) -> str:
+    """Return how the link rules of an entry break synchrony, or an empty string if they do not."""
+    if isinstance(entry, OnLinks):
+        ends = (entry.source, entry.target, *(entry.between or ()))
+        if _spares_honest(scenario, *(getattr(end, "ids", None) for end in ends)):
             return ""
-        delay_ns = getattr(item, "amount_ns", None) or getattr(item, "within_ns", None)
-        if delay_ns is None:
-            return "loses messages"
-        return "delays messages" if delay_ns > slack_ns else ""
-    if isinstance(item, Partition) or (isinstance(item, Outage) and item.cut_off):
+    if any(rule.verdict in (DROP, CORRUPT) for rule in rules):
         return "loses messages"
-    if _restarts(item):
+    delays_ns = [rule.delay_ns + rule.jitter_ns for rule in rules if rule.verdict == DELAY]
+    return "delays messages" if any(delay_ns > slack_ns for delay_ns in delays_ns) else ""
+
+
+def _on_validators(effects: FaultEffects) -> str:
+    """Return how a fault of validators breaks synchrony, or an empty string if it does not."""
+    if effects.restarts:
         return "restarts validators that have missed messages"
-    return "changes the clocks that measure delays" if isinstance(item, ClockSkew) else ""
-
-
-def _restarts(item: Any) -> bool:
-    is_down = isinstance(item, Crash | Outage)
-    return is_down and (item.until_ns is not None or item.lasting is not None)
+    if effects.has(FaultEffect.FROZEN):
+        return "lets messages wait at frozen validators"
+    return "changes the clocks that measure delays" if effects.has(FaultEffect.WRONG_CLOCK) else ""
 
 
 def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[UntoleratedFault]:

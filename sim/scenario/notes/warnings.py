@@ -6,6 +6,7 @@ import math
 import re
 import unicodedata
 
+from sim.faults.effects import with_own_classes
 from sim.protocol.weighted_voting import WeightParameters, effective_cap_ppm
 from sim.readers.load.tables import NS_NHZ
 from sim.scenario.geography import mean_round_trip_ns
@@ -91,9 +92,8 @@ def _liveness(scenario: Scenario) -> list[str]:
     if not any(isinstance(check, LivenessCheck) for check in scenario.expect):
         return []
     weights, ledger = WeightRules.of(scenario.protocol, scenario.weights, scenario.ledger)
-    away = unavailable_ppm(
-        scenario.validators, weights, scenario.adversaries, scenario.faults, ledger
-    )
+    faults = with_own_classes(scenario.faults)
+    away = unavailable_ppm(scenario.validators, weights, scenario.adversaries, faults, ledger)
     limit = liveness_limit_ppm(scenario.quorum.initial_level)
     if away <= limit:
         return []

@@ -8,7 +8,8 @@ from ipaddress import IPv4Network
 from itertools import combinations, pairwise
 from typing import Any
 
-from sim.faults.kinds import KmsOutage, KmsThrottle
+from sim.faults.effects import FaultEffect, stated_effects
+from sim.faults.kinds import KmsThrottle
 from sim.protocol.adaptive_quorum import quorum_weight
 from sim.scenario.notes.exposure import WeightRules, genesis_weights, named
 from sim.scenario.rules.faults import unknown_figure
@@ -232,7 +233,8 @@ def _key_faults_meet_services(
         for region in dict.fromkeys(homes)
     }
     for index, fault in enumerate(faults):
-        if not isinstance(fault, KmsOutage | KmsThrottle):
+        effects = stated_effects(fault)
+        if not effects.has(FaultEffect.NO_KEYS, FaultEffect.SLOW_KEYS):
             continue
         where = ("faults", index, "nodes")
         struck = named(fault.nodes, validators, weight_rules)
@@ -252,7 +254,7 @@ def _key_faults_meet_services(
                     f"validators of {region} hold their own keys, so they have no key service "
                     "that could fail: select others, or change `clouds.custody`",
                 )
-            elif isinstance(fault, KmsThrottle):
+            elif effects.has(FaultEffect.SLOW_KEYS):
                 inside = sum(homes[n] == region for n in struck)
                 all_of = homes.count(region)
                 if inside < all_of:

@@ -10,8 +10,9 @@ from itertools import combinations
 from typing import Any
 
 from sim.attacks.twins import Twins
-from sim.faults.base import TimedFault
-from sim.faults.kinds import AmnesiaCrash, Crash, LinkFault, Outage, Partition
+from sim.faults.base import TimedFault, ValidatorFault
+from sim.faults.effects import FaultEffect, sample_nodes, stated_effects
+from sim.faults.kinds import LinkFault, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
 from sim.scenario.notes.exposure import WeightRules, named
@@ -116,7 +117,7 @@ def _faults_end(faults: Any, duration: int) -> Iterator[Finding]:
             yield (*path, "strikes"), "applies only to recurring faults: add `every` and `lasting`"
         if fault.until_ns is None and fault.must_end:
             yield path, fault.must_end
-        if isinstance(fault, AmnesiaCrash):
+        if stated_effects(fault).has(FaultEffect.DATA_LOST):
             if fault.until_ns is None:
                 yield path, "never restarts, so it has nothing to forget: add `until`"
             elif fault.until_ns >= duration:
@@ -197,20 +198,29 @@ def _crashes_do_not_overlap(
     """
     crashes = [
         (path, fault, named(fault.nodes, validators, weight_rules) or [])
-        for path, fault in each("faults", faults, Crash | AmnesiaCrash)
-        if fault.every is None and fault.lasting is None
+        for path, fault in each("faults", faults, ValidatorFault)
+        if fault.every is None and fault.lasting is None and _only_crashes(fault)
     ]
     for (path, first, down), (other, second, more) in combinations(crashes, 2):
         common = [node for node in down if node in more]
         ends = [duration if f.until_ns is None else f.until_ns for f in (first, second)]
         together = first.at_ns < ends[1] and second.at_ns < ends[0]
-        if first.kind == second.kind and common and together:
+        if not (common and together):
+            continue
+        if stated_effects(first).on_any_node == stated_effects(second).on_any_node:
             yield (
                 (*other, "at"),
                 f"validator {common[0]} is already down at that time: fault {path[1]} "
                 f"({first.kind}) lasts from {DURATION.format(first.at_ns)} to "
                 f"{DURATION.format(ends[0])}",
             )
+
+
+def _only_crashes(fault: Any) -> bool:
+    """Return whether a fault crashes all its validators, and does nothing else but erase data."""
+    effects = stated_effects(fault)
+    is_down = effects.nodes_with(FaultEffect.DOWN) == sample_nodes(fault)
+    return is_down and effects.on_any_node <= {FaultEffect.DOWN, FaultEffect.DATA_LOST}
 
 
 # -- what -----------------------------------------------------------------------------------------

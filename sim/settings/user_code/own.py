@@ -147,6 +147,17 @@ def _home(kind: str) -> ModuleType:
     return _module(found.sources, found.sources[0][0])
 
 
+def is_executed(kind: str) -> bool:
+    """Return whether this process has executed the file of a class, so that `load` runs no code."""
+    place = kind.rpartition(":")[0]
+    if not place.endswith(".py"):
+        return place in sys.modules
+    found = located(kind)
+    if found.problem or not found.sources:
+        return False
+    return _name(found.sources, found.sources[0][0]) in sys.modules
+
+
 def modules_of(kind: str, wanted: Collection[str] = ()) -> list[ModuleType]:
     """Return the user's modules that a class has imported; none for one that ships with `sim`.
 

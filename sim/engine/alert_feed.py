@@ -262,11 +262,11 @@ class AlertFeed:
     def _validators(self, nodes: Sequence[Node], chains: Sequence[Chain]) -> None:
         # Candidates without voting weight are free to be offline.
         members = [node for node in nodes if self._weights.get(node.id, 0)]
-        down = [node.id for node in members if not node.up]
+        down = [node.id for node in members if not node.is_running]
         weight = sum(self._weights[node] for node in down)
         self.gauge("validators_down", len(down))
         self.gauge("weight_down", weight * PPM // self._epoch["total_weight"])
-        there = [node.id for node in members if node.up]
+        there = [node.id for node in members if node.is_running]
         if chains:
             heights = [chains[node].tree.final.height for node in there]
         else:

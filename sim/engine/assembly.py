@@ -43,7 +43,7 @@ from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.coding import Coding
 from sim.engine.transport.connections.order import MessageOrder
 from sim.engine.transport.message_trace import MessageTrace
-from sim.engine.transport.node import Chained, Node
+from sim.engine.transport.node import Chained, Node, core_of
 from sim.engine.transport.overlay import Overlay
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.traffic import ConsensusTraffic
@@ -491,6 +491,9 @@ def _reviver(driver: Driver, monitors: Monitors) -> Callable[[Node, bool], None]
         monitors.restarted(node.id, amnesia=amnesia)
         if not monitors.context.baseline:
             monitors.held(node.id, driver.env.now, cast("Chained", node.validator).chain)
+        elif amnesia:
+            # Only the main protocol hands its stored state to the driver. The others keep theirs.
+            core_of(node).erase()
         driver.handle(node, Restarted(node.persisted))
         if isinstance(driver.payload, ProgramClients):
             driver.payload.submit(node.id)

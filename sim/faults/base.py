@@ -35,8 +35,8 @@ class System(Protocol):
     """The operations that a fault can apply to the running system.
 
     `on` is True when the fault starts and False when it ends. Faults of one kind may overlap on a
-    validator. It restarts when all its crashes have ended. Of overlapping slowdowns, throttles and
-    disk faults, the worst one applies.
+    validator. It runs when all its crashes and freezes have ended. Of overlapping slowdowns,
+    throttles and disk faults, the worst one applies.
     """
 
     def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
@@ -44,6 +44,9 @@ class System(Protocol):
 
         With `amnesia`, it restarts without its saved state.
         """
+
+    def freeze(self, node: int, *, on: bool) -> None:
+        """Pause a validator's machine if `on` is True, or else let it continue with its memory."""
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
         """Multiply the service times of a validator's CPU workers, for jobs that start from now."""

@@ -36,6 +36,7 @@ from sim.faults.of_machines import (
     ClockSkew,
     Crash,
     FailingDisk,
+    Freeze,
     FullDisk,
     KmsOutage,
     KmsThrottle,
@@ -63,6 +64,7 @@ __all__ = [
     "DropRule",
     "DuplicateRule",
     "FailingDisk",
+    "Freeze",
     "FullDisk",
     "Incidents",
     "KmsOutage",
@@ -118,6 +120,7 @@ class Incidents(DatedFile, Fault):
 AnyFault: TypeAlias = Annotated[
     Crash
     | AmnesiaCrash
+    | Freeze
     | SlowNode
     | Throttle
     | Partition

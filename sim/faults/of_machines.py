@@ -47,8 +47,9 @@ class Crash(ValidatorFault):
 class AmnesiaCrash(ValidatorFault):
     """Validators crash, and later restart without their persisted state. This can break safety.
 
-    They start from genesis and may unknowingly vote a second time in a view. Enough such validators
-    break safety, as double voters would.
+    This is a restart with an empty data folder. They start from genesis, must catch up, and may
+    unknowingly vote a second time in a view. Enough such validators break safety, as double voters
+    would.
 
     Shows in the results as heights that one validator commits twice.
     """
@@ -57,6 +58,25 @@ class AmnesiaCrash(ValidatorFault):
 
     def switch_node(self, system: System, node: int, *, on: bool) -> None:
         system.crash(node, on=on, amnesia=True)
+
+
+@settings
+class Freeze(ValidatorFault):
+    """Validators freeze, and later continue with all that they had in memory.
+
+    This is a long garbage collection or a paused virtual machine. A frozen validator handles
+    nothing and sends nothing new, but its connections stay open and its clock runs on. When it
+    continues, it handles its overdue timers and then the messages that have waited. A validator
+    that crashes while it is frozen loses those, and does not restart before the freeze ends.
+
+    Shows in the results as missing commits of those validators, which they make up at the end. The
+    chain pauses if the remaining weight is below the quorum.
+    """
+
+    kind: Literal["freeze"]
+
+    def switch_node(self, system: System, node: int, *, on: bool) -> None:
+        system.freeze(node, on=on)
 
 
 @settings
@@ -148,7 +168,8 @@ class FailingDisk(ValidatorFault):
     """Writes of the validators' consensus state fail, so they cannot vote until one succeeds.
 
     Their signed messages are held back until then, but they still follow the chain. After a
-    restart, a validator has the last state that was written successfully.
+    restart, a validator of the main protocol has the last state that was written successfully. The
+    other protocols write each signed message before they send it, and keep their whole state.
 
     Shows in the results as rejections with the reason `not_persisted`, lower attendance, and
     timeouts.

@@ -102,6 +102,14 @@ MONITORS = (
     "no_lost_registration",
 )
 """The monitors that report during a run, regardless of the scenario's expectations."""
+MONITORS_OF_ANY_PROTOCOL = (
+    "agreement",
+    "certificate_uniqueness",
+    "commit_monotonicity",
+    "validity",
+    "peer_bounds",
+)
+"""The others among `MONITORS` are active only with the main protocol."""
 
 
 @settings

@@ -12,7 +12,10 @@ from sim.protocol.words import Word
 
 
 class SaidOnce(Monitor):
-    """No honest validator contradicts a signed message that it forgot in a restart."""
+    """No honest validator contradicts a signed message that it forgot in a restart.
+
+    A validator that has lost all its data is exempt, since no protocol can prevent that.
+    """
 
     name = "said_once"
 
@@ -21,7 +24,7 @@ class SaidOnce(Monitor):
         return context.baseline
 
     def _word(self, node: int, now_ns: int, word: Word) -> None:
-        if word.durable:
+        if word.durable or not self._context.accountable >> node & 1:
             return
         slot = (node, type(word), word.view, word.height)
         said = word.signed_bytes()

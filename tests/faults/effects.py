@@ -115,6 +115,12 @@ CASES: dict[str, Case] = {
         world=SHORT_TIMERS,
     ),
     "amnesia_crash": Case([struck("amnesia_crash", 6)], repeated, lambda f, c: f > 5 and c == 0),
+    "freeze": Case(
+        [struck("freeze", 6)],
+        lambda ran: (commits_of(ran, 6), ran.dropped(), repeated(ran), caught_up(ran, 6)),
+        lambda f, c: f == (0, {}, 0, True) and c[0] > 0,
+        world=SHORT_TIMERS,
+    ),
     "slow_node": Case(
         [struck("slow_node", 4, 5, 6, factor=50)],
         during,
@@ -281,6 +287,7 @@ def one_of_each() -> Settings:
         "faults": [
             *drawn_crashes(),
             {"kind": "amnesia_crash", "nodes": {"ids": [10]}, **short},
+            {"kind": "freeze", "nodes": {"ids": [11]}, **short},
             {"kind": "slow_node", "nodes": {"zone": f"{WEST}/1"}, "factor": 2, **short},
             {"kind": "throttle", "nodes": {"provider": "az"}, "bandwidth_left": "50 %", **short},
             {"kind": "partition", "groups": [ends[1]], "one_way": True, "flap": "90 ms", **short},

@@ -298,14 +298,26 @@ def _throttle(rng: Rng, nodes: Settings) -> Settings:
     return rng.fill(RANGES["throttle"]) | {"nodes": nodes}
 
 
+def _disk_fault(rng: Rng, nodes: Settings) -> Settings:
+    return rng.fill(RANGES["disk_faults"]) | {"nodes": nodes}
+
+
 def _link_fault(rng: Rng, nodes: Settings) -> Settings:
     return rng.fill(RANGES["link_faults"]) | {"to": nodes}
 
 
 _fault("crash", ["crash"], lambda rng, nodes: {"kind": "crash", "nodes": nodes})
+_fault("freeze", ["freeze"], lambda rng, nodes: {"kind": "freeze", "nodes": nodes})
+_fault("disk fault", [each["kind"] for each in RANGES["disk_faults"]], _disk_fault)
 _fault("partition", ["partition"], lambda rng, nodes: {"kind": "partition", "groups": [nodes]})
 _fault("throttle", ["throttle"], _throttle)
 _fault("link fault", [each["kind"] for each in RANGES["link_faults"]], _link_fault)
+
+
+@feature("lost data", _lists("faults", "amnesia_crash"))
+def _lost_data(rng: Rng, draft: Draft) -> None:
+    fault = rng.fill(RANGES["lost_data"]) | {"nodes": _some(rng, draft)}
+    draft.settings.setdefault("faults", []).append(fault)
 
 
 @feature("link rules", lambda draft: draft.get("network.rules"))

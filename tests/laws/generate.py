@@ -25,7 +25,7 @@ _PAIRS = features.pairs()
 AIMED = range(1_000, 1_000 + len(_PAIRS))
 """These scenarios take the pairs of features in turn. Free draws follow again, and so on."""
 OPERATING = ("standby sites", "compliance", "rollout", "stake operations")
-"""The features of operating a network, which only the main protocol has."""
+"""The features of operating a network, which are drawn together for the main protocol."""
 CONNECTIONS = ("retransmission", "reconnecting", "slow start", "congestion control")
 _EXTRAS_PERCENT = (8, 8, 4, 4, 0, 0, 0)
 """For each attempt at a pair, the chance of each other feature."""
@@ -308,6 +308,19 @@ def _operating(rng: Rng, draft: Draft) -> None:
         features.FEATURES[name].add(rng, draft)
 
 
+def _failing_machines(rng: Rng, draft: Draft) -> None:
+    """Draw a freeze, a bad disk, lost data and a rollout, on every protocol that allows them."""
+    is_allowed = {
+        "freeze": not any(map(draft.get, ("agents", "compliance", "clouds.recovery.sites"))),
+        "disk fault": draft.get("protocol.kind") != "program",
+        "lost data": True,
+        "rollout": not _is_main(draft),  # `_operating` draws it for the main protocol.
+    }
+    for name, allowed in is_allowed.items():
+        if rng.chance(8 if name == "freeze" else 3) and allowed:
+            features.FEATURES[name].add(rng, draft)
+
+
 def _blocks(rng: Rng, draft: Draft) -> None:
     """Draw the options of PBFT, and a limit on the size of blocks."""
     if draft.get("protocol.kind") == "pbft" and rng.chance(60):
@@ -339,4 +352,5 @@ _PARTS = (
     _operating,
     _blocks,
     _connections,
+    _failing_machines,
 )

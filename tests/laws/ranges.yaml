@@ -116,6 +116,13 @@ link_faults:
   - {kind: link_duplication, probability: 50 %}
   - {kind: link_corruption, probability: [30 %, 100 %]}
 
+disk_faults:
+  - {kind: slow_disk, write: 1 ms to 200 ms}
+  - {kind: failing_disk, share: [30 %, 100 %]}
+  - {kind: full_disk}
+
+lost_data: {kind: amnesia_crash, at: 300 ms to 1 s, until: 1100 ms to 1500 ms}
+
 agent_faults:
   - {kind: overload_burst, factor: [2, 4]}
   - {kind: mass_disconnect, share: [30 %, 100 %], register: maybe}

@@ -70,7 +70,7 @@ class Reach:
 
     def _add_fault(self, fault: Settings) -> None:
         match fault:
-            case {"kind": "crash", "nodes": nodes}:
+            case {"kind": "crash" | "amnesia_crash", "nodes": nodes}:
                 self._lose(nodes["ids"], _span(fault), cut_off=False)
             case {"kind": "region_outage", "cut_off": cut_off}:
                 self._lose(self._members(fault), _span(fault), cut_off=cut_off)

@@ -13,6 +13,7 @@ from sim.analysis.diagnosis.effects import STRANDED, unserved_count
 from sim.analysis.diagnosis.situation import ROUNDING, Situation
 from sim.analysis.diagnosis.wording import Cause
 from sim.analysis.formatting import plural
+from sim.faults.effects import FaultEffect
 from sim.record.metrics.outcomes import GROUPS, few
 
 
@@ -32,7 +33,8 @@ def absent_at_the_end(course: RunCourse) -> dict[Cause, tuple[str, list[int]]]:
     absent: dict[Cause, tuple[str, list[int]]] = {}
     for period in course.periods_between(last_ns, last_ns):
         if period.is_down and period.nodes:
-            absent.setdefault(period.cause, ("down", []))[1].extend(period.nodes)
+            state = "down" if FaultEffect.DOWN in period.effects else "frozen"
+            absent.setdefault(period.cause, (state, []))[1].extend(period.nodes)
     for cause, effect in end.links.items():
         is_cut_off = (effect.passes * effect.passes.T > 0) @ end.weights < end.quorum - ROUNDING
         if course.has_graph and end.groups and not effect.passes.all():
@@ -43,7 +45,7 @@ def absent_at_the_end(course: RunCourse) -> dict[Cause, tuple[str, list[int]]]:
 
 
 def absence_text(state: str, nodes: list[int]) -> str:
-    """Say that some validators are down or cut off."""
+    """Say that some validators are down, frozen or cut off."""
     who = f"{plural(len(nodes), 'validator')} are" if nodes[1:] else f"validator {nodes[0]} is"
     return f"{who} {state}"
 

@@ -56,7 +56,7 @@ class CertificateTable:
         """Send the acknowledgements and the certificates that have become due by now."""
         for ref in self._store.take_closed(now_ns):
             self._enter(ref)
-        is_up = np.array([node.up for node in self._nodes])
+        is_up = np.array([node.is_running for node in self._nodes])
         has_run = is_up & self._was_up
         if self._uncertified:
             rows = np.fromiter(self._uncertified, np.int64)

@@ -93,7 +93,7 @@ class BatchFetches:
         for node, lacked in zip(self._nodes, self._lacked, strict=True):
             while lacked and lacked[0].committed_ns + KEPT_NS <= now_ns:
                 lacked.popleft()
-            if not (lacked and node.up):
+            if not (lacked and node.is_running):
                 continue
             height = cast("Chained", node.validator).chain.tree.final.height
             for _ in range(min(len(lacked), _AT_ONCE - running[node.id])):
@@ -113,7 +113,8 @@ class BatchFetches:
 
     def _may_ask(self, validator: int) -> bool:
         """Return whether a validator runs and has room. More copies would keep its queues full."""
-        return self._nodes[validator].up and self._store.batch_backlog_ns(validator) < GRID_NS
+        is_running = self._nodes[validator].is_running
+        return is_running and self._store.batch_backlog_ns(validator) < GRID_NS
 
     def _ask(self, due: list[BatchFetch], now_ns: int) -> None:
         """Draw the next signer of each fetch, and ask it."""

@@ -79,7 +79,7 @@ class BatchedPayload(QueuedPayload):
         if end < intake.queued and now - self._closed_ns[me] < self._age_ns:
             # The CPU is behind the clients, so a batch takes longer than one period to fill.
             end -= (end - self._closed[me]) % self._most
-        while node.up and self._closed[me] < end and len(self._open[me]) < self._room:
+        while node.is_running and self._closed[me] < end and len(self._open[me]) < self._room:
             batch = self._cut(me, min(end, self._closed[me] + self._most), now)
             # On average half of the last segment is still to be filled.
             pause_ns = max(period_ns, self._wait_ns(now, 1))
@@ -129,8 +129,8 @@ class BatchedPayload(QueuedPayload):
         if batch.answers_ns is None:
             return now_ns
         weights = self._epoch.weights.weights
-        nodes = self._nodes
-        running = sum([weight for weight, node in zip(weights, nodes, strict=True) if node.up])
+        members = zip(weights, self._nodes, strict=True)
+        running = sum([weight for weight, node in members if node.is_running])
         missing = min(2 * sum(weights) // 3 + 1, running)
         coming = self._copies.coming_answers_ns(batch)
         for by, at_ns in sorted((coming | batch.answers_ns).items(), key=itemgetter(1)):

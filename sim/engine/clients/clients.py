@@ -40,7 +40,7 @@ BLOCKS_AHEAD = 8
 
 
 def _is_running(nodes: list[Node], validator: int, now_ns: int) -> bool:
-    return nodes[validator].up
+    return nodes[validator].is_running
 
 
 class _Pace(NamedTuple):

@@ -383,6 +383,9 @@ class BatchCopies:
 
     def _store(self, copy: BatchCopy, has_passed: bool) -> None:
         """Have the receiver of a copy check the batch and acknowledge it."""
+        if has_passed and copy.route.target.is_frozen:
+            copy.route.target.postpone(self._store_after_freeze, copy)
+            return
         batch = copy.batch
         to = copy.route.target.id
         loss = None if copy.delivery is None else copy.delivery.loss
@@ -394,6 +397,9 @@ class BatchCopies:
         batch.due_ns.pop(to, None)
         if batch.held_ns[to] == NEVER:
             self._hold(batch, to)
+
+    def _store_after_freeze(self, copy: BatchCopy) -> None:
+        self._store(copy, copy.lives[1] == copy.route.target.life)
 
     def _hold(self, batch: ClientBatch, to: int) -> None:
         """Have a validator check and acknowledge a batch that is new to it."""
@@ -516,7 +522,7 @@ class BatchCopies:
 
     def _answer_pull(self, request: tuple[Route, ClientBatch]) -> None:
         route, batch = request
-        if route.source.up and route.target.up:
+        if route.source.is_running and route.target.up:
             self._send(route.source, [route.target.id], batch, self._pulled)
         else:
             batch.due_ns.pop(route.target.id, None)

@@ -51,7 +51,7 @@ class Execution:
 
     def run(self, parts: Parts, work_ns: int, now_ns: int) -> None:
         """Have every running validator execute a block that takes `work_ns` on one core."""
-        running = [stage for stage in self.stages if stage.node.up]
+        running = [stage for stage in self.stages if stage.node.is_running]
         needed = min(len(running), 2 * self._count // 3 + 1)
         if not any(stage.node.id in self._held for stage in running):
             ends_ns = sorted([stage.serve(now_ns, work_ns) for stage in running])

@@ -94,7 +94,7 @@ class FloodedCopies(BatchCopies):
     def _acknowledged_ns(self, route: Route) -> int:
         source = route.source
         target = route.target
-        if not (source.up and target.up):
+        if not (source.is_running and target.is_running):
             return NEVER
         now = self._queue.now_ns
         found_ns = self._paths.routes_ns(ACKNOWLEDGEMENT, [source.id], target.id, self._key, now)
@@ -103,7 +103,7 @@ class FloodedCopies(BatchCopies):
     def coming_answers_ns(self, batch: ClientBatch) -> dict[int, int]:
         """Return the earliest times of the acknowledgements of all who can reach the gateway."""
         now = self._queue.now_ns
-        running = [node.id for node in self._nodes if node.up]
+        running = [node.id for node in self._nodes if node.is_running]
         paths_ns = self._paths.routes_ns(ACKNOWLEDGEMENT, running, batch.gateway, self._key, now)
         least_ns = self._least_pause_ns(batch)
         return {by: now + max(least_ns, path_ns) for by, path_ns in paths_ns.items()}

@@ -91,7 +91,7 @@ class Intake:
 
         self._seen_ns = self._spare_ns = 0
         self._life: int | None = 0
-        """The validator's number of crashes at the last update, or None if it was down."""
+        """The validator's number of crashes at the last update, or None if it did not run."""
 
     def update(self, now_ns: int, submitted: int) -> None:
         """Advance to `now_ns`, by which time clients have submitted so many transactions.
@@ -110,10 +110,10 @@ class Intake:
         node = self.cpu.node
         if not self._cost_ns:
             self.accepted = self.queued
-        elif node.up and node.life == self._life:
+        elif node.is_running and node.life == self._life:
             self._accept(max(0, now_ns - max(self._seen_ns, cpu.free_ns)))
         self._seen_ns = now_ns
-        self._life = node.life if node.up else None
+        self._life = node.life if node.is_running else None
 
     def _accept(self, idle_ns: int) -> None:
         """Spend the workers' idle time on the waiting transactions."""

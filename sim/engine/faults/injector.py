@@ -1,8 +1,8 @@
 """Inject faults: begin and end them at their times, in validators and in the agent model.
 
 The injector holds the current state of crashes, slowdowns, throttles and impaired machines. If
-faults of one kind overlap on a validator, it is up again once every crash has ended, and the
-strongest slowdown or throttle in force applies.
+faults of one kind overlap on a validator, it runs again once every crash and freeze has ended,
+and the strongest slowdown or throttle in force applies.
 """
 
 from __future__ import annotations
@@ -100,11 +100,14 @@ class FaultInjector:
         self._healed = healed
         self.clouds = clouds
         self._crashes = [0] * len(self.nodes)
+        self._freezes = [0] * len(self.nodes)
         self._forgot = [False] * len(self.nodes)
         self._away = [False] * len(self.nodes)
         """Whether each validator runs elsewhere, out of reach of its own machine's faults."""
         self._starting: list[tuple[Node, bool]] | None = None
         """While a fault is switched, the validators that it has started, each with its amnesia."""
+        self._thawing: list[Node] = []
+        """While a fault is switched, the validators whose freeze it has ended."""
         self._homes = [node.region for node in self.nodes]
         self.told: Callable[[Injection, bool], None] | None = None
         """Called after a fault has begun (True) or ended."""
@@ -196,6 +199,8 @@ class FaultInjector:
         for node, amnesia in starting:
             if node.up:
                 self._revive(node, amnesia)
+        while self._thawing:
+            self._thawing.pop(0).catch_up()
 
     # -- System -------------------------------------------------------------------------------
 
@@ -208,11 +213,29 @@ class FaultInjector:
         if amnesia and not self._away[node]:
             self.nodes[node].persisted = None
             self._forgot[node] = True
-        if not self._crashes[node] and not self._away[node]:
-            # If any of the overlapping crashes wiped the state, it stays wiped.
-            amnesia = self._forgot[node]
-            self._forgot[node] = False
-            self.start(node, amnesia=amnesia)
+        self._restart_if_free(node)
+
+    def freeze(self, node: int, *, on: bool) -> None:
+        self._freezes[node] += 1 if on else -1
+        victim = self.nodes[node]
+        if on:
+            if victim.is_running:
+                self._driver.transport.freeze(victim)
+        elif not victim.up:
+            self._restart_if_free(node)
+        elif not self._freezes[node]:
+            # Validators that continue at the same instant are all running before the first sends.
+            victim.is_frozen = False
+            self._thawing.append(victim)
+
+    def _restart_if_free(self, node: int) -> None:
+        """Start a crashed validator on its own machine, unless a fault still prevents that."""
+        if self._crashes[node] or self._freezes[node] or self._away[node]:
+            return
+        # If any of the overlapping crashes wiped the state, it stays wiped.
+        amnesia = self._forgot[node]
+        self._forgot[node] = False
+        self.start(node, amnesia=amnesia)
 
     def machine_is_up(self, node: int) -> bool:
         """Return True if no crash or outage is in force on a validator's own machine."""
@@ -227,6 +250,7 @@ class FaultInjector:
         """Stop a validator. All work that is queued or in service there is lost."""
         victim = self.nodes[node]
         victim.up = False
+        victim.is_frozen = False
         victim.life += 1
         victim.timers.clear()
         victim.relayed.clear()
@@ -237,6 +261,8 @@ class FaultInjector:
         victim.downlink.clear("receiver_down")
         if isinstance(self._driver.payload, ClientPayload):
             self._driver.payload.crashed(victim)
+        # What a freeze has postponed belongs to the previous life, and so is counted as lost.
+        victim.catch_up()
         if self._agent_faults is not None:
             self._agent_faults.apply(NodeDown(node), now)
 

@@ -111,7 +111,7 @@ class _Losses:
         owned = {
             node for node in attacks if any(a.end_ns > replicate.now_ns for a in attacks[node])
         }
-        down = {node for node in stopped if not replicate.nodes[node].up}
+        down = {node for node in stopped if not replicate.nodes[node].is_running}
         in_conflict = {node.id for node in replicate.nodes if _saw_conflict(node)} - owned
         self.absent = (down | in_conflict) - self.movable
         self.unsigned = unable - owned

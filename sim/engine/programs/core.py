@@ -125,6 +125,11 @@ class ProgramCore:
         """Return a second state machine with this validator's identity, with an empty disk."""
         return ProgramCore(self.host, self.me, 1)
 
+    def erase(self) -> None:
+        """Empty the disk while the validator is down."""
+        self._disk = {}
+        self._unwritten = {}
+
     def leaders(self) -> list[int]:
         """Return no leaders, since only the program knows them."""
         return []

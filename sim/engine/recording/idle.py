@@ -82,7 +82,7 @@ class IdlePeriods:
         arrivals = [
             (self._payload.next_batch_ns(node.id, next_tx, now_ns), weight)
             for node, weight in zip(self._nodes, epoch.weights.weights, strict=False)
-            if node.up and weight
+            if node.is_running and weight
         ]
         running = sum(weight for _, weight in arrivals)
         if running < epoch.quorum:

@@ -56,8 +56,8 @@ class BulkCounting:
                 self.count_ballots(node)
                 self.review_ballots(node)
 
-    def crashed(self, node: Node) -> None:
-        """Make events of the ballots that a validator was verifying, so that they count as lost."""
+    def stopped(self, node: Node) -> None:
+        """Make events of the ballots that a validator was verifying when it crashed or froze."""
         self.count_ballots(node)
         for buffer in node.buffers:
             for ballot in buffer.abandon():

@@ -289,6 +289,9 @@ class Coding:
         now = self._queue.now_ns
         if found.is_complete or found.life != node.life or not node.up:
             return
+        if node.is_frozen:
+            node.postpone(self._repair, waiting)
+            return
         if found.due_ns <= now and self.is_coming(block, node.id, now):
             # One message stands for many chunks, each of which would restart the timer.
             found.due_ns = now + self._code.repair_after_ns

@@ -154,6 +154,9 @@ class Inbound:
         """Receive a message that has arrived, once its origin is within its share of the CPU."""
         transport = self._transport
         node = event.receiver
+        if node.is_frozen:
+            node.postpone(self._resume_received, event)
+            return
         sent = event.transmission
         shares = self._received
         sender = sent.sender
@@ -290,6 +293,9 @@ class Inbound:
         sent = event.transmission
         if event.life != node.life or not node.up:
             transport.lose(event, "receiver_down")
+            return
+        if node.is_frozen:
+            node.postpone(self.hand_over, event)
             return
         if sent.certificates and sent.verified:
             self.remember(node, sent.certificates)

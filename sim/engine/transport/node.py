@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Protocol
 
 from sim.engine.links.access import AccessLink, downlink_of
@@ -69,10 +70,12 @@ class Node:
         "cpu",
         "downlink",
         "id",
+        "is_frozen",
         "keys_elsewhere",
         "life",
         "links",
         "persisted",
+        "postponed",
         "region",
         "relayed",
         "sequence",
@@ -94,6 +97,10 @@ class Node:
         self.uplink = links[0].consensus
         self.downlink = downlink_of(links[1].consensus)
         self.up = True
+        self.is_frozen = False
+        """Whether it is up, but paused. Its connections stay open."""
+        self.postponed: list[tuple[Callable[[Any], None], Any]] = []
+        """What has become due while it was frozen, in order: each function with its argument."""
         self.keys_elsewhere = False
         """Whether a key service signs for it, in which case signing costs it no CPU time."""
         self.life = 0
@@ -109,8 +116,29 @@ class Node:
         self.copies: list[Validator] = []
         """Further state machines with this identity, which an adversary runs."""
 
+    @property
+    def is_running(self) -> bool:
+        """Whether it is neither down nor frozen."""
+        return self.up and not self.is_frozen
+
+    def postpone(self, act: Callable[[Any], None], item: Any) -> None:
+        """Call `act` with an item when the freeze ends.
+
+        A crash ends it too, so `act` must check the validator's `life`.
+        """
+        self.postponed.append((act, item))
+
+    def catch_up(self) -> None:
+        """Do what a freeze has postponed, now that it has ended."""
+        postponed = self.postponed
+        self.postponed = []
+        for act, item in postponed:
+            act(item)
+
     def relays_to(self, peers: list[int], now_ns: int) -> list[int]:
         """Return those of some peers to which it passes on what others have sent."""
+        if self.is_frozen:
+            return []
         return peers if self.attacked is None else self.attacked.relays_to(peers, now_ns)
 
     def take_over(self, attacked: CoreUnderAttack) -> None:

@@ -138,7 +138,9 @@ class Outbound:
 
     def _resume_reply(self, reply: tuple[Node, int, int, Transmission, int]) -> None:
         source, life, to, sent, ready_ns = reply
-        if life == source.life and source.up:
+        if source.is_frozen:
+            source.postpone(self._resume_reply, reply)
+        elif life == source.life and source.up:
             self._charge_uplink(source, to, sent.size_bytes)
             if self._transport.fair_queues:
                 self._transport.fair_queues[source.id].uplink.take(to, sent, to, ready_ns)
@@ -211,7 +213,9 @@ class Outbound:
 
     def _send_held(self, held: tuple[Node, int, Transmission, int]) -> None:
         (source, life, sent, to) = held
-        if source.up and source.life == life:
+        if source.is_frozen:
+            source.postpone(self._send_held, held)
+        elif source.up and source.life == life:
             self.fan_out(source, sent, [to], self._queue.now_ns)
 
     def _submit_copies(

@@ -146,7 +146,7 @@ class Overlay:
         if conditions != self._conditions:
             self._conditions = conditions
             self._routes = {}
-            self._doubtful = [node for node in transport.nodes if not node.up or node.attacked]
+            self._doubtful = [n for n in transport.nodes if not n.is_running or n.attacked]
         closed = [node.id for node in self._doubtful if not (node.up and node.relays_to([to], now))]
         routes = self._routes.get(to)
         if routes is None or routes.closed != closed:

@@ -217,7 +217,7 @@ class NetworkPaths:
 
     def hop_ns(self, kind: str | None, source: int, to: int, key: int, now_ns: int) -> int:
         """Return how long a message takes over one link, or NEVER if it is lost."""
-        if not (self.nodes[source].up and self.nodes[to].up):
+        if not (self.nodes[source].is_running and self.nodes[to].is_running):
             return NEVER
         return min(NEVER, self.usual_ns(source, to) + self.held_ns(kind, source, to, key, now_ns))
 

@@ -198,4 +198,11 @@ class Transport:
         self.connections.crashed(node)
         self.under_way.crashed(node.id)
         self.snapshot = NodeSnapshot(self.nodes)
-        self.bulk.crashed(node)
+        self.bulk.stopped(node)
+
+    def freeze(self, node: Node) -> None:
+        """Pause a running validator. Whatever reaches it waits until it continues."""
+        self.bulk.stopped(node)
+        node.is_frozen = True
+        # A new snapshot makes a graph of peers review its routes.
+        self.snapshot = NodeSnapshot(self.nodes)

@@ -189,6 +189,9 @@ class Driver(MessageReceiver):
 
     def handle(self, node: Node, event: Event) -> None:
         """Hand an event to validator `node`, and carry out its effects, answers included."""
+        if node.is_frozen:
+            node.postpone(self._due, (node, node.life, self.handle, event))
+            return
         now = self.queue.now_ns
         if type(event) is Restarted:
             self._chain_rows.rejoins.restarted(node.id, now)
@@ -244,7 +247,9 @@ class Driver(MessageReceiver):
 
     def _due(self, due: tuple[Node, int, Callable[[Node, Any], None], Any]) -> None:
         node, life, act, value = due
-        if node.up and life == node.life:
+        if node.is_frozen:
+            node.postpone(self._due, due)
+        elif node.up and life == node.life:
             act(node, value)
 
     def _set_alarm(self, node: Node, alarm: Alarm) -> None:
@@ -253,7 +258,9 @@ class Driver(MessageReceiver):
     def wake(self, due: tuple[Node, int, Any]) -> None:
         """Run the attack on a validator when its timer is due, or at its start (token None)."""
         node, life, token = due
-        if node.attacked is not None and node.up and life == node.life:
+        if node.is_frozen:
+            node.postpone(self.wake, due)
+        elif node.attacked is not None and node.up and life == node.life:
             self.execute(node, node.attacked.on_alarm(token, self.queue.now_ns))
             self._answer(self.queue.now_ns)
 
@@ -427,6 +434,9 @@ class Driver(MessageReceiver):
         armed = node.timers.get(purpose)
         if not node.up or life != node.life or armed is None or armed.wake_ns != wake:
             return
+        if node.is_frozen:
+            node.postpone(self._timer_due, alarm)
+            return
         timer_id = armed.id
         due = armed.due_ns
         if due > self.queue.now_ns:
@@ -478,7 +488,7 @@ class Driver(MessageReceiver):
     def _batch_due(self, node: Node, request_id: int) -> None:
         """Look for an awaited batch again, unless a later request has replaced this one."""
         awaited = self._awaited_batches.get((node.id, request_id))
-        if awaited is not None and awaited[1] == self.queue.now_ns:
+        if awaited is not None and awaited[1] <= self.queue.now_ns:
             self._await_batch(node, awaited[0])
             self._answer(self.queue.now_ns)
 

@@ -20,6 +20,8 @@ from sim.protocol.effects import Broadcast, Dropped, NoVote, Persist, Rejected, 
 from sim.protocol.events import BlocksReceived, Event, MessageReceived, Restarted
 from sim.protocol.messages import EpochProofMessage, Message, Proposal, VoteMessage
 from sim.protocol.state_sync.messages import Chunk
+from sim.protocol.types import Block
+from sim.protocol.words import Again, Word, parts
 from sim.world.crypto.key_service import KeyService
 
 if TYPE_CHECKING:
@@ -104,7 +106,7 @@ class ImpairedValidator:
         out: list[Any] = []
         if self._unwritten is not None:
             self._write(self._unwritten, now_ns, out)
-        signed: tuple[Any, int] = (None, 0)
+        signed: tuple[Any, int | None] = (None, None)
         for effect in effects:
             if type(effect) is Persist:
                 self._write(effect, now_ns, out)
@@ -114,11 +116,23 @@ class ImpairedValidator:
                     out.append(_refused(effect.message, why))
                     continue
                 if signed[0] is not effect.message:
-                    signed = (effect.message, self._leaves_ns(now_ns))
-                out.append(_later(effect, signed[1] - now_ns))
+                    signed = (effect.message, self._stored_and_signed_ns(effect.message, now_ns))
+                if signed[1] is None:
+                    out.append(_refused(effect.message, "not_persisted"))
+                else:
+                    out.append(_later(effect, signed[1] - now_ns))
             else:
                 out.append(effect)
         return out
+
+    def _stored_and_signed_ns(self, message: Message, now_ns: int) -> int | None:
+        """Return when a new signed message can be sent, or None if it cannot be written down.
+
+        A protocol of `Rules` has no `Persist` effects. It writes each message before sending it.
+        """
+        if isinstance(message, Word) and self.disk.write(now_ns) is None:
+            return None
+        return self._leaves_ns(now_ns)
 
     def _leaves_ns(self, now_ns: int) -> int:
         """Return the time at which a message that is created now can be sent.
@@ -159,7 +173,14 @@ def _blocks_in(event: Event) -> Rejected | None:
         return Rejected(event.sender, "proposal", "disk_full")
     if isinstance(event, MessageReceived) and type(event.message) is EpochProofMessage:
         return Rejected(event.sender, "epochproof", "disk_full")
+    if isinstance(event, MessageReceived) and _is_word_with_blocks(event.message):
+        return Rejected(event.sender, type(event.message).__name__.lower(), "disk_full")
     return None
+
+
+def _is_word_with_blocks(message: Message) -> bool:
+    """Return whether a message of a protocol of `Rules` has a block anywhere in it."""
+    return isinstance(message, Word | Again) and any(type(part) is Block for part in parts(message))
 
 
 def _refused(message: Message, reason: str) -> Any:

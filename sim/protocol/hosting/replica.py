@@ -136,9 +136,14 @@ class Replica:
         self._passes = 0
         self._moved = False
         self._sender = me
+        self._is_erased = False
+        """Whether it has lost its data, and has not restarted since."""
         self._out: list[Effect] = []
         self.rules = protocol(self)
-        for name, value in settings.items():
+        self._configure_rules()
+
+    def _configure_rules(self) -> None:
+        for name, value in self._made_of[1].items():
             setattr(self.rules, name, value)
         self.heard.quorum_of = self._quorum_of
 
@@ -746,7 +751,51 @@ class Replica:
 
     # Restarts and retransmission
 
+    def erase(self) -> None:
+        """Lose all state while down, so that the next restart begins at genesis.
+
+        The object stays, because attacks and monitors refer to it.
+        """
+        blank = self.twin()
+        self.epoch = 0
+        self.view = 0
+        self.halted = False
+        self.committed = 0
+        self.heard = blank.heard
+        self.blocks = blank.blocks
+        self.state_sync = blank.state_sync
+        self.mine = {}
+        self.timers = {}
+        self._private = {}
+        self._mempool = blank._mempool
+        self._drawn_ns = -1
+        self._waiting = None
+        self._polls = 0
+        self._idle_lane = blank._idle_lane
+        self._has_missed = False
+        self._upon_waits = False
+        self._awaited = {}
+        self._held = {}
+        self._asked = {}
+        self._stalls = 0
+        self._room = blank._room
+        self._applied_ns = -1
+        self._is_erased = True
+        self.rules = self._made_of[0](self)
+        self._configure_rules()
+
     def _restart(self) -> None:
+        if self._is_erased:
+            # It does not know what it has signed, and may sign something else in the same views.
+            self._is_erased = False
+            self.rules.start()
+        else:
+            self._restore()
+        self._stalls += 1
+        self._repair()
+
+    def _restore(self) -> None:
+        """Continue from the state on disk, without what the rules declare as lost in a crash."""
         self.state_sync.download = None
         self.mine = {slot: word for slot, word in self.mine.items() if word.durable}
         self._private = {slot: to for slot, to in self._private.items() if slot in self.mine}
@@ -759,8 +808,6 @@ class Replica:
             else:
                 self.heard.drop(lost)
         self.rules.restart()
-        self._stalls += 1
-        self._repair()
 
     def _repair(self) -> None:
         """If stalled, ask each peer for the messages that it signed, and two peers for all that

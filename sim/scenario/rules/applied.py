@@ -17,6 +17,7 @@ from sim.scenario.rules import (  # noqa: F401
     clouds,
     compliance,
     expect,
+    fault_effects,
     faults,
     machines,
     message_rules,

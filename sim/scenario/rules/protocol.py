@@ -11,8 +11,6 @@ from typing import Any
 
 from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.triggers import ByProbability, ByViews
-from sim.faults.kinds import AmnesiaCrash, FailingDisk, FullDisk, SlowDisk
-from sim.faults.rollout import Rollout
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.rulebook import Finding, needs
 from sim.scenario.sections.chain import (
@@ -41,8 +39,6 @@ from sim.settings.fields import yaml_key
 from sim.settings.quantities import DURATION
 from sim.world.crypto.schemes import figures_of
 
-OF_DISKS = (AmnesiaCrash, SlowDisk, FailingDisk, FullDisk)
-"""Faults that affect a validator's persistent state."""
 _CONSENSUS: Mapping[str, str] = {
     "epoch_blocks": "no epochs",
     "leader_seed": "no epochs",
@@ -197,8 +193,8 @@ def _is_reconfigurable(protocol: Protocol) -> bool:
         return True  # Loading the protocol reports this error at its line.
 
 
-@needs("protocol", maybe=("faults", "adversaries"))
-def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding]:
+@needs("protocol", maybe=("adversaries",))
+def _foes(protocol: Protocol, adversaries: Any) -> Iterator[Finding]:
     for index, adversary in enumerate(adversaries):
         path = ("adversaries", index)
         kind = adversary.kind
@@ -225,16 +221,6 @@ def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding
                 "`probability` or `views`"
             )
             yield (*path, "when"), message
-    if isinstance(protocol, Creto):
-        return
-    for index, fault in enumerate(faults):
-        if isinstance(fault, OF_DISKS):
-            message = (
-                f"`{protocol.kind}` is modelled with its whole state safely on disk: use `crash`"
-            )
-            yield ("faults", index, "kind"), message
-        elif isinstance(fault, Rollout):
-            yield ("faults", index, "kind"), _only(protocol.kind, "no versions")
 
 
 @needs("clients!", "agents!")

@@ -61,21 +61,7 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
             },
             "`hotstuff` has no epochs or quorum levels",
         ),
-        (
-            "pbft",
-            {
-                "faults": [
-                    {"kind": "amnesia_crash", "nodes": {"ids": [0]}, "at": "1 s", "until": "2 s"}
-                ]
-            },
-            "its whole state safely on disk: use `crash`",
-        ),
         ("pbft", {"expect": [{"level": {"reached": 1}}]}, "`pbft` has one quorum"),
-        (
-            "pbft",
-            {"faults": [{"kind": "full_disk", "nodes": {"ids": [0]}, "at": "1 s"}]},
-            "its whole state safely on disk",
-        ),
         ("pbft", {"storage": "rocksdb"}, "`pbft` has no ledger to keep"),
         ("streamlet", {"start_from": "results/x"}, "`streamlet` has no ledger to start from"),
         ("paxos", {}, "paxos"),

@@ -1,0 +1,22 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/1
+title: Three of seven validators freeze for two seconds
+question: >-
+  What does it cost if three of seven validators stand still for 2 s, as in a long garbage
+  collection? Expected: the chain pauses, because the others have no quorum. The messages wait
+  for the frozen validators, so commits resume within one view timer after they continue.
+seed: 1
+duration: 6 s
+
+validators: {count: 7, placement: [aws:us-gov-west-1]}
+network: {bandwidth: 1 Gbit/s}
+consensus: {timer_base: 400 ms, min_block_interval: 50 ms, epoch_blocks: 10, leader: round_robin}
+quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
+
+faults:
+  - {kind: freeze, nodes: {ids: [4, 5, 6]}, at: 2 s, until: 4 s}
+
+expect:
+  - safety: held
+  - liveness: {commit_within: 400 ms, after: 4 s}
+  - {metric: longest_commit_gap, at_least: 1900 ms}

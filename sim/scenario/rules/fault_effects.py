@@ -1,0 +1,80 @@
+"""Refuses faults whose effects have no meaning, or no model, beside other parts of a scenario."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from sim.faults.effects import FaultEffect, stated_effects
+from sim.faults.rollout import MONITORS_OF_ANY_PROTOCOL, Rollout
+from sim.scenario.rules.rulebook import Finding, each, needs
+from sim.scenario.sections.protocols import Creto, ProgramSettings, Protocol
+from sim.settings.errors import Path
+
+_NOT_FROZEN = {
+    "agents": "the gateways of `agents` cannot be paused: use `clients` as the load",
+    "compliance": "the services of `compliance` cannot be paused: leave that section out",
+    "standby": "the health checks and replication of standby sites cannot be paused: leave out "
+    "`clouds.recovery.sites`",
+    "lockstep": "every validator of a `lockstep` script acts in every round: delay its messages "
+    "in `lockstep.script`",
+}
+"""The parts that would go on working on a frozen machine, each with its error."""
+
+
+def _with_effect(faults: Any, *effects: FaultEffect) -> Iterator[Path]:
+    """Yield the path of the `kind` of each fault that has one of some effects."""
+    for path, fault in each("faults", faults):
+        if stated_effects(fault).has(*effects):
+            yield (*path, "kind")
+
+
+@needs("faults", "protocol")
+def _programs_have_sound_disks(faults: Any, protocol: Protocol) -> Iterator[Finding]:
+    if not isinstance(protocol, ProgramSettings):
+        return
+    message = (
+        "a program cannot be told that a write is slow or has failed: use `freeze` if it would "
+        "wait for its disk, or `crash` if it would exit"
+    )
+    for path in _with_effect(faults, FaultEffect.BAD_DISK, FaultEffect.NO_DISK):
+        yield path, message
+
+
+@needs("faults", "protocol", "lockstep!")
+def _scripts_keep_their_data(faults: Any, protocol: Protocol, lockstep: Any) -> Iterator[Finding]:
+    if isinstance(protocol, Creto):
+        return
+    message = "a `lockstep` script cannot erase the data of this protocol's validators: use `crash`"
+    for path in _with_effect(faults, FaultEffect.DATA_LOST):
+        yield path, message
+
+
+@needs("faults", "agents", "compliance", "clouds", "lockstep")
+def _whole_machines_freeze(
+    faults: Any, agents: Any, compliance: Any, clouds: Any, lockstep: Any
+) -> Iterator[Finding]:
+    has_standby = clouds is not None and clouds.recovery.standby != "none"
+    stated = {
+        "agents": agents is not None,
+        "compliance": compliance is not None,
+        "standby": has_standby and bool(clouds.recovery.sites),
+        "lockstep": lockstep is not None,
+    }
+    reasons = [reason for part, reason in _NOT_FROZEN.items() if stated[part]]
+    for path in _with_effect(faults, FaultEffect.FROZEN) if reasons else ():
+        yield from ((path, f"freezes machines, but {reason}") for reason in reasons)
+
+
+@needs("faults", "protocol")
+def _aborting_monitors_watch(faults: Any, protocol: Protocol) -> Iterator[Finding]:
+    if isinstance(protocol, Creto):
+        return
+    for path, fault in each("faults", faults, Rollout):
+        for rank, name in enumerate(() if fault.abort_on is None else fault.abort_on.monitors):
+            if name not in MONITORS_OF_ANY_PROTOCOL:
+                yield (
+                    (*path, "abort_on", "monitors", rank),
+                    f"`{name}` watches only the main protocol, so it would never abort this "
+                    "rollout: use `agreement`, or `no_commit_for`",
+                )

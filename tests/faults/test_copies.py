@@ -24,7 +24,7 @@ from tests.engine.worlds import AGENTS, on_disk, ran, scenario
 from tests.faults.test_battery import REGISTER
 
 Settings = dict[str, Any]
-COPY = "copy_of.py:Renamed"
+COPY = "copied.py:Renamed"
 SETTINGS: dict[str, Settings] = {
     "slow_node": {"factor": 1000},
     "throttle": {"bandwidth_left": "0.01 %"},
@@ -61,7 +61,7 @@ def original_and_copy(folder: Path, kind: str, **times: str) -> list[Settings]:
     made = REGISTER[kind]
     source = inspect.getsource(made).replace(f"class {made.__name__}(", "class Renamed(")
     source = source.replace(f'    kind: Literal["{kind}"]\n', "").replace("@settings\n", "")
-    (folder / "copy_of.py").write_text(f"from {made.__module__} import *\n\n{source}", "utf-8")
+    (folder / "copied.py").write_text(f"from {made.__module__} import *\n\n{source}", "utf-8")
     common = {"nodes": {"ids": [2, 3]}, "at": "300 ms", **times}
     own = SETTINGS.get(kind, {})
     return [{"kind": kind, **common, **own}, {"kind": COPY, **common, "settings": own}]
@@ -107,7 +107,10 @@ def test_a_copy_is_refused_where_the_original_is(tmp_path: Path) -> None:
     assert "`agents` cannot be paused" in told(tmp_path, copy, agents=AGENTS)[0]
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind",
+    [each if each in WORDS else pytest.param(each, marks=pytest.mark.slow) for each in KINDS],
+)
 def test_a_copy_gets_the_same_diagnosis(kind: str, tmp_path: Path) -> None:
     times = {"until": "1400 ms"} if kind == "amnesia_crash" else {}
     world = {"duration": "1500 ms", "consensus": {"timer_base": "150 ms"}, "expect": None}
@@ -115,8 +118,8 @@ def test_a_copy_gets_the_same_diagnosis(kind: str, tmp_path: Path) -> None:
     for fault in original_and_copy(tmp_path, kind, **times):
         done = on_disk(tmp_path, faults=[fault], **world)
         incidents = diagnose(done.run).incidents
-        said = " ".join(line for each in incidents for line in (each.reason, *each.details))
-        for name in (COPY, "Renamed", kind, kind.replace("_", " ")):
+        said = " ".join(line for each in incidents for line in (each.reason, *each.sentences))
+        for name in (COPY, kind.replace("_", " ")):
             said = said.replace(f"“{name}”", "“KIND”")
         found.append((said, [each.kind for each in incidents], done.metrics()))
     assert found[1] == found[0]

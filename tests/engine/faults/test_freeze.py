@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+import sim
 from sim.engine.build import build
 from sim.engine.lifecycle.pickling import read_image, write_image
 from sim.engine.transport.node import core_of
@@ -36,7 +37,7 @@ CARRIERS: dict[str, Settings] = {
     "coded": {"consensus": {"dissemination": {"kind": "coded"}}},
     "graph": {"consensus": {"dissemination": {"kind": "mesh", "graph": RING}}},
     "fair queues": {"consensus": {"fair_queueing": {}}},
-    "processes": {"validators": {"count": 7, "process": {}}},
+    "processes": {"validators": {"count": 7, "process": {}, "workers": {"consensus": 1}}},
     "costs": {"clients": {"rate": "200 /s", "costs": {"execute": "10 us"}}},
     "batches": {"clients": {"rate": "200 /s", "batches": BATCHES | {"acknowledged": True}}},
     "certificates": {"clients": {"rate": "200 /s", "batches": BATCHES | {"certificates": {}}}},
@@ -152,7 +153,7 @@ def test_a_checkpoint_holds_what_waits(tmp_path: Path) -> None:
 
 def test_the_viewer_shows_who_is_frozen(tmp_path: Path) -> None:
     sections = sections_of(tmp_path, "creto", faults=[fault("freeze", THREE, 300)], duration="1 s")
-    text, data = read(on_disk(tmp_path, **sections).run.view())
+    text, data = read(sim.open_run(on_disk(tmp_path, **sections).run.path).view())
     states = [data["state_names"][int(row[-1])] for row in data["states"]]
     assert states == ["up"] * 4 + ["frozen"] * 3
     assert "3 validators with 42.9 % of the voting weight were frozen" in text
@@ -170,7 +171,7 @@ STANDBY: Settings = {
         ({"agents": AGENTS, "clients": None}, "the gateways of `agents` cannot be paused"),
         ({"compliance": {}}, "the services of `compliance` cannot be paused"),
         (STANDBY, "standby sites cannot be paused"),
-        ({"lockstep": {}, "clients": None}, "acts in every round"),
+        ({"lockstep": {"round": "100 ms", "rounds": 5}, "clients": None}, "acts in every round"),
     ],
 )
 def test_what_cannot_be_paused_is_refused(sections: Settings, words: str, tmp_path: Path) -> None:

@@ -310,6 +310,8 @@ def _operating(rng: Rng, draft: Draft) -> None:
 
 def _failing_machines(rng: Rng, draft: Draft) -> None:
     """Draw a freeze, a bad disk, lost data and a rollout, on every protocol that allows them."""
+    if len(draft.get("faults", ())) > 3:
+        return  # So many faults stop most chains, and would hide what a further one does.
     is_allowed = {
         "freeze": not any(map(draft.get, ("agents", "compliance", "clouds.recovery.sites"))),
         "disk fault": draft.get("protocol.kind") != "program",

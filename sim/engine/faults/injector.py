@@ -1,8 +1,8 @@
 """Inject faults: begin and end them at their times, in validators and in the agent model.
 
 The injector holds the current state of crashes, slowdowns, throttles and impaired machines. If
-faults of one kind overlap on a validator, it is up again once every crash has ended, and the
-strongest slowdown or throttle in force applies.
+faults of one kind overlap on a validator, it runs again once every crash and freeze has ended,
+and the strongest slowdown or throttle in force applies.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from sim.engine.transport.node import Node
 from sim.engine.validators.driver import Driver
 from sim.engine.validators.impairment import ImpairedValidator
 from sim.faults.base import Injection
+from sim.faults.effects import FaultEffects
 from sim.faults.machine import FaultyDisk, switch
 from sim.monitor.base import NOBODY
 from sim.protocol.units import PPM
@@ -99,11 +100,14 @@ class FaultInjector:
         self._healed = healed
         self.clouds = clouds
         self._crashes = [0] * len(self.nodes)
+        self._freezes = [0] * len(self.nodes)
         self._forgot = [False] * len(self.nodes)
         self._away = [False] * len(self.nodes)
         """Whether each validator runs elsewhere, out of reach of its own machine's faults."""
         self._starting: list[tuple[Node, bool]] | None = None
         """While a fault is switched, the validators that it has started, each with its amnesia."""
+        self._thawing: list[Node] = []
+        """While a fault is switched, the validators whose freeze it has ended."""
         self._homes = [node.region for node in self.nodes]
         self.told: Callable[[Injection, bool], None] | None = None
         """Called after a fault has begun (True) or ended."""
@@ -112,6 +116,8 @@ class FaultInjector:
         self._rates = [node.links[0].bits_per_s for node in self.nodes]
         self._machines: dict[int, ImpairedValidator] = {}
         self._services: dict[tuple[object, ...], list[KeyService]] = {}
+        self._begun: dict[tuple[object, ...], Injection] = {}
+        """The first occurrence of each fault on each group of targets."""
 
     def schedule(self, injections: list[Injection], duration_ns: int) -> None:
         """Schedule the start and end of each fault, ahead of other events at the same time."""
@@ -155,6 +161,9 @@ class FaultInjector:
     def carry_out(self, injection: Injection, *, begins: bool) -> None:
         """Begin or end a fault of the scenario's list now, and write it to the table `faults`."""
         self._record(injection, "begin" if begins else "end")
+        if begins:
+            targets = (injection.index, injection.kind, injection.target, injection.nodes)
+            self._begun.setdefault(targets, injection)
         self.clouds.struck(injection, self.env.now, begins=begins)
         self._switch(injection, on=begins)
         change = injection.changes[0 if begins else 1]
@@ -165,6 +174,22 @@ class FaultInjector:
         if self.told is not None:
             self.told(injection, begins)
 
+    def record_effects(self, recorder: Sink) -> None:
+        """Write the table `fault_effects`.
+
+        This applies each fault once more, so it waits until the run has ended.
+        """
+        rows = {
+            (each.index, each.kind, each.target, node, effect.value)
+            for each in self._begun.values()
+            for node, effects in FaultEffects.of(each).by_node.items()
+            for effect in effects
+        }
+        for index, kind, target, node, name in sorted(rows):
+            recorder.append_row(
+                "fault_effects", index=index, kind=kind, target=target, node=node, effect=name
+            )
+
     def _switch(self, injection: Injection, *, on: bool) -> None:
         """Switch a fault. All validators that it starts are up before the first of them sends."""
         starting: list[tuple[Node, bool]] = []
@@ -174,6 +199,8 @@ class FaultInjector:
         for node, amnesia in starting:
             if node.up:
                 self._revive(node, amnesia)
+        while self._thawing:
+            self._thawing.pop(0).catch_up()
 
     # -- System -------------------------------------------------------------------------------
 
@@ -186,11 +213,29 @@ class FaultInjector:
         if amnesia and not self._away[node]:
             self.nodes[node].persisted = None
             self._forgot[node] = True
-        if not self._crashes[node] and not self._away[node]:
-            # If any of the overlapping crashes wiped the state, it stays wiped.
-            amnesia = self._forgot[node]
-            self._forgot[node] = False
-            self.start(node, amnesia=amnesia)
+        self._restart_if_free(node)
+
+    def freeze(self, node: int, *, on: bool) -> None:
+        self._freezes[node] += 1 if on else -1
+        victim = self.nodes[node]
+        if on:
+            if victim.is_running:
+                self._driver.transport.freeze(victim)
+        elif not victim.up:
+            self._restart_if_free(node)
+        elif not self._freezes[node]:
+            # Validators that continue at the same instant are all running before the first sends.
+            victim.is_frozen = False
+            self._thawing.append(victim)
+
+    def _restart_if_free(self, node: int) -> None:
+        """Start a crashed validator on its own machine, unless a fault still prevents that."""
+        if self._crashes[node] or self._freezes[node] or self._away[node]:
+            return
+        # If any of the overlapping crashes wiped the state, it stays wiped.
+        amnesia = self._forgot[node]
+        self._forgot[node] = False
+        self.start(node, amnesia=amnesia)
 
     def machine_is_up(self, node: int) -> bool:
         """Return True if no crash or outage is in force on a validator's own machine."""
@@ -205,6 +250,7 @@ class FaultInjector:
         """Stop a validator. All work that is queued or in service there is lost."""
         victim = self.nodes[node]
         victim.up = False
+        victim.is_frozen = False
         victim.life += 1
         victim.timers.clear()
         victim.relayed.clear()
@@ -215,6 +261,8 @@ class FaultInjector:
         victim.downlink.clear("receiver_down")
         if isinstance(self._driver.payload, ClientPayload):
             self._driver.payload.crashed(victim)
+        # What a freeze has postponed belongs to the previous life, and so is counted as lost.
+        victim.catch_up()
         if self._agent_faults is not None:
             self._agent_faults.apply(NodeDown(node), now)
 

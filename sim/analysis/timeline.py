@@ -16,7 +16,9 @@ from sim.analysis.diagnosis import Cause
 from sim.analysis.diagnosis.recorded import shortest_pause_ns
 from sim.analysis.events import active_spans
 from sim.analysis.results import stored_scenario
+from sim.faults.effects import FaultEffect
 from sim.record.folder.runs import Run, RunError
+from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.metrics.recovery import served_again_ns, user_outages
 from sim.record.metrics.unfinished import CommitWaits
 from sim.scenario.model import Scenario
@@ -32,8 +34,8 @@ STALL = 2
 
 Without a usual gap, as under an attack from the start, a stall is what the diagnosis calls a pause.
 """
-_MAY_OFFEND = ("amnesia_crash", "level_then_silence", "long_range", "adaptive_corruption")
-"""The kinds that can lead to evidence although they do not declare `signs_twice`."""
+_MAY_OFFEND = ("level_then_silence", "long_range", "adaptive_corruption")
+"""The attacks that can lead to evidence although they do not declare `signs_twice`."""
 _OF_OFFENCES = ("offences_proved", "offences_punished", "proven_weight")
 """The alert metrics that only an accusation can raise."""
 _TEXTS = ("alert", "source", "kind", "validators", "other_alerts", "no_control")
@@ -139,7 +141,8 @@ def _timelines(
     rows = {name: table(name).to_dicts() for name in ("alerts", "levels", "epochs", "validators")}
     commits = sorted(table("blocks").filter(status="committed")["committed_ns"])
     waits = CommitWaits.of(commits, table("idle").lazy()).until(end_ns)
-    parties = _parties(faults, scenario, end_ns)
+    effects = RecordedEffects(partial(run.table, point=point, replicate=replicate))
+    parties = _parties(faults, effects, scenario, end_ns)
     of_offences = {rule.name for rule in scenario.alert_rules() if rule.metric in _OF_OFFENCES}
     median_ns = median(b - a for a, b in pairwise(commits)) if commits[BASELINE_COMMITS:] else 0
     pause_ns = shortest_pause_ns(scenario.consensus.timer_base_ns, median_ns)
@@ -173,7 +176,9 @@ def _with_users(timeline: ThreatTimeline, served_ns: int | None) -> ThreatTimeli
     )
 
 
-def _parties(faults: pl.DataFrame, scenario: Scenario, end_ns: int) -> list[_Party]:
+def _parties(
+    faults: pl.DataFrame, effects: RecordedEffects, scenario: Scenario, end_ns: int
+) -> list[_Party]:
     """Return the attacks and faults that began, the earliest first."""
     found = []
     for (source, index, kind), rows in faults.group_by("source", "index", "kind"):
@@ -183,6 +188,7 @@ def _parties(faults: pl.DataFrame, scenario: Scenario, end_ns: int) -> list[_Par
         spans = {node: active_spans(own, end_ns) for (node,), own in by_node}
         attack = scenario.adversaries[index] if source == "adversary" else None
         may_offend = getattr(attack, "signs_twice", False) or kind in _MAY_OFFEND or is_own(kind)
+        may_offend |= any(FaultEffect.DATA_LOST in effects.of(row) for row in rows.to_dicts())
         found.append(_Party(source, index, kind, whole[0][0], whole[-1][1], spans, may_offend))
     return sorted(found, key=lambda party: (party.begin_ns, party.source, party.index))
 

@@ -177,7 +177,7 @@ def spike_words(scenario: Scenario) -> Iterator[str]:
             often = f"for {DURATION.approximate(round(_duty(spike) * length_ns), 3)}"
             often += " in all" if spike.every else ", once"
         elif spike.every is None:
-            often = "all the time, since it has no end"
+            often = "all the time, because that spike has no `until`"
         else:
             often = f"for {_duty(spike) * 100:.2g} % of the time"
         yield f"{spike.factor_micro / PPM:g} times the {what}{where} {often}"

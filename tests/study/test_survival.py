@@ -113,6 +113,13 @@ def test_records_that_were_lost_with_a_region_leave_agents_unserved():
     assert recoveries(scenario, 20, {place: found})["agents_rto_ns"].min() > MINUTE_NS
 
 
+def test_agents_do_not_recover_at_a_gateway_that_only_its_burst_keeps_from_refusing():
+    """The nearest region's gateways then get 40 requests per second each, and may admit 30."""
+    scenario = four_regions({"agents.admission.rate": "30 /s"})
+    found = without_first_region(scenario)
+    assert (found.load, found.agents_recovery_ns) == ("falls behind", None)
+
+
 @pytest.mark.parametrize("re_home", [False, True])
 def test_agents_that_keep_trying_a_lost_gateway_first_have_not_recovered(re_home):
     """A message between two of them gets through at its fourth attempt, which is after 14 s."""

@@ -88,14 +88,16 @@ def after_loss(
         judgement = _doubted(judgement, account.ended_ns)
     later = max(1, int(offered[first:].sum()))
     retried_share = float(retries[first:].sum() / later)
-    may_fade = retried_share > _NEGLIGIBLE and latest < repaired + _memory_s(account.scenario)
+    failed_share = float(lost[first:].sum() / later)
+    is_remembered = latest < repaired + _memory_s(account.scenario)
+    may_fade = is_remembered and retried_share + failed_share > _NEGLIGIBLE
     return Aftermath(
         first=first,
         has_settled=has_settled,
         judgement=judgement,
         lost_requests=int(lost[loss_ns // SECOND_NS : first].sum()),
         retried_share=retried_share,
-        failed_share=float(lost[first:].sum() / later),
+        failed_share=failed_share,
         unserved_share=_unserved_share(account, latest),
         may_improve=_may_improve(judgement, may_fade=may_fade, is_long=seconds - first >= LONG_S),
     )

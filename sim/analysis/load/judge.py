@@ -14,7 +14,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement, worst_of
 from sim.analysis.load.requests import LostRequests, out_of_reach
 from sim.analysis.load.service_levels import missed_levels
-from sim.analysis.load.trend import CALM, GROWTH, QUEUE_GROWTH, ROOMY, growth
+from sim.analysis.load.trend import CALM, FEW_WAITING, GROWTH, QUEUE_GROWTH, ROOMY, growth
 from sim.analysis.results import results_of
 from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
 from sim.engine.validators.servers import LEADER
@@ -117,14 +117,15 @@ class _LoadJudge:
         return self._busiest < CALM
 
     def _judge_losses(self, lost: LostRequests) -> None:
-        """Count requests that are refused or fail in both of the period's last two thirds."""
+        """Count requests that are refused or fail in the period's last two thirds, to its end."""
         length = self._seconds - self._first
         middle = self._first + length // 3
         late = self._first + 2 * length // 3
         if not lost.are_many(late, self._seconds):
             return
         finding = lost.finding(late, self._seconds)
-        is_lasting = middle == late or lost.are_many(middle, late)
+        reaches_the_end = lost.share(self._first + 5 * length // 6, self._seconds) > 0
+        is_lasting = reaches_the_end and (middle == late or lost.are_many(middle, late))
         (self._findings if is_lasting else self._doubts).append(finding)
 
     def _judge_backlog(self, group: str, requests: RequestCounts) -> None:
@@ -138,8 +139,15 @@ class _LoadJudge:
             self._doubts.append(replace(blank, reason="short"))
         elif share:
             # With room everywhere, a backlog also rises until the first requests are served.
-            is_sure = self._is_long or not self._is_calm
+            is_sure = self._is_long or not self._is_calm or self._are_left_behind(requests)
             (self._findings if is_sure else self._doubts).append(replace(blank, share=share))
+
+    def _are_left_behind(self, requests: RequestCounts) -> bool:
+        """Return whether many requests are overdue and have waited for half of the period."""
+        half_ns = (self._seconds - self._first) * SECOND_NS // 2
+        overdue = requests.older_than(max(half_ns, self._account.scenario.deadline_ns))
+        has_served = bool(requests.entered["served"].any())
+        return has_served and overdue > max(FEW_WAITING, GROWTH * requests.count("offered"))
 
     def _growth(self, group: str, requests: RequestCounts) -> float | None:
         """Return the share of a group that stays behind: 0 if none, and None if that is unclear."""

@@ -70,7 +70,10 @@ class LostRequests:
             if outcome_of(reason) == "failed" and reason != "sender_offline"
         }
         self._failed["unknown_target"] = _wrongly_refused(account, group, requests)
-        self.counts: I64 = sum(self._failed.values(), requests.over_a_limit)
+        failed = sum(self._failed.values(), np.zeros_like(requests.offered))
+        if group == "messages":
+            failed = _to_online_agents(account, requests, failed)
+        self.counts: I64 = failed + requests.over_a_limit
 
     def share(self, first: int, end: int) -> float:
         """Return the lost share of the requests between two seconds."""
@@ -79,8 +82,7 @@ class LostRequests:
 
     def are_many(self, first: int, end: int) -> bool:
         """Return whether more are lost between two seconds than a carried load may lose."""
-        tolerated = LOST + out_of_reach(self._scenario, self._group)
-        return bool(self.counts[first:end].sum() > FEW_LOST and self.share(first, end) > tolerated)
+        return bool(self.counts[first:end].sum() > FEW_LOST and self.share(first, end) > LOST)
 
     def finding(self, first: int, end: int) -> LoadFinding:
         """Describe the losses between two seconds by their most common kind."""
@@ -106,6 +108,21 @@ class LostRequests:
         if self._scenario.agents is None:
             return "clients.mempool"
         return _LIMITS[max(_LIMITS, key=lambda each: sum(self._requests.dropped.get(each, ())))]
+
+
+def _to_online_agents(account: MachineAccount, messages: RequestCounts, failed: I64) -> I64:
+    """Return the failed messages per second, without those whose receivers were offline."""
+    try:
+        rows = few(account.tables("setbacks").filter(kind="message", outcome="failed"))
+    except NotRecorded:
+        # Earlier releases did not record those apart, so their expected number is taken off.
+        expected = out_of_reach(account.scenario, "messages") * messages.offered
+        return (failed - np.ceil(expected).astype(np.int64)).clip(min=0)
+    unexcused = np.zeros_like(failed)
+    seconds = rows["second"].to_numpy().clip(max=len(failed) - 1)
+    np.add.at(unexcused, seconds, rows["count"].to_numpy())
+    unexcused -= messages.dropped.get("sender_offline", 0)
+    return unexcused.clip(min=0, max=failed)
 
 
 def _wrongly_refused(account: MachineAccount, group: str, requests: RequestCounts) -> I64:

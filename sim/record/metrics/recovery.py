@@ -53,12 +53,14 @@ def _left_waiting(transactions: RequestCounts, deadline_ns: int) -> list[Service
 def served_again_ns(outages: list[ServiceOutage], from_ns: int, until_ns: int) -> int | None:
     """Return when the last outage that overlaps a period ended, or None if it never did.
 
-    Without such an outage, that is the start of the period.
+    Without such an outage, that is the start of the period. A stray one counts only as the first.
     """
     during = [each for each in outages if each.end_ns > from_ns and each.begin_ns < until_ns]
     if any(each.is_open for each in during):
         return None
-    return max((each.end_ns for each in during), default=from_ns)
+    first = min(during, default=None)
+    ends_ns = (each.end_ns for each in during if each is first or not each.is_stray)
+    return max(ends_ns, default=from_ns)
 
 
 def recovery_time(tables: Tables, deadline_ns: int) -> int | None:

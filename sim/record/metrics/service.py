@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import starmap
+from itertools import pairwise, starmap
 from typing import NamedTuple
 
 import numpy as np
@@ -40,6 +40,8 @@ class ServiceOutage(NamedTuple):
     begin_ns: int
     end_ns: int
     is_open: bool
+    is_stray: bool = False
+    """Whether it is so small that the time since the region's last outage counts as served."""
 
 
 @dataclass(frozen=True)
@@ -63,11 +65,17 @@ class RegionService:
         found: list[ServiceOutage] = []
         for outage in filter(None, starmap(self._outage, self._failing_spans)):
             if found and outage.begin_ns <= found[-1].end_ns:
-                begin_ns, end_ns, _ = found[-1]
-                found[-1] = ServiceOutage(begin_ns, max(end_ns, outage.end_ns), outage.is_open)
+                end_ns = max(found[-1].end_ns, outage.end_ns)
+                found[-1] = ServiceOutage(found[-1].begin_ns, end_ns, outage.is_open)
             else:
                 found.append(outage)
-        return found
+        return found[:1] + list(starmap(self._judged_after, pairwise(found)))
+
+    def _judged_after(self, earlier: ServiceOutage, outage: ServiceOutage) -> ServiceOutage:
+        """Return an outage, marked as stray if few requests have failed since an earlier one."""
+        first, after = self.time_ns.searchsorted([earlier.end_ns, outage.end_ns]).tolist()
+        failed, decided = self._counts(first, after - 1)
+        return outage._replace(is_stray=not outage.is_open and failed <= TOLERATED * decided)
 
     @cached_property
     def unserved_agents(self) -> NDArray[np.float64]:

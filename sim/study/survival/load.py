@@ -139,10 +139,9 @@ class LoadTrials:
 def _with_agents(found: LossSurvival, run: _LossRun) -> LossSurvival:
     """Add when the agents had gateways again, and whether they were then served."""
     agents = run.agents
-    keeps_failing = any(
-        each.reason not in ("full", "expectation") for each in run.judgement.findings
-    )
-    stays_unserved = run.unserved_share > 0 or keeps_failing
+    # A full resource fails requests too, once its queue or its reserve is used up.
+    is_overloaded = any(each.reason != "expectation" for each in run.judgement.findings)
+    stays_unserved = run.unserved_share > 0 or is_overloaded
     return replace(
         found,
         agents_cut_off=agents.peak,

@@ -15,7 +15,7 @@ from sim.analysis.story.headlines import Headlines
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.search.capacity.search import CapacityRequest, measure_capacity
-from tests.analysis.load.networks import REGIONS, four_regions
+from tests.analysis.load.networks import REGIONS, four_regions, poisson
 
 SECOND = 10**9
 LOSS = {"faults": [{"kind": "region_outage", "regions": REGIONS[:1], "at": "1 s"}]}
@@ -51,6 +51,43 @@ def test_requests_that_keep_failing_are_not_carried_although_no_backlog_grows(tm
     assert diagnosis.load.findings[0].setting == "agents.directory.replicas"
     lines = dict(Headlines(diagnosis.run, scenario, diagnosis.result).at_a_glance())
     assert lines["load"].startswith("not carried, because of failed requests")
+
+
+def test_messages_to_the_offline_agents_of_a_lost_region_are_no_failures():
+    """With so few agents, the share that is offline there differs much from its expectation."""
+    changes = {"duration": "45 s", "agents.count": 200, "agents.sessions": {"kind": "weibull"}}
+    for region in REGIONS[:2]:
+        loss = {"faults": [{"kind": "region_outage", "regions": [region], "at": "1 s"}]}
+        account = account_of(loss | changes | {"agents.workload.messages": poisson(1)})
+        after = after_loss(account, SECOND, ())
+        assert after.failed_share > 0.05
+        assert not after.judgement.findings
+
+
+def test_failures_from_cached_addresses_may_fade_even_without_retries():
+    account = account_of(LOSS | {"duration": "25 s", "agents.retries.limit": 0})
+    after = after_loss(account, SECOND, ())
+    assert (after.judgement.reason, after.may_improve) == ("failures", True)
+
+
+def judged_whole(changes):
+    network = {"validators": {"count": 4, "placement": REGIONS[:1]}, "duration": "40 s"}
+    return judge_load(RunLimits(account_of(network | changes)), margin=0)
+
+
+def test_requests_do_not_keep_failing_once_their_gateways_are_back():
+    crash = {"kind": "crash", "nodes": {"ids": [0, 1]}, "at": "10 s", "until": "30 s"}
+    agents = {"count": 200, "placement": REGIONS[:1], "workload": {"transactions": poisson(0.5)}}
+    assert not judged_whole({"agents": agents, "faults": [crash]}).findings
+
+
+def test_the_clients_of_a_validator_that_is_lost_in_a_short_run_are_not_carried():
+    crash = {"kind": "crash", "nodes": {"ids": [1]}, "at": "10 s"}
+    changes = {"agents": None, "clients": {"rate": "200 /s"}, "faults": [crash]}
+    found = judged_whole(
+        changes | {"consensus": {"timer_base": "1 s", "min_block_interval": "500 ms"}}
+    )
+    assert (found.state, found.reason) == ("overloaded", "backlog")
 
 
 def test_a_capacity_is_no_load_at_which_requests_keep_failing(tmp_path):

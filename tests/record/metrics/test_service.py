@@ -9,7 +9,7 @@ import pytest
 
 from sim.record.metrics.availability import by_region, overall
 from sim.record.metrics.outcomes import Tables
-from sim.record.metrics.recovery import user_outages
+from sim.record.metrics.recovery import served_again_ns, user_outages
 from sim.record.metrics.service import ServiceOutage
 from sim.settings.quantities import AtLeast
 
@@ -51,6 +51,14 @@ def test_an_outage_lasts_until_the_retries_stop_failing() -> None:
     assert user_outages(tables, 5 * SECOND) == [
         ServiceOutage(10 * SECOND, 13 * SECOND, is_open=False)
     ]
+
+
+@pytest.mark.parametrize(("count", "served_s"), [(3, 13), (100, 50.5)])
+def test_stray_failures_long_after_an_outage_do_not_put_off_the_recovery(count, served_s) -> None:
+    tables = run_of(setbacks(range(100, 130), 100), setbacks(range(500, 505), count))
+    outages = user_outages(tables, 5 * SECOND)
+    assert served_again_ns(outages, 10 * SECOND, 60 * SECOND) == served_s * SECOND
+    assert served_again_ns(outages, 49 * SECOND, 60 * SECOND) == 50.5 * SECOND
 
 
 def test_separate_outages_do_not_add_up() -> None:

@@ -54,9 +54,11 @@ class Equivocate(ValidatorAttack):
         elif twin.id == block.id:
             return [effect]
         friends = [member for member in self.coalition.members if member != me]
-        out: list[Edited] = [Send(to, side) for to in friends for side in sides]
         others = self.coalition.others()
         misled = len(others) * self.twin_share_ppm // 1_000_000
+        if not friends and not misled:
+            return [effect]
+        out: list[Edited] = [Send(to, side) for to in friends for side in sides]
         for rank, to in enumerate(self.coalition.shuffled(others, block.view)):
             out.append(Send(to, sides[rank < misled]))
         return out
@@ -127,12 +129,16 @@ class StakeGrinding(ValidatorAttack):
     can grind again. The attackers thus get the best of `tries` schedules, at the cost of one
     operation in a block, and are not convicted. Under `round_robin` they can choose the offset of
     the rotation; under `weighted` the id affects every view. With `consensus.leader_seed: vrf` the
-    attack has no effect.
+    attack gains nothing.
     """
 
     kind: Literal["stake_grinding"]
     tries: Annotated[int, Count(1, 100_000)] = 64
     """Number of candidate blocks that the leader tries."""
+
+    def prepare(self) -> None:
+        self.has_acted = False
+        """Whether a leader has tried candidates, even if none of them was better."""
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         return with_blocks(effects, me, lambda block: self._ground(me, block))
@@ -145,6 +151,7 @@ class StakeGrinding(ValidatorAttack):
         room = len(block.operations) < core.parameters.max_block_operations
         if state.epoch != block.epoch or state.blocks != length - 1 or not room:
             return block
+        self.has_acted = True
         ledger.apply(block)
         following = ledger.next_epoch(block).parameters
         best = self._score(following, following.beacon, core.parameters.leader)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import takewhile
-from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
+from typing import Annotated, Any, Literal, NamedTuple, Protocol, TypeAlias
 
 from sim.attacks.base import (
     Alarm,
@@ -36,6 +36,7 @@ from sim.attacks.rule_settings import MessageRule
 from sim.protocol.effects import Broadcast, Committed, RequestBlocks, RequestPayload, Send
 from sim.protocol.events import BlocksReceived, Event, MessageReceived, PayloadReady
 from sim.protocol.messages import BlocksRequest
+from sim.protocol.types import PayloadRef
 from sim.protocol.units import PPM
 from sim.protocol.words import Again, Word
 from sim.settings.errors import Finding
@@ -74,6 +75,16 @@ class Hop(NamedTuple):
     bits: int | None = None
 
 
+class Surroundings(Protocol):
+    """What rules need from the engine besides their coalition."""
+
+    def neighbours(self, me: int) -> Container[int] | None:
+        """Return the fixed peers through which a validator floods, or None if it has none."""
+
+    def give_back(self, me: int, refs: tuple[PayloadRef, ...]) -> None:
+        """Have batches offered to a validator again when it next asks for transactions."""
+
+
 def _selecting(
     rules: Sequence[MessageRule], is_sent: bool, names: tuple[str | None, ...]
 ) -> list[MessageRule]:
@@ -90,6 +101,11 @@ def _at_hops(rules: Sequence[MessageRule]) -> list[MessageRule]:
     """Return the rules as they apply to hops. One that replays what it receives lets it pass."""
     kept = [rule for rule in rules if rule.source is not None or _is_plain(rule)]
     return [replace(rule, action="pass") if rule.action == "replay" else rule for rule in kept]
+
+
+def _asks_for_new(request: RequestPayload) -> bool:
+    """Return whether a request is for transactions to propose, and waits for no batch."""
+    return not request.refs and request.own_from is None and request.any_from is None
 
 
 def _may_let_through(rule: MessageRule) -> bool:
@@ -122,6 +138,9 @@ class RuleAttack(ValidatorAttack):
         """The rules with `once` that have applied since the last commit, with attacker and peer."""
         self.applied: set[MessageRule] = set()
         """The rules that have selected any traffic so far."""
+        self.effective: set[MessageRule] = set()
+        """The rules that have dropped, delayed or copied any traffic so far."""
+        self.surroundings: Surroundings | None = None
         self.seen: dict[tuple[bool, str], None] = {}
         """The kinds of traffic that attackers have met so far, each after whether it was sent."""
 
@@ -166,6 +185,13 @@ class RuleAttack(ValidatorAttack):
                 return None if rule.action == "pass" else rule
         return None
 
+    def _note_effect(self, rule: MessageRule | None) -> MessageRule | None:
+        """Note that a rule is carried out now, and return it."""
+        if rule is not None and rule.changes_traffic:
+            self.applied.add(rule)
+            self.effective.add(rule)
+        return rule
+
     def _is_spared(self, me: int, peer: int) -> bool:
         if self._spared == "attackers":
             return self.coalition.owns(peer)
@@ -205,6 +231,8 @@ class RuleAttack(ValidatorAttack):
             rule = self._rule_to(me, effect.to, part) if isinstance(part, Word) else None
             if rule is None or rule.action != "drop":
                 kept.append(part)
+            else:
+                self._note_effect(rule)
         return Send(effect.to, Again(tuple(kept)))
 
     def _broadcast(self, me: int, effect: Broadcast, now_ns: int) -> list[Edited]:
@@ -223,7 +251,7 @@ class RuleAttack(ValidatorAttack):
         if len(groups) == 1:
             return self._acted(next(iter(groups)), [effect])
         if coalition.is_relayed(effect.message):
-            return self._with_own_hops(effect, groups)
+            return self._with_own_hops(me, effect, groups)
         out: list[Edited] = []
         for rule, peers in groups.items():
             sends: list[Edited] = [
@@ -233,7 +261,7 @@ class RuleAttack(ValidatorAttack):
         return out
 
     def _with_own_hops(
-        self, effect: Broadcast, groups: dict[MessageRule | None, list[int]]
+        self, me: int, effect: Broadcast, groups: dict[MessageRule | None, list[int]]
     ) -> list[Edited]:
         """Return a broadcast whose first hops the rules drop or delay, and any further copies."""
         delays_ns = dict(effect.hop_delays_ns)
@@ -245,7 +273,8 @@ class RuleAttack(ValidatorAttack):
                 sends: list[Edited] = [Send(to, effect.message) for to in peers]
                 further += self._acted(rule, sends)[len(sends) :]
                 continue
-            for to in peers:
+            for to in self._first_hops(me, effect, peers):
+                self._note_effect(rule)
                 before_ns = delays_ns.get(to, 0)
                 if rule.action == "drop" or before_ns is None:
                     delays_ns[to] = None
@@ -253,15 +282,23 @@ class RuleAttack(ValidatorAttack):
                     delays_ns[to] = before_ns + (rule.amount_ns or 0)
         return [effect._replace(hop_delays_ns=tuple(delays_ns.items())), *further]
 
+    def _first_hops(self, me: int, effect: Broadcast, peers: list[int]) -> list[int]:
+        """Return those of some peers that may get a relayed broadcast from the attacker itself."""
+        if self.surroundings is None or self.coalition.is_coded(effect.message):
+            return peers
+        neighbours = self.surroundings.neighbours(me)
+        return peers if neighbours is None else [to for to in peers if to in neighbours]
+
     def _acted(self, rule: MessageRule | None, effects: list[Edited]) -> list[Edited]:
         """Apply a rule to the effects that send a message, and return the resulting effects."""
         if rule is None:
             return effects
+        if rule.action == "replay":
+            return [*effects, self._first_replay(rule, effects)]
+        self._note_effect(rule)
         if rule.action == "delay":
             return [Delayed(effect, rule.amount_ns or 0) for effect in effects]
-        if rule.action == "repeat":
-            return effects * (1 + (rule.copies or 1))
-        return [*effects, self._first_replay(rule, effects)] if rule.action == "replay" else []
+        return effects * (1 + (rule.copies or 1)) if rule.action == "repeat" else []
 
     def _first_replay(self, rule: MessageRule, sends: Sequence[Edited]) -> Alarm:
         replay = Replay(rule, tuple(sends), rule.copies or 1, self._phase_number)
@@ -307,8 +344,9 @@ class MessageRules(RuleAttack):
         super().prepare()
         self._stall_ns = self.stall_after_ns or self.coalition.timer_ns // 2
         self._commit_ns = self.start_ns
-        self._asking: set[tuple[int, int]] = set()
-        """The attackers that have asked for transactions to propose, with their requests' ids."""
+        self._asking: dict[int, int] = {}
+        """By attacker, the id of its last request for transactions to propose. A protocol may ask
+        several times under one id."""
         self._carried: dict[tuple[bool, str], list[MessageRule]] = {}
         self._hop_rules = _at_hops(self.rules)
         self._certain = list(takewhile(lambda rule: not _may_let_through(rule), self._hop_rules))
@@ -323,6 +361,8 @@ class MessageRules(RuleAttack):
         self._follow_phase(now_ns)
         if token.rule.phase is not None and token.phase_number != self._phase_number:
             return []
+        if token.sends:
+            self._note_effect(token.rule)
         if token.copies_left == 1:
             return list(token.sends)
         following = token._replace(copies_left=token.copies_left - 1)
@@ -333,15 +373,15 @@ class MessageRules(RuleAttack):
             if type(effect) is Committed:
                 self._commit_ns = now_ns
                 self._used.clear()
-            elif type(effect) is RequestPayload and not effect.refs:
-                self._asking.add((me, effect.request_id))
+            elif type(effect) is RequestPayload and _asks_for_new(effect):
+                self._asking[me] = effect.request_id
         self._follow_phase(now_ns)
         return super().edit(me, effects, now_ns)
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
         self._follow_phase(now_ns)
         if type(event) is PayloadReady:
-            return self._offered(me, event)
+            return self._offered(me, event, now_ns)
         if not isinstance(event, MessageReceived | BlocksReceived):
             return None
         sender, message, verified = event
@@ -354,10 +394,9 @@ class MessageRules(RuleAttack):
         view = view_of(Send(me, message), self.coalition.cores[me])
         if (rule := self._first(self._due(rules, me, view), me, sender)) is None:
             return None
-        if rule.action == "drop":
-            return []
-        if rule.action == "delay":
-            return [Alarm(Postponed(event), rule.amount_ns or 0)]
+        if rule.action != "replay":
+            self._note_effect(rule)
+            return [] if rule.action == "drop" else [Alarm(Postponed(event), rule.amount_ns or 0)]
         # Attackers that replayed each other's messages would never stop.
         if not verified or self.coalition.owns(sender):
             return None
@@ -368,16 +407,27 @@ class MessageRules(RuleAttack):
         sends = [Send(to, message) for to in peers]
         return [Alarm(Postponed(event), 0), self._first_replay(rule, sends)]
 
-    def _offered(self, me: int, event: PayloadReady) -> list[Edited] | None:
+    def _offered(self, me: int, event: PayloadReady, now_ns: int) -> list[Edited] | None:
         """Keep from an attacker the transactions that it could propose, if a rule drops them."""
         # A program is handed its batches unasked, and so needs no answer.
-        is_program = not hasattr(self.coalition.cores[me], "parameters")
-        if not is_program and (me, event.request_id) not in self._asking:
+        core = self.coalition.cores[me]
+        is_program = not hasattr(core, "parameters")
+        if not is_program and self._asking.get(me) != event.request_id:
             return None
-        self._asking.discard((me, event.request_id))
-        if self._first(self._due_carried(SENT, TRANSACTIONS, me), me, _NO_PEER) is None:
+        # All requests of one instant are for the same block, and so share their random draw.
+        due = self._due_carried(SENT, TRANSACTIONS, me)
+        if (rule := self._first(due, me, _NO_PEER, mix(me, now_ns))) is None:
             return None
-        return [] if is_program else [Alarm(Postponed(event._replace(refs=())), 0)]
+        if is_program:
+            self._note_effect(rule)
+            return []
+        # The mempool may still hold batches of earlier requests, or of abandoned blocks.
+        withheld = (*core.pool.take_refs(), *event.refs)
+        if withheld:
+            self._note_effect(rule)
+        if withheld and self.surroundings is not None:
+            self.surroundings.give_back(me, withheld)
+        return [Alarm(Postponed(event._replace(refs=())), 0)]
 
     def _due_carried(self, is_sent: bool, kind: str, me: int) -> _Due:
         if (is_sent, kind) not in self._carried:
@@ -391,7 +441,7 @@ class MessageRules(RuleAttack):
     ) -> MessageRule | None:
         """Return the rule that drops or delays one of `CARRIED`. `bits` seed its random draws."""
         self._follow_phase(now_ns)
-        return self._first(self._due_carried(is_sent, kind, me), me, peer, bits)
+        return self._note_effect(self._first(self._due_carried(is_sent, kind, me), me, peer, bits))
 
     def rule_for_hop(self, me: int, hop: Hop, now_ns: int) -> MessageRule | None:
         """Return the rule that drops or delays one hop of a message that peers relay."""
@@ -404,7 +454,7 @@ class MessageRules(RuleAttack):
             # A rule for all that is relayed also decides routes, which belong to no message.
             is_for_all = hop.is_sent and rule.message in (None, RELAYED)
             due += self._due([rule], me, (core.epoch, core.view) if is_for_all else view)
-        return self._first(due, me, hop.peer, hop.bits)
+        return self._note_effect(self._first(due, me, hop.peer, hop.bits))
 
     def rules_by_peer(
         self, kind: str, me: int, now_ns: int, *, is_sent: bool
@@ -417,18 +467,30 @@ class MessageRules(RuleAttack):
             (rule, tuple(who for who in peers if chosen is None or who in chosen))
             for rule, chosen in self._due_carried(is_sent, kind, me)
         ]
-        self.applied.update(rule for rule, selected in found if selected)
+        decided: set[int] = set()
+        for rule, selected in found:
+            if not decided.issuperset(selected):
+                self.applied.add(rule)
+                self._note_effect(rule)
+            if rule.probability_ppm in (None, PPM):
+                decided.update(selected)
         return found
 
     def relays_to(self, me: int, peers: list[int]) -> list[int]:
         """Leave out the peers to which an attacker certainly relays nothing, so routes avoid it."""
         due = self._due_carried(SENT, RELAYED, me)
 
-        def is_cut(peer: int) -> bool:
+        def cutting_rule(peer: int) -> MessageRule | None:
             for rule, chosen in due:
                 if chosen is None or peer in chosen:
                     drops_all = rule.action == "drop" and rule.probability_ppm in (None, PPM)
-                    return drops_all and rule in self._certain
-            return False
+                    return rule if drops_all and rule in self._certain else None
+            return None
 
-        return [peer for peer in peers if self._is_spared(me, peer) or not is_cut(peer)]
+        served = []
+        for peer in peers:
+            rule = None if self._is_spared(me, peer) else cutting_rule(peer)
+            if rule is None:
+                served.append(peer)
+            self._note_effect(rule)
+        return served

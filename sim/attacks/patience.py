@@ -167,6 +167,8 @@ class AdaptiveCorruption(ValidatorAttack):
     """Whether the attacker releases a leader whose view is over, in order to corrupt another."""
 
     def prepare(self) -> None:
+        self.has_acted = False
+        """Whether a corruption has been started, even if it came too late."""
         self._targets: list[Target] = []
         self._corrupted: dict[int, None] = {}
         self._front = (0, 0)
@@ -213,3 +215,4 @@ class AdaptiveCorruption(ValidatorAttack):
             if self.coalition.owns(leader) and leader not in busy and view not in aimed:
                 self._targets.append(Target(leader, front[0], view, now_ns + self.delay_ns))
                 busy.add(leader)
+                self.has_acted = True

@@ -96,6 +96,11 @@ class MessageRule:
         ends = self.source, self.target
         return self.role is not None or any(isinstance(end, LeadingPeers) for end in ends)
 
+    @property
+    def changes_traffic(self) -> bool:
+        """Whether a message to which the rule applies fares differently from any other."""
+        return self.action != "pass" and self.amount_ns != 0 and self.probability_ppm != 0
+
     def findings(self) -> Iterator[Finding]:
         """Yield each error in the settings, as the path of the key and a message."""
         action = self.action

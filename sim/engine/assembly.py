@@ -338,7 +338,7 @@ def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Si
     nodes = resolved.nodes
     how = scenario.consensus.dissemination
     if (outages := transport.connections.outages) is not None:
-        outages.are_all_busy = _has_bulk_traffic(scenario)
+        outages.are_all_busy = has_bulk_traffic(scenario)
     key = resolved.chance.key("validators/relays")
     if isinstance(how, Coded):
         stakes = resolved.census.stakes
@@ -356,7 +356,7 @@ def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Si
         transport.tie_key = resolved.chance.key("validators/ties")
 
 
-def _has_bulk_traffic(scenario: Scenario) -> bool:
+def has_bulk_traffic(scenario: Scenario) -> bool:
     """Return whether some traffic between validators is computed without single messages."""
     return scenario.agents is not None or certificates_of(scenario) is not None
 

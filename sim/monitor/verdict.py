@@ -6,7 +6,8 @@ A verdict has one line per expectation, and the worst line determines its outcom
   is a halt, or a stall at the end of the run that is longer than the bound.
 - missed: a metric is outside its expected bounds, or a pause that ended was too long.
 - inconclusive: the run ended early, or there was nothing to measure.
-- not tested: the run finished, but the situation that the expectation is about never arose.
+- not tested: the run finished, but the situation that the expectation is about never arose,
+  or a fault or an attack had no effect.
 - met: everything else. For several replicates, the verdict gives a confidence bound, not a proof.
 """
 
@@ -74,6 +75,8 @@ class Coverage:
     """The invariant that a fork did not put to the test, and why. It changes no outcome."""
     is_overdue: bool = False
     """Whether the chain had waited unusually long for a commit when the run ended."""
+    without_effect: Mapping[str, str] = field(default_factory=dict)
+    """The faults and attacks that began but changed nothing, by name, each with the reason."""
 
 
 class Explanation(NamedTuple):
@@ -84,7 +87,7 @@ class Explanation(NamedTuple):
     stall: str = ""
     """Where the validators stand, if the chain is stalled at the end."""
     unused: str = ""
-    """The rules of a script that never applied."""
+    """The rules of a script or of an attack that never applied."""
 
 
 class VerdictLine(NamedTuple):
@@ -179,6 +182,8 @@ def judge(
             if why := _why_untested(check, line.outcome, metrics, coverage):
                 lines[index] = VerdictLine(line.expectation, NOT_TESTED, f"{line.found}, but {why}")
         lines += [VerdictLine(name, NOT_TESTED, why) for name, why in coverage.absent.items()]
+        for name, why in coverage.without_effect.items():
+            lines.append(VerdictLine(name, NOT_TESTED, f"it had no effect, since {why}"))
     if (since_ns := metrics.get("machine_overloaded_since_ns")) is not None:
         began = DURATION.approximate(since_ns, 3) if since_ns else "the start"
         why = f"a machine is overloaded from {began} on"
@@ -199,8 +204,9 @@ def judge(
             of_forks += [len(lines)] if violation.monitor == "agreement" else []
             lines.append(_explained(line, explanation, is_live=False) if is_promise else line)
     of_safety = [index for index in of_forks if lines[index].outcome in ("met", "missed")]
+    of_unused = of_safety if of_forks or not checks else [0]
     after_fork = "" if coverage is None else coverage.after_fork
-    return _with_remarks(lines, (explanation.unused, of_safety), (after_fork, of_forks))
+    return _with_remarks(lines, (explanation.unused, of_unused), (after_fork, of_forks))
 
 
 def _with_remarks(lines: list[VerdictLine], *remarks: tuple[str, Sequence[int]]) -> Verdict:
@@ -246,8 +252,9 @@ def _why_untested(
     if outcome == "violated" or _is_settled(check, outcome, metrics, coverage.shortened):
         return ""
     if coverage.absent:
-        first, *more = coverage.absent
-        return f"without {first}" + (f" and {len(more)} more" if more else "")
+        return f"without {_first_of(coverage.absent)}"
+    if coverage.without_effect:
+        return f"{_first_of(coverage.without_effect)} had no effect"
     if not isinstance(check, LivenessCheck):
         return "the run was shortened" if coverage.shortened and outcome != "met" else ""
     signing, quorum = (metrics.get(f"{name}_weight_ppm") or 0 for name in ("signing", "quorum"))
@@ -264,6 +271,12 @@ def _why_untested(
             left = DURATION.approximate(max(0, coverage.end_ns - since_ns), 3)
             return f"only {left} were left after {what}"
     return ""
+
+
+def _first_of(names: Iterable[str]) -> str:
+    """Return the first of some names, with the number of the others."""
+    first, *more = names
+    return first + (f" and {len(more)} more" if more else "")
 
 
 def _is_settled(

@@ -78,6 +78,12 @@ class Mempool:
         if overflow:
             out.append(Dropped("mempool", len(overflow), "full", tuple(overflow)))
 
+    def take_refs(self) -> list[PayloadRef]:
+        """Remove all references to transaction batches, and return them."""
+        refs = [ref for queue in self._queues.values() for ref in queue]
+        self._queues.clear()
+        return refs
+
     def _prune_refs(self, next_tx: Sequence[int]) -> None:
         """Drop the references to transaction batches that the final chain has committed."""
         for gateway, queue in self._queues.items():

@@ -7,6 +7,7 @@ effects, and handles its own alarms. This module does not depend on what any att
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any, NamedTuple, cast
@@ -14,6 +15,7 @@ from typing import Any, NamedTuple, cast
 from sim.attacks.base import Alarm, Delayed, Edited, Postponed, ValidatorAttack, view_of
 from sim.attacks.sybils import Newcomers
 from sim.attacks.triggers import Trigger
+from sim.engine.attacks.impact import AttackImpact
 from sim.engine.attacks.strikes import Strikes
 from sim.engine.transport.node import Core
 from sim.faults.rollout import RolloutProgress
@@ -38,6 +40,7 @@ class TimedAttack:
     version: RolloutProgress | None = None
     """The rollout of the software version that contains this attack."""
     strikes: Strikes = field(default_factory=Strikes)
+    impact: AttackImpact = field(default_factory=AttackImpact)
 
     @property
     def starts_honest(self) -> bool:
@@ -91,18 +94,26 @@ class AttackedCore:
 
     def miscodes(self, now_ns: int) -> bool:
         """Return whether the validator sends chunks that are not the code of one block."""
-        return any(attack.miscodes for attack in self.acting_at(now_ns))
+        miscoding = [timed for timed in self._timed_at(now_ns) if timed.attack.miscodes]
+        for timed in miscoding:
+            timed.impact.has_effect = True
+        return bool(miscoding)
 
     def relays_to(self, peers: list[int], now_ns: int) -> list[int]:
         """Return those of some peers to which the validator passes on what others have sent."""
-        for attack in self.acting_at(now_ns):
-            peers = attack.relays_to(self._me, peers)
+        for timed in self._timed_at(now_ns):
+            served = list(timed.attack.relays_to(self._me, list(peers)))
+            timed.impact.has_effect |= served != peers
+            peers = served
         return peers
 
     def acting_at(self, now_ns: int) -> list[ValidatorAttack]:
         """Return the attacks that are active, and whose triggers held at the last event."""
+        return [timed.attack for timed in self._timed_at(now_ns)]
+
+    def _timed_at(self, now_ns: int) -> list[TimedAttack]:
         acting = [self._attacks[rank] for rank in self._acting]
-        return [timed.attack for timed in acting if timed.is_on(self._me, now_ns)]
+        return [timed for timed in acting if timed.is_on(self._me, now_ns)]
 
     def handle(self, event: Event, now_ns: int) -> list[Any]:
         """Pass `event` to the active attacks, and then to the validator unless one consumes it."""
@@ -119,8 +130,11 @@ class AttackedCore:
             # No attack suppresses the registration without which it would have no weight.
             return list(self.host.handle(event, now_ns))
         for rank in self._acting:
-            taken = self._attacks[rank].attack.receive(self._me, event, now_ns)
+            timed = self._attacks[rank]
+            taken = timed.attack.receive(self._me, event, now_ns)
             if taken is not None:
+                taken = list(taken)
+                timed.impact.note_interception(event, taken)
                 return _addressed(taken, rank)
         return self.edit(list(self.host.handle(event, now_ns)), now_ns)
 
@@ -148,7 +162,9 @@ class AttackedCore:
             if acts:
                 # The trigger may hold for the effect's view, though not for the core's view.
                 out += self._engage(rank, now_ns)
-                part = _addressed(timed.attack.edit(self._me, part, now_ns), rank)
+                edited = list(timed.attack.edit(self._me, list(part), now_ns))
+                timed.impact.note_edit(part, edited)
+                part = _addressed(edited, rank)
             out += part if delay_ns is None else _delayed(part, delay_ns)
         return out
 
@@ -162,7 +178,7 @@ class AttackedCore:
             return out + self._follow(now_ns)
         timed = self._attacks[alarm.rank]
         if alarm.rank in self._acting:
-            out += _addressed(timed.attack.on_alarm(self._me, alarm.token, now_ns), alarm.rank)
+            out += self._added(timed.attack.on_alarm(self._me, alarm.token, now_ns), alarm.rank)
             return out + self._follow(now_ns)
         if timed.is_on(self._me, now_ns):
             self._waiting[alarm.rank].append(Alarm(alarm, 0))
@@ -197,7 +213,13 @@ class AttackedCore:
         if self._begun[rank]:
             return []
         self._begun[rank] = True
-        return _addressed(timed.attack.begin(self._me, now_ns), rank)
+        return self._added(timed.attack.begin(self._me, now_ns), rank)
+
+    def _added(self, effects: Iterable[Edited], rank: int) -> list[Edited]:
+        """Return the effects that an attack makes of its own accord, ready to be carried out."""
+        added = list(effects)
+        self._attacks[rank].impact.note_edit([], added)
+        return _addressed(added, rank)
 
 
 def _delayed(effects: list[Edited], delay_ns: int) -> list[Edited]:

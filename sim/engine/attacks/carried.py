@@ -7,17 +7,18 @@ there the rules change an attacker's links.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Iterable, Sequence
 
 from sim.attacks.message_kinds import BATCH, CODED_CHUNK, REPAIR_REQUEST
-from sim.attacks.message_rules import Hop, MessageRules
+from sim.attacks.message_rules import Hop, MessageRules, RuleAttack
 from sim.attacks.rule_settings import MessageRule
-from sim.engine.attacks.attach import AttackedCore
+from sim.engine.attacks.attach import AttackedCore, TimedAttack
 from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.transport import Transport
 from sim.engine.validators.driver import Driver
+from sim.protocol.types import PayloadRef
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.world.agents.kinds import GRID_NS
@@ -53,6 +54,28 @@ def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | N
         for at_ns in turning_points(scenario):
             driver.env.at(at_ns, traffic.change_links, agent_model)
         driver.env.at(GRID_NS, traffic.follow_steps, agent_model)
+
+
+def surround(attacks: Iterable[list[TimedAttack]], driver: Driver) -> None:
+    """Give the attacks that are made of rules their `Surroundings`."""
+    for of_validator in attacks:
+        for timed in of_validator:
+            if isinstance(timed.attack, RuleAttack):
+                timed.attack.surroundings = _DriverSurroundings(driver)
+
+
+class _DriverSurroundings:
+    """The peers of validators and their source of transactions, as a driver has them."""
+
+    def __init__(self, driver: Driver) -> None:
+        self._driver = driver
+
+    def neighbours(self, me: int) -> Container[int] | None:
+        floods = self._driver.transport.floods
+        return None if floods is None else floods.peers_of(me)
+
+    def give_back(self, me: int, refs: tuple[PayloadRef, ...]) -> None:
+        self._driver.payload.give_back(me, refs)
 
 
 class CarriedTraffic:

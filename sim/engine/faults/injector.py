@@ -16,6 +16,7 @@ from simpy.events import URGENT
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.clouds.services import CloudServices
 from sim.engine.events.loop import Loop
+from sim.engine.faults.impact import FaultImpact
 from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.transport.node import Node
 from sim.engine.validators.driver import Driver
@@ -98,6 +99,7 @@ class FaultInjector:
         self._record = record
         self._healed = healed
         self.clouds = clouds
+        self.impact = FaultImpact(self.nodes)
         self._crashes = [0] * len(self.nodes)
         self._forgot = [False] * len(self.nodes)
         self._away = [False] * len(self.nodes)
@@ -169,7 +171,8 @@ class FaultInjector:
         """Switch a fault. All validators that it starts are up before the first of them sends."""
         starting: list[tuple[Node, bool]] = []
         self._starting = starting
-        injection.fault.switch(self, injection, on=on)
+        system = self.impact.watched(self, injection, self.env.now, on=on)
+        injection.fault.switch(system, injection, on=on)
         self._starting = None
         for node, amnesia in starting:
             if node.up:

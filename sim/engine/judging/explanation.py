@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from sim.attacks.message_rules import MessageRules
 from sim.engine.build import Replicate
+from sim.engine.judging.untested import idle_rules, rules_outside, timed_attacks
 from sim.engine.transport.node import core_of
 from sim.engine.validators.lockstep import LockstepCore
 from sim.monitor.base import Violation
@@ -20,7 +22,7 @@ def explanation_of(replicate: Replicate, violations: Sequence[Violation]) -> Exp
     """Return the explanation of a replicate that has ended with these violations."""
     first_ns = min((each.time_ns for each in violations), default=None)
     why = "" if first_ns is None else excuse(replicate.scenario, first_ns)
-    rules = _unused_rules(replicate)
+    rules = _unused_rules(replicate) + _waiting_rules(replicate)
     unused = ", ".join(rules[:_RULES_NAMED])
     unused += f" and {len(rules) - _RULES_NAMED:,} more" if len(rules) > _RULES_NAMED else ""
     return Explanation(why, _stall(replicate, violations), unused and f"{unused} never applied")
@@ -47,6 +49,17 @@ def _unused_rules(replicate: Replicate) -> list[str]:
             core = core.core  # type: ignore[attr-defined]
         unused -= core.script_runner.used
     return [f"lockstep.script.{index}" for index in sorted(unused)]
+
+
+def _waiting_rules(replicate: Replicate) -> list[str]:
+    """Return the rules of attacks that had no occasion to act, while others of the attack did."""
+    found: list[str] = []
+    for timed in timed_attacks(replicate.resolved):
+        if isinstance(attack := timed.attack, MessageRules):
+            untested = idle_rules(timed.place, attack, attack.effective)
+            unused = rules_outside(timed.place, attack, attack.effective)
+            found += [name for name in unused if name not in untested]
+    return found
 
 
 def absent_script(replicate: Replicate) -> dict[str, str]:

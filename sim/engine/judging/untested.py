@@ -6,7 +6,7 @@ expectation.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterator, Set
 from itertools import islice, product
 from typing import TYPE_CHECKING, Any
 
@@ -22,6 +22,7 @@ from sim.scenario.sections.protocols import Creto
 from sim.world.chance import Chance
 
 if TYPE_CHECKING:
+    from sim.engine.attacks.attach import TimedAttack
     from sim.engine.resolved import ResolvedScenario
 
 _RUNS_FORESEEN = 32
@@ -43,25 +44,47 @@ def absent(resolved: ResolvedScenario) -> dict[str, str]:
             found[name] = "it never occurred"
         elif triggers[place] is not None and not triggers[place].has_held:
             found[name] = "it never met its trigger"
-        elif isinstance(attack, MessageRules):
-            running = (t.attack for t in owning if t.place == place and t.attack.has_struck)
-            applied = {r for a in running if isinstance(a, MessageRules) for r in a.applied}
-            for index in _idle_rules(attack.rules, applied):
-                rule = f"adversaries.{place}.rules.{index} ({attack.rules[index].action})"
-                found[rule] = "it never selected a message"
+    for timed in timed_attacks(resolved):
+        if isinstance(timed.attack, MessageRules):
+            rules = idle_rules(timed.place, timed.attack, timed.attack.applied)
+            found |= dict.fromkeys(rules, "it never selected a message")
     items = scenario.late_items().items()
     late = sorted(name for path, name in items if path[0] not in ("expect", "record"))
     return found | dict.fromkeys(late, "the run was shortened")
 
 
-def _idle_rules(rules: Sequence[MessageRule], applied: Set[MessageRule]) -> list[int]:
-    """Return the positions of the rules that should have acted on some traffic, and never did.
+def timed_attacks(resolved: ResolvedScenario) -> list[TimedAttack]:
+    """Return the attacks by validators that were not left out and became active, in order."""
+    by_place = {t.place: t for each in resolved.validator_attacks.values() for t in each}
+    return [
+        timed
+        for place, timed in sorted(by_place.items())
+        if resolved.variation.keeps("adversaries", place)
+        and timed.attack.has_struck
+        and (timed.trigger is None or timed.trigger.has_held)
+    ]
+
+
+def rules_outside(
+    place: int, attack: MessageRules, used: Set[MessageRule]
+) -> dict[str, MessageRule]:
+    """Return by name the rules of an attack that are meant to act, and are not among `used`."""
+    return {
+        f"adversaries.{place}.rules.{index} ({rule.action})": rule
+        for index, rule in enumerate(attack.rules)
+        if rule.action != "pass" and rule not in used
+    }
+
+
+def idle_rules(place: int, attack: MessageRules, used: Set[MessageRule]) -> list[str]:
+    """Return the names of the rules that should have been among `used`, and are not.
 
     If other rules of the attack did act, one that waits for an occasion may well have had none.
     """
-    acting = [index for index, rule in enumerate(rules) if rule.action != "pass"]
-    idle = [index for index in acting if rules[index] not in applied]
-    return idle if idle == acting else [index for index in idle if not _may_wait(rules[index])]
+    idle = rules_outside(place, attack, used)
+    if all(rule.action == "pass" for rule in used):
+        return list(idle)
+    return [name for name, rule in idle.items() if not _may_wait(rule)]
 
 
 def _may_wait(rule: MessageRule) -> bool:

@@ -45,6 +45,10 @@ class Floods:
         self._pauses_ns = [each for each in pauses_ns if each]
         self.mean_pause_ns = sum(self._pauses_ns) // 2
 
+    def peers_of(self, node: int) -> list[int]:
+        """Return the peers to which a validator sends its broadcasts."""
+        return self._peers[node]
+
     def pause_ns(self, source: int, to: int, number: int) -> int:
         """Return how long a message pauses on one hop. `number` selects the random lengths."""
         total_ns = 0

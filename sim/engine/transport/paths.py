@@ -269,6 +269,10 @@ class NetworkPaths:
         """The link rules of the whole run."""
         return self._links.rules
 
+    def causes_applied(self) -> list[str]:
+        """Return the cause of each link rule that has applied to single messages so far."""
+        return self._links.causes_applied()
+
     def in_force(self, now_ns: int) -> list[LinkRule]:
         """Return the link rules that hold now, with rules that block connections in backoff."""
         if self._rules_of_backoff is None:

@@ -227,6 +227,11 @@ class Replica:
             twin.state_sync = deepcopy(self.state_sync)
         return twin
 
+    @property
+    def pool(self) -> Mempool:
+        """The batches of transactions that this validator could propose."""
+        return self._mempool
+
     def standing(self) -> str:
         """Return a sentence with the validator's view and the last messages that it received."""
         heard = [

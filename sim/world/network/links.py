@@ -246,13 +246,15 @@ class _PreparedRule:
     rule.
     """
 
-    __slots__ = ("effect", "key", "matches", "place", "resume", "rule")
+    __slots__ = ("effect", "has_applied", "key", "matches", "place", "resume", "rule")
 
     def __init__(
         self, rule: LinkRule, sites: Sequence[str], place: int, rank: int, after: int
     ) -> None:
         self.rule = rule
         self.place = place
+        self.has_applied = False
+        """Whether the rule has decided about a message, or has closed a link that was wanted."""
         self.resume = after if rule.is_final else place + 1
         """The index of the next rule to consider after this one has applied to a message."""
         self.key = crc32(rule.cause.encode()) << 20 | rank
@@ -321,6 +323,7 @@ class LinkRules:
                 if rule.jitter_ns:
                     jitter_ns = (drawn & 0xFFFFFFFF) * rule.jitter_ns >> 32
                     effect = _effect(rule.verdict, rule.delay_ns + jitter_ns)
+            each.has_applied = True
             if effect.dropped:
                 return effect
             found = effect if found is None else _combined(found, effect)
@@ -348,8 +351,13 @@ class LinkRules:
                 # Some messages may be shielded from the later rules of this cause.
                 resume = each.resume
             elif each.rule.probability_ppb == PPB:
+                each.has_applied = True
                 return True
         return False
+
+    def causes_applied(self) -> list[str]:
+        """Return the cause of each rule that has applied so far."""
+        return [each.rule.cause for each in self._prepared if each.has_applied]
 
     def on_link(self, src: int, dst: int, now_ns: int) -> list[LinkRule]:
         """Return the rules that hold for one link at a time, in the order of `in_force`."""

@@ -1,0 +1,101 @@
+"""Notice whether a fault ever acts on a validator that runs, or would run without it.
+
+The calls of a fault are watched on their way to the system, so users' faults are covered too.
+Link rules note for themselves whether they have met a message.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, cast
+
+from sim.engine.transport.node import Node
+from sim.faults.base import Injection, System
+from sim.protocol.units import PPM
+
+
+class FaultImpact:
+    """What the faults of a run have done to validators. Faults are given by their indices."""
+
+    def __init__(self, nodes: Sequence[Node]) -> None:
+        self._nodes = nodes
+        self.begun: dict[int, Injection] = {}
+        """The first occurrence of each fault that has begun."""
+        self.calling: set[int] = set()
+        """The faults that have asked the system for any change."""
+        self._effective: set[int] = set()
+        self._waiting: list[Injection] = []
+        """The occurrences in force that have so far found all their validators down."""
+
+    def has_effect(self, index: int) -> bool:
+        """Return whether a fault has changed a validator so far."""
+        self._note_running()
+        return index in self._effective
+
+    def watched(self, system: System, injection: Injection, now_ns: int, *, on: bool) -> System:
+        """Note that a fault is about to begin or end, and return the system that it may call."""
+        self._note_running()
+        if on:
+            self.begun.setdefault(injection.index, injection)
+        else:
+            self._note_end(injection, now_ns)
+        return cast("System", _WatchedSystem(system, self, injection, on=on))
+
+    def note_call(self, injection: Injection, *, on: bool, is_lasting: bool = False) -> None:
+        """Note a change that a fault asks for. A lasting one also affects a stopped validator."""
+        self.calling.add(injection.index)
+        if is_lasting or not injection.nodes or self._has_running(injection):
+            self._effective.add(injection.index)
+        elif on and not any(each is injection for each in self._waiting):
+            self._waiting.append(injection)
+
+    def _has_running(self, injection: Injection) -> bool:
+        return any(self._nodes[node].up for node in injection.nodes)
+
+    def _note_running(self) -> None:
+        """Credit the waiting faults of which a validator has been started in the meantime."""
+        self._effective.update(each.index for each in self._waiting if self._has_running(each))
+        self._waiting = [each for each in self._waiting if each.index not in self._effective]
+
+    def _note_end(self, ended: Injection, now_ns: int) -> None:
+        """Credit the waiting faults that outlast another one, as they may keep a validator down."""
+        self._waiting = [each for each in self._waiting if each is not ended]
+        if ended.index not in self._effective:
+            return
+        for each in self._waiting:
+            is_longer = each.until_ns is None or each.until_ns > now_ns
+            if is_longer and not set(each.nodes).isdisjoint(ended.nodes):
+                self._effective.add(each.index)
+
+
+class _WatchedSystem:
+    """Passes the calls of one fault on to the system, and notes those that ask for a change."""
+
+    def __init__(
+        self, system: System, impact: FaultImpact, injection: Injection, *, on: bool
+    ) -> None:
+        self._system = system
+        self._impact = impact
+        self._injection = injection
+        self._on = on
+
+    def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
+        self._impact.note_call(self._injection, on=self._on, is_lasting=amnesia and not on)
+        self._system.crash(node, on=on, amnesia=amnesia)
+
+    def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
+        if factor_ppm != PPM:
+            self._impact.note_call(self._injection, on=self._on)
+        self._system.slow(node, factor_ppm, on=on)
+
+    def throttle(self, node: int, left_ppm: int, *, on: bool) -> None:
+        if left_ppm != PPM:
+            self._impact.note_call(self._injection, on=self._on)
+        self._system.throttle(node, left_ppm, on=on)
+
+    def __getattr__(self, name: str) -> Any:
+        """Return any other operation of the system. Its use counts as a change."""
+        if name.startswith("_"):
+            raise AttributeError(name)
+        self._impact.note_call(self._injection, on=self._on)
+        return getattr(self._system, name)

@@ -2,16 +2,18 @@
 
 That traffic is batches with their pulls, acknowledgements and certificates, and the messages that
 attackers relay. The agent model and `sim.engine.availability` compute their traffic in bulk, so
-there the rules change an attacker's links.
+there the rules change an attacker's links. What twins relay is kept from crossing their partition.
 """
 
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
 
+from sim.attacks.base import ValidatorAttack
 from sim.attacks.message_kinds import BATCH, CODED_CHUNK, REPAIR_REQUEST
 from sim.attacks.message_rules import Hop, MessageRules, RuleAttack
 from sim.attacks.rule_settings import MessageRule
+from sim.attacks.twins import Twins
 from sim.engine.attacks.attach import AttackedCore, TimedAttack
 from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.transport.node import Node
@@ -46,8 +48,11 @@ def turning_points(scenario: Scenario) -> list[int]:
 
 
 def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | None) -> None:
-    """Subject the carried traffic of attackers to their rules, if any attack has rules."""
-    if not any(isinstance(each, MessageRules) for each in scenario.adversaries):
+    """Subject the carried traffic of attackers to their attacks, if any attack concerns it."""
+    has_rules = any(isinstance(each, MessageRules) for each in scenario.adversaries)
+    has_relays = scenario.consensus.dissemination.kind != "star"
+    has_cut = any(isinstance(each, Twins) and each.cut for each in scenario.adversaries)
+    if not has_rules and not (has_relays and has_cut):
         return
     traffic = driver.transport.paths.tampering = CarriedTraffic(driver.transport)
     if agent_model is not None and attacks_on_batches(scenario):
@@ -86,16 +91,20 @@ class CarriedTraffic:
         self._queue = transport.queue
         self._relays = 0
 
-    def _acting(self, node: int) -> Sequence[MessageRules]:
+    def _attacks(self, node: int) -> Sequence[ValidatorAttack]:
         attacked = self._transport.nodes[node].attacked
-        if not isinstance(attacked, AttackedCore):
-            return ()
-        acting = attacked.acting_at(self._queue.now_ns)
-        return [attack for attack in acting if isinstance(attack, MessageRules)]
+        return attacked.acting_at(self._queue.now_ns) if isinstance(attacked, AttackedCore) else ()
+
+    def _acting(self, node: int) -> list[MessageRules]:
+        return [attack for attack in self._attacks(node) if isinstance(attack, MessageRules)]
+
+    def _cutting(self, node: int) -> list[Twins]:
+        return [each for each in self._attacks(node) if isinstance(each, Twins) and each.cut]
 
     def is_acting(self) -> bool:
-        """Return whether any attacker applies its rules now."""
-        return any(self._acting(node.id) for node in self._transport.nodes)
+        """Return whether any attacker applies its rules now, or keeps two sides apart."""
+        nodes = self._transport.nodes
+        return any(self._acting(node.id) or self._cutting(node.id) for node in nodes)
 
     def verdict(
         self, kind: str, source: int, target: int, bits: int, verdict: LinkVerdict | None
@@ -111,6 +120,9 @@ class CarriedTraffic:
 
     def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
         """Return the targets to which a validator relays a message at once, and see to the rest."""
+        if node.attacked is None:
+            return targets
+        targets = self._on_same_side(node, sent, targets)
         if not self._acting(node.id):
             return targets
         now = self._queue.now_ns
@@ -124,6 +136,16 @@ class CarriedTraffic:
             elif not verdict.dropped:
                 at_once.append(to)
         return at_once
+
+    def _on_same_side(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
+        """Leave out the targets that a twin's partition separates from the origin of a message."""
+        origin = sent.sender if sent.part is None else sent.part.block.whole.sender
+        for twins in self._cutting(node.id):
+            first, second = twins.sides_at(self._queue.now_ns)
+            for own, other in ((first, second), (second, first)):
+                if origin in own:
+                    targets = [to for to in targets if to not in other]
+        return targets
 
     def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
         """Return the verdict of a validator's attack rules on a relayed message from `peer`."""

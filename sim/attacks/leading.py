@@ -28,10 +28,10 @@ _FAR_NONCE = 1 << 32
 class Equivocate(ValidatorAttack):
     """Attacking leaders propose one block to some validators and a conflicting block to the rest.
 
-    Fellow attackers receive both blocks. If the other validators are split in half, neither block
-    is certified and no honest validator sees both: the view is lost and the leader is not
-    convicted. If fewer are misled, the original block is certified. The misled validators then
-    fetch it, hold two signed proposals of one view, and convict the leader.
+    Fellow attackers receive the original block. If it lacks a quorum, neither block is certified
+    and no honest validator sees both: the view is lost and the leader is not convicted. If fewer
+    are misled, the original block is certified. The misled validators then fetch it, hold two
+    signed proposals of one view, and convict the leader.
 
     The second block is the original without its payload, attendance and operations. A block that
     has none of these is sent unchanged.
@@ -41,8 +41,7 @@ class Equivocate(ValidatorAttack):
     decides = ("proposals",)
     signs_twice = True
     twin_share_ppm: Annotated[int, share()] = 500_000
-    """Share of the non-attacking validators that receive the second block. At 50 %, neither block
-    is certified and the leader is not convicted."""
+    """Share of the non-attacking validators that receive the second block, rounded down."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
         if not isinstance(effect, Broadcast) or not (block := proposed_block(effect.message)):
@@ -53,12 +52,13 @@ class Equivocate(ValidatorAttack):
             sides[1] = effect.message._replace(value=twin_of(twin))
         elif twin.id == block.id:
             return [effect]
-        # An accomplice with another attack would convict the leader if it held both blocks.
-        fellows = [*filter(self.coalition.owns, self.coalition.same_kind.scheduled_at(now_ns))]
-        friends = [member for member in fellows if member != me]
-        out: list[Edited] = [Send(to, side) for to in friends for side in sides]
-        others = [who for who in range(self.coalition.identities) if who not in fellows]
+        others = self.coalition.others()
         misled = len(others) * self.twin_share_ppm // 1_000_000
+        if not misled:
+            return [effect]
+        # An accomplice runs the honest protocol, and would convict the leader if it held both.
+        friends = [member for member in self.coalition.members if member != me]
+        out: list[Edited] = [Send(to, effect.message) for to in friends]
         for rank, to in enumerate(self.coalition.shuffled(others, block.view)):
             out.append(Send(to, sides[rank < misled]))
         return out
@@ -129,12 +129,16 @@ class StakeGrinding(ValidatorAttack):
     can grind again. The attackers thus get the best of `tries` schedules, at the cost of one
     operation in a block, and are not convicted. Under `round_robin` they can choose the offset of
     the rotation; under `weighted` the id affects every view. With `consensus.leader_seed: vrf` the
-    attack has no effect.
+    attack gains nothing.
     """
 
     kind: Literal["stake_grinding"]
     tries: Annotated[int, Count(1, 100_000)] = 64
     """Number of candidate blocks that the leader tries."""
+
+    def prepare(self) -> None:
+        self.has_acted = False
+        """Whether a leader has tried candidates, even if none of them was better."""
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         return with_blocks(effects, me, lambda block: self._ground(me, block))
@@ -147,6 +151,7 @@ class StakeGrinding(ValidatorAttack):
         room = len(block.operations) < core.parameters.max_block_operations
         if state.epoch != block.epoch or state.blocks != length - 1 or not room:
             return block
+        self.has_acted = True
         ledger.apply(block)
         following = ledger.next_epoch(block).parameters
         best = self._score(following, following.beacon, core.parameters.leader)

@@ -141,14 +141,11 @@ def test_a_lone_equivocator_is_convicted_by_whom_it_misled(tmp_path: Path) -> No
     assert {r["offender"] for r in done.rows("evidence", event="punished")} == {3}
 
 
-def test_two_proposals_in_one_view_are_evidence(tmp_path: Path) -> None:
-    """Who was shown both twins convicts their proposer."""
-    done = attacked(tmp_path, owned("equivocate", 3, 4, start="1 s"))
-    accused = done.rows("evidence", event="accused")
-    punished = done.rows("evidence", event="punished")
-    assert {r["kind"] for r in accused} == {"double_proposal"}
-    assert punished
-    assert {r["offender"] for r in punished} <= {3, 4}
+def test_equivocators_do_not_convict_each_other(tmp_path: Path) -> None:
+    """Three of five get the twin, so no block is certified, and nobody fetches the other one."""
+    done = attacked(tmp_path, owned("equivocate", 3, 4, start="1 s", twin_share="60 %"))
+    assert done.rows("blocks", proposer=3, status="orphaned")
+    assert not done.rows("evidence")
 
 
 def test_silence_above_one_minus_q_halts(tmp_path: Path) -> None:

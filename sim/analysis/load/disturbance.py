@@ -89,7 +89,7 @@ def after_loss(
     later = max(1, int(offered[first:].sum()))
     retried_share = float(retries[first:].sum() / later)
     failed_share = float(lost[first:].sum() / later)
-    is_remembered = latest < repaired + _memory_s(account.scenario)
+    is_remembered = latest < max(repaired, _last_move_s(account)) + _memory_s(account.scenario)
     may_fade = is_remembered and retried_share + failed_share > _NEGLIGIBLE
     return Aftermath(
         first=first,
@@ -118,6 +118,19 @@ def _unserved_share(account: MachineAccount, latest: int) -> float:
     counts = (each.unserved_since(from_ns) for each in regions.values())
     worst = max((failed / decided for failed, decided in counts if failed > FEW_LOST), default=0.0)
     return worst if worst > TOLERATED else 0.0
+
+
+def _last_move_s(account: MachineAccount) -> int:
+    """Return the second by which nearly all of the run's moves to other gateways were made.
+
+    With `re_home`, an agent moves only when it sends something, which can take minutes.
+    """
+    rows = account.tables("registry").filter(event="re_homed")
+    moves = few(rows.group_by("second").agg(pl.sum("count")).sort("second"))
+    if moves.is_empty():
+        return 0
+    so_far = moves["count"].cum_sum().to_numpy()
+    return int(moves["second"][int(so_far.searchsorted(float(1 - LEFT_BEHIND) * so_far[-1]))])
 
 
 def _memory_s(scenario: Scenario) -> float:

@@ -24,7 +24,7 @@ from sim.search.plan.variants import (
     with_losses,
 )
 
-_MOST_STRETCH = 4
+_MOST_STRETCH = 8
 """A run that cannot tell is repeated with twice the length, up to this many times the first."""
 _RUNS = "runs"
 PlanCallbacks = Callbacks

@@ -24,6 +24,7 @@ from sim.scenario.sections.chain import LeaderReputation
 from sim.scenario.sections.checks import (
     DurationCheck,
     Safety,
+    ShareCheck,
     traits_of,
 )
 from sim.scenario.sections.dissemination import Coded
@@ -153,14 +154,18 @@ def re_homing(scenario: Scenario, survive: Survive, fewest: int) -> Scenario:
     agents = agents_of(scenario)
     per_region = Counter(resized(scenario, fewest).validators.regions())
     may_stay = survive == "zone" or (survive != "none" and 1 in per_region.values())
+    levels = list(filter(is_service_level, scenario.expect))
     waits_ns = [
         check.at_most_ns
-        for check in scenario.expect
-        if isinstance(check, DurationCheck) and is_service_level(check) and check.at_most_ns
+        for check in levels
+        if isinstance(check, DurationCheck) and check.at_most_ns
         if traits_of(check.metric).subject in GROUPS
     ]
-    # The request still needs its usual time after that timeout.
-    if not may_stay or min(waits_ns, default=inf) > 2 * agents.retries.timeout_ns:
+    if any(isinstance(each, ShareCheck) and traits_of(each.metric).is_achieved for each in levels):
+        waits_ns.append(scenario.deadline_ns)
+    # A message between two such agents may need its last attempt, and then its usual time.
+    slowest_ns = retry_horizon_ns(agents) + agents.retries.timeout_ns
+    if not may_stay or min(waits_ns, default=inf) > slowest_ns:
         return scenario
     directory = replace(agents.directory, re_home=True)
     return replace(scenario, agents=replace(agents, directory=directory))

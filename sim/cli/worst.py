@@ -65,9 +65,10 @@ def worst(
 ) -> int:
     """Find the least stake with which an attacker halts, forks, censors, slows or isolates.
 
-    Attacks and their combinations are tried on a small copy of the validators. The cheapest is
-    confirmed at full size, and written as a scenario that `creto-sim run` repeats. The scenario's
-    own attacks run first. Rules that drop, delay, repeat or replay messages are searched for any
+    The known attacks come first, so a short budget gives the textbook answer. The scenario's own
+    attacks follow. Other attacks and their combinations are tried on a small copy of the
+    validators. The cheapest is confirmed at full size, and written as a scenario that
+    `creto-sim run` repeats. Rules that drop, delay, repeat or replay messages are searched for any
     protocol or program. This command needs the extra `search`.
 
     Repeat the command to continue a search that was stopped. It exits with 1 if an attack reached

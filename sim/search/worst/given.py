@@ -1,10 +1,12 @@
 """Run the attacks that need no search: the scenario's own, and a cut of its graph of peers.
 
-The scenario's own attack runs as it is stated, so the search never answers with a higher price.
+The scenario's own attack runs as it is stated, so the search never answers with a higher price. If
+it succeeds, it is run without the scenario's faults and other events, to find those that it needs.
 """
 
 from __future__ import annotations
 
+from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -15,16 +17,20 @@ from sim.engine.faults.resolve import members_of
 from sim.engine.genesis import census_of
 from sim.protocol.units import PPM
 from sim.scenario.geography import peers_of
-from sim.scenario.model import Scenario
-from sim.search.worst.networks import stated
+from sim.scenario.model import Scenario, validate
+from sim.search.worst.networks import left_out, stated
 from sim.search.worst.slowdowns.networks import tolerated_ppm
 from sim.search.worst.strategy import Strategy
 from sim.search.worst.trial import PATIENCE, AttackOutcome, Job
+from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
 from sim.settings.selection import RunningVersion
 from sim.world.chance import Chance
 
-_OWN = "This is the scenario's own attack."
+Conditions = dict[str, list[dict[str, Any]]]
+"""What happens in a scenario besides the attacks by validators, by the key that lists it."""
+_EVENTS = ("faults", "operations", "network.rules")
+_NOT_OF_RUN = ("title", "question", "expect")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,49 +47,83 @@ class GivenAttack:
     """Whether some attackers are validators from the start."""
     validators: int
     outcome: AttackOutcome
+    judged_as: str
+    """The goal of the search, or `halt`, which is also a slowdown and may be a denial."""
+    conditions: Conditions
 
 
 class GivenAttacks:
-    """The runs of those attacks. `tried` holds the finished ones, should the time run out."""
+    """The runs of those attacks. The attributes hold the finished ones, should the time run out."""
 
-    def __init__(self, scenario: Scenario, strategy: Strategy) -> None:
+    def __init__(self, scenario: Scenario, goal: str, strategy: Strategy) -> None:
         self._scenario = scenario
+        self._goal = goal
         self._strategy = strategy
-        self.tried: list[GivenAttack] = []
+        self._own: GivenAttack | None = None
+        self._cut: GivenAttack | None = None
+
+    @property
+    def tried(self) -> list[GivenAttack]:
+        return [each for each in (self._own, self._cut) if each is not None]
 
     def run(self) -> None:
         """Run the scenario's own attack, and then cut its graph of peers."""
-        self._own()
-        self._cut()
+        self._run_own()
+        self._cut_graph()
 
     @property
     def lacks_own(self) -> bool:
         """Whether the scenario has an attack by validators whose run was skipped or did not end."""
         has_own = any(isinstance(each, ValidatorAttack) for each in self._scenario.adversaries)
-        return has_own and not any(each.how == _OWN for each in self.tried)
+        return has_own and self._own is None
 
-    def _own(self) -> None:
-        strategy = self._strategy
-        goal = strategy.request.goal
+    def _run_own(self) -> None:
+        goal = self._goal
         scenario = self._scenario
         attacks = [each for each in scenario.adversaries if isinstance(each, ValidatorAttack)]
         # Validators that an attack corrupts or a rollout reaches have no price in stake.
         is_bought = not any(a.corrupts or isinstance(a.nodes, RunningVersion) for a in attacks)
         if not attacks or not is_bought or goal == "censor":
             return
-        strategy.status("running the scenario's own attack")
+        self._strategy.status("running the scenario's own attack")
         if goal != "deny" and not _may_need_agents(scenario):
             scenario = replace(scenario, agents=None)
-        job = self._job(scenario)
-        plain = {key: v for key, v in stated(scenario).items() if key not in ("title", "question")}
-        found = self._judged(_OWN, job, plain)
-        if found.outcome.reached:
-            strategy.listed_until_ns = scenario.duration_ns
+        self._own = self._as_stated(scenario, goal)
+        if goal in ("slow", "deny") and not self._own.outcome.reached:
+            # A halt that comes late in the run spoils only a small part of it.
+            halt = self._as_stated(scenario, "halt")
+            self._own = halt if halt.outcome.reached else self._own
+        if self._own.outcome.reached:
+            self._strategy.listed_until_ns = scenario.duration_ns
+            self._drop_needless_conditions(self._own, _plain(scenario))
 
-    def _job(self, scenario: Scenario) -> Job:
+    def _drop_needless_conditions(self, own: GivenAttack, plain: dict[str, Any]) -> None:
+        """Leave out what the attack succeeds without: all conditions at once, or else each one."""
+        entries = [(key, entry) for key, listed in own.conditions.items() for entry in listed]
+        singles = [[each] for each in entries] if len(entries) > 1 else []
+        for dropped in [entries, *singles]:
+            if not own.conditions:
+                return
+            self._strategy.status("running the scenario's own attack without its faults")
+            fewer = _without(plain, dropped)
+            scenario, _ = validate(fewer)
+            if scenario is None:
+                continue
+            found = self._as_stated(scenario, own.judged_as)
+            if found.outcome.reached and found.stake_ppm <= own.stake_ppm:
+                self._own = own = found
+                plain = fewer
+
+    def _as_stated(self, scenario: Scenario, goal: str) -> GivenAttack:
+        how = "This is the scenario's own attack."
+        if sections := [key for key in left_out(scenario) if key not in _EVENTS]:
+            how += f" It runs with the scenario's {' and '.join(sections)}."
+        found = self._judged(how, self._job(scenario, goal), _plain(scenario))
+        return replace(found, conditions=_conditions(scenario))
+
+    def _job(self, scenario: Scenario, goal: str) -> Job:
         """Return the run that follows a scenario to its end, and a stall beyond that."""
         strategy = self._strategy
-        goal = strategy.request.goal
         until_ns = scenario.duration_ns
         length = strategy.full.epoch_blocks
         job = Job(
@@ -95,10 +135,10 @@ class GivenAttacks:
         if goal == "slow":
             calm = replace(job, scenario=replace(scenario, adversaries=()), goal="calm")
             blocks = strategy.runs.outcomes([calm])[0].height
-            return replace(job, blocks=max(1, blocks // 2), calm_ns=until_ns // 2)
+            return replace(job, blocks=min(blocks, max(1, blocks // 2)), calm_ns=until_ns // 2)
         return job
 
-    def _cut(self) -> None:
+    def _cut_graph(self) -> None:
         """Silence the fewest validators without which no part of the graph has a quorum."""
         strategy = self._strategy
         request = strategy.request
@@ -116,7 +156,7 @@ class GivenAttacks:
         attack = {"kind": "silent", "nodes": {"ids": [] if cut is None else list(cut.members)}}
         if cut is not None and cut.members and (attacked := full.under([attack], calm.seed)):
             how = "The attackers fall silent, which leaves no part of the graph of peers a quorum."
-            self._judged(how, strategy.job(full, attacked), attacked.plain)
+            self._cut = self._judged(how, strategy.job(full, attacked), attacked.plain)
 
     def _judged(self, how: str, job: Job, plain: dict[str, Any]) -> GivenAttack:
         (outcome,) = self._strategy.runs.outcomes([job])
@@ -127,9 +167,31 @@ class GivenAttacks:
         count = job.scenario.validators.count
         stake_ppm, members = _attackers(job.scenario)
         is_seated = members[0] < count
-        found = GivenAttack(how, plain, stake_ppm, len(members), is_seated, count, outcome)
-        self.tried.append(found)
-        return found
+        cost = stake_ppm, len(members), is_seated, count
+        return GivenAttack(how, plain, *cost, outcome, judged_as=job.goal, conditions={})
+
+
+def _plain(scenario: Scenario) -> dict[str, Any]:
+    return {key: value for key, value in stated(scenario).items() if key not in _NOT_OF_RUN}
+
+
+def _conditions(scenario: Scenario) -> Conditions:
+    lists = {
+        "faults": scenario.faults,
+        "network.rules": scenario.network.rules,
+        "operations": scenario.operations,
+        "adversaries": [a for a in scenario.adversaries if not isinstance(a, ValidatorAttack)],
+    }
+    return {key: [to_plain(each) for each in listed] for key, listed in lists.items() if listed}
+
+
+def _without(plain: dict[str, Any], dropped: list[tuple[str, dict[str, Any]]]) -> dict[str, Any]:
+    """Return the YAML values of a scenario without some entries, each with the key of its list."""
+    fewer = deepcopy(plain)
+    for key, entry in dropped:
+        section, _, name = key.rpartition(".")
+        (fewer[section] if section else fewer)[name].remove(entry)
+    return fewer
 
 
 def _may_need_agents(scenario: Scenario) -> bool:

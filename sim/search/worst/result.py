@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from operator import le
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,23 +11,19 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.analysis.card import Card, TextTable
-from sim.analysis.formatting import clock, plural, rounded, time_text
+from sim.analysis.formatting import plural, rounded, time_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
-from sim.engine.genesis import held_by_cap
 from sim.protocol.units import PPM
-from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sybils import groups_of
 from sim.search.text import flow
-from sim.search.worst.given import GivenAttack
-from sim.search.worst.listed import LISTED
-from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
+from sim.search.worst.given import Conditions, GivenAttack
+from sim.search.worst.prices.bisection import KnownTrial
 from sim.search.worst.request import GOALS, POWERS, WorstRequest
 from sim.search.worst.slowdowns.finding import Slowdown, table_of
-from sim.search.worst.strategy import Strategy, TestedAttack, epochs_followed
-from sim.search.worst.trial import FOUND_PPM, AttackOutcome
-from sim.search.worst.unstaked import DHT_MOVES, UnstakedAttack
-from sim.search.worst.words import how_it_works, identities_text
+from sim.search.worst.strategy import Strategy, TestedAttack
+from sim.search.worst.trial import AttackOutcome
+from sim.search.worst.unstaked import UnstakedAttack
+from sim.search.worst.words import conditions_text, how_it_works, identities_text
 from sim.settings.quantities import DURATION, Share
 
 if TYPE_CHECKING:
@@ -65,13 +59,26 @@ class Attempt:
     how: str = ""
     """How the attack works, if it is the scenario's own, a cut of its graph, or made of rules."""
     is_seated: bool = False
-    """Whether such an attack is carried out by validators that hold seats from the start."""
+    """Whether the validators that the attack names by their ids hold seats from the start."""
+    conditions: Conditions = field(default_factory=dict)
+    """The scenario's faults, link rules, operations and attacks on agents that the runs had too, by
+    their key in the scenario. They are no part of the price."""
+    aims_at_halt: bool = False
+    """Whether a search for `deny` judged the runs by a halt, and not by the requests served."""
 
     @classmethod
     def given(cls, found: GivenAttack) -> Attempt:
         cost = Share(found.stake_ppm / PPM), found.identities, found.validators
         attacks = found.plain["adversaries"]
-        return cls(*cost, attacks, (found.outcome,), how=found.how, is_seated=found.is_seated)
+        attempt = cls(*cost, attacks, (found.outcome,), how=found.how, is_seated=found.is_seated)
+        return replace(attempt, conditions=found.conditions)
+
+    @classmethod
+    def known(cls, trial: KnownTrial) -> Attempt:
+        offer = trial.offer
+        cost = Share(offer.stake), offer.identities, trial.bisection.network.count
+        attacks = trial.attacked[0].plain["adversaries"]
+        return cls(*cost, attacks, trial.outcomes, is_seated=bool(offer.ids))
 
     @classmethod
     def by_rules(cls, found: Slowdown, goal: str) -> Attempt:
@@ -121,6 +128,11 @@ class Attempt:
     def reached(self) -> bool:
         """Whether the attack reached the goal under every seed."""
         return all(each.reached for each in self.outcomes)
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether a run ended with an error, and so has measured no damage."""
+        return any(each.error for each in self.outcomes)
 
     @property
     def powers(self) -> tuple[str, ...]:
@@ -186,6 +198,8 @@ class Attempt:
             "burned_percent": 100 * self.mean("burned"),
             "kinds": " + ".join(str(each["kind"]) for each in self.adversaries),
             "adversaries": flow(self.adversaries),
+            "conditions": flow(self.conditions) if self.conditions else "",
+            "aims_at_halt": self.aims_at_halt,
         }
 
     def describe(self) -> str:
@@ -193,7 +207,7 @@ class Attempt:
         row = self.row()
         result = f"damage {share_text(self.mean('damage'))}"
         if self.reached:
-            result = "reached the goal"
+            result = "halted the chain" if self.aims_at_halt else "reached the goal"
         split = f" on {identities_text(self.identities)}" if self.stake else ""
         return f"{self.network}, {self.means}{split}, {row['kinds']}: {result}"
 
@@ -248,15 +262,23 @@ class Worst(Answer):
         return INCONCLUSIVE if is_unconfirmed or self.errors or not self.is_complete else MET
 
     def values(self) -> dict[str, Any]:
-        """Return the goal, the stake that reached it, and the attack as a scenario states it."""
-        attack = self.best and self.best.adversaries
-        return {"goal": self.request.goal, "stake": self.stake, "adversaries": attack}
+        """Return the goal, the stake that reached it, the attack, and the attack's conditions.
+
+        The last two are as a scenario states them. `conditions` has the scenario's faults and other
+        events that the attack relies on, and is empty if it needs none.
+        """
+        return {
+            "goal": self.request.goal,
+            "stake": self.stake,
+            "adversaries": self.best and self.best.adversaries,
+            "conditions": self.best and self.best.conditions,
+        }
 
     def answer(self) -> str:
-        """Return the result in a few sentences."""
-        if not self.slowdowns or (self.best and self.best.how == self._slowest.sentences()):
-            return self._price()
-        return f"{self._price()} {self._slowest.summary()}"
+        """Return the result in a few sentences, which describe one attack."""
+        if self.slowdowns and self.best is None:
+            return f"{self._price()} {self._slowest.summary()}"
+        return self._price()
 
     @property
     def _slowest(self) -> Slowdown:
@@ -268,7 +290,8 @@ class Worst(Answer):
     def _price(self) -> str:
         goal = GOALS[self.request.goal]
         best = self.best
-        if best is None and self.rules_tried and not self.tried:
+        judged = [each for each in self.tried if not each.aims_at_halt]
+        if best is None and self.rules_tried and not judged:
             return (
                 f"No attack was found to {goal}. The search tried "
                 f"{plural(self.rules_tried, 'attack')} made of rules. {_NO_PROOF}"
@@ -278,11 +301,13 @@ class Worst(Answer):
                 "No attack was confirmed at full size. The best attack in the small network was "
                 f"this one: {self.candidate.describe()}."
             )
-        if best is None and not self.tried:
+        if best is None and not judged and self.tried and self.exit_code == MET:
+            return f"No attack was found to halt the chain, and so to {goal}. {_NO_PROOF}"
+        if best is None and not judged:
             return "There is no answer, because no attack has been tried to its end."
         if best is None and self.request.goal == "deny":
-            most = max(self.tried, key=lambda each: each.spammers).means
-            staked = max(self.tried, key=lambda each: each.stake)
+            most = max(judged, key=lambda each: each.spammers).means
+            staked = max(judged, key=lambda each: each.stake)
             if staked.stake and staked.means != most:
                 most += f", or {staked.means}"
             return f"No attack was found to {goal} with up to {most}. {_NO_PROOF}"
@@ -295,20 +320,21 @@ class Worst(Answer):
             )
         stake = f"{share_text(best.stake)} of the stake"
         runs = len(best.outcomes)
+        helped = conditions_text(best.conditions)
         if not best.stake:
             power = best.means if any(best.price[1:3]) else "the corruption of one leader at a time"
             return (
-                f"No stake is needed to {best.aim(self.request.goal)}. With {power}, the attack "
-                f"succeeded under {runs} of {plural(runs, 'seed')} on {best.network}."
+                f"No stake is needed to {best.aim(self.request.goal)}{helped}. With {power}, the "
+                f"attack succeeded under {runs} of {plural(runs, 'seed')} on {best.network}."
             )
         if best.reached:
             cheaper = "" if self.request.stake_ppm else " A cheaper attack may exist."
             return (
-                f"{stake} is enough to {goal}. The attack succeeded under {runs} of "
+                f"{stake} is enough to {goal}{helped}. The attack succeeded under {runs} of "
                 f"{plural(runs, 'seed')} on {best.validators} validators.{cheaper}"
             )
         return (
-            f"With {stake}, the most damaging attack that was found does "
+            f"With {stake}{helped}, the most damaging attack that was found does "
             f"{share_text(best.mean('damage'))} damage. It managed to {goal} under "
             f"{best.row()['reached']} of {plural(runs, 'seed')}. A worse attack may exist."
         )
@@ -328,7 +354,7 @@ class Worst(Answer):
         """Return the successes at full size that no other undercuts in all parts of its price."""
         if self.best is None:
             return []
-        found = (*self.history, *self.tried, self.best)
+        found = [each for each in (*self.history, *self.tried, self.best) if not each.aims_at_halt]
         won = {a.price: a for a in found if a.reached and a.network == self.best.network}
         return [won[p] for p in sorted(won) if not any(q != p and all(map(le, q, p)) for q in won)]
 
@@ -341,33 +367,34 @@ class Worst(Answer):
         """Draw the damage over the stake, or the slowdowns if only rules were searched."""
         from sim.search.worst.plot import BY_NODES, BY_SPAMMERS, BY_STAKE, draw, draw_rules
 
-        if self.rules_tried and all(each.how for each in self.tried):
-            tried = f"{plural(self.rules_tried, 'attack')} tried; search seed {self.request.seed}"
-            return draw_rules(self.slowdowns, tried, ax=ax)
-        caption = f"{plural(len(self.tried), 'attack')} tried; search seed {self.request.seed}"
+        judged = [each for each in self.tried if not each.aims_at_halt]
+        if self.rules_tried and all(each.how for each in judged):
+            rules = f"{plural(self.rules_tried, 'attack')} tried; search seed {self.request.seed}"
+            return draw_rules(self.slowdowns, rules, ax=ax)
+        caption = f"{plural(len(judged), 'attack')} tried; search seed {self.request.seed}"
+        tried = pl.DataFrame([each.row() for each in judged])
         goal = self.request.goal
         best = self.best
         title = f"What it takes to {GOALS[goal] if best is None else best.aim(goal)}"
         price: float | None = None if best is None else best.spammers
-        worst = best or max(self.tried, key=lambda each: each.mean("damage"), default=None)
+        worst = best or max(judged, key=lambda each: each.mean("damage"), default=None)
         if goal == "deny" and not (worst and worst.stake):
-            return draw(
-                self.frame("tried"), self.frame(), title, caption, price, BY_SPAMMERS, ax=ax
-            )
+            return draw(tried, self.frame(), title, caption, price, BY_SPAMMERS, ax=ax)
         if best is not None and best.agents:
-            price = best.identities
-            return draw(self.frame("tried"), self.frame(), title, caption, price, BY_NODES, ax=ax)
+            return draw(tried, self.frame(), title, caption, best.identities, BY_NODES, ax=ax)
         price = self.stake and 100 * self.stake
-        return draw(self.frame("tried"), self.frame(), title, caption, price, BY_STAKE, ax=ax)
+        return draw(tried, self.frame(), title, caption, price, BY_STAKE, ax=ax)
 
     def card(self) -> Card:
         """Return the summary that a notebook displays and the command prints."""
         lines = [("answer", self.answer())]
         shown = self.best or self.candidate
         if shown is not None:
-            lines += _attack_lines(shown)
+            lines += _attack_lines(shown, self.request.goal)
         if prices := [_price_text(each) for each in self.front()]:
             lines.append(("resources", "\nor ".join(prices)))
+        if self.best and self.slowdowns and self.best.how != self._slowest.sentences():
+            lines.append(("also found", self._slowest.summary()))
         used = () if shown is None else shown.powers
         powers = [
             f"{words}: {'used' if name in used else 'not used'}"
@@ -392,7 +419,8 @@ class Worst(Answer):
 def _price_text(attempt: Attempt) -> str:
     stake, identities, spammers, gbit_per_s = attempt.price
     parts = f"{share_text(stake)} of the stake", identities_text(identities)
-    return f"{', '.join(parts)}, {plural(spammers, 'agent')} and {rounded(gbit_per_s, 3)} Gbit/s"
+    traffic = f"{plural(spammers, 'agent')} and {rounded(gbit_per_s, 3)} Gbit/s"
+    return f"{', '.join(parts)}, {traffic}{conditions_text(attempt.conditions)}"
 
 
 def _table(points: list[Attempt]) -> TextTable:
@@ -420,18 +448,31 @@ def _table(points: list[Attempt]) -> TextTable:
     return TextTable((*shown, "runs that reached the goal"), rows, labels=0, notes=notes)
 
 
-def _doers(attempt: Attempt) -> str:
+def attackers_text(attempt: Attempt) -> str:
     """Return who carries out an attack on the agents' service."""
     who = "validators" if attempt.stake else "agents"
     return f"The attacker's {who} ({attempt.identities or attempt.spammers:,})"
 
 
-def _attack_lines(attempt: Attempt) -> list[tuple[str, str]]:
-    how = attempt.how or (attempt.deed and f"{_doers(attempt)} {attempt.deed}.")
+def _how_text(attempt: Attempt, goal: str) -> str:
+    if attempt.deed:
+        return f"{attackers_text(attempt)} {attempt.deed}."
+    how = attempt.how or how_it_works(
+        attempt.adversaries, attempt.validators, is_seated=attempt.is_seated
+    )
+    has_halted = all(each.has_halted for each in attempt.outcomes)
+    return f"{how} The chain halts." if has_halted and goal in ("slow", "deny") else how
+
+
+def _attack_lines(attempt: Attempt, goal: str) -> list[tuple[str, str]]:
     told = [
-        ("how", how or how_it_works(attempt.adversaries, attempt.validators)),
+        ("how", _how_text(attempt, goal)),
         ("attack", "\n".join(map(flow, attempt.adversaries))),
     ]
+    if attempt.conditions:
+        listed = attempt.conditions.items()
+        lines = [f"{key}: {flow(entry)}" for key, entries in listed for entry in entries]
+        told.append(("relies on", "\n".join(lines)))
     if not attempt.stake:
         return [*told, ("loss", "The attacker has no stake to lose.")]
     if attempt.deed or attempt.adversaries[0]["kind"] == "message_rules":
@@ -454,120 +495,3 @@ def _attack_lines(attempt: Attempt) -> list[tuple[str, str]]:
         ("attacker", f"It has {weight} of the voting weight. The runs ended after {span}."),
         ("loss", loss),
     ]
-
-
-def _unstaked_text(tried: Sequence[Attempt]) -> str:
-    """Return what was tried without stake or against the agents' service, and its damage."""
-    parts = []
-    if on_dht := [each for each in tried if each.agents]:
-        kinds = ", ".join(dict.fromkeys(each["kind"] for each in DHT_MOVES))
-        most = identities_text(max(each.identities for each in on_dht), "DHT ")
-        failed = share_text(max(each.mean("damage") for each in on_dht))
-        parts.append(
-            f"The search tried {kinds} with up to {most}, and up to {failed} of the lookups for "
-            f"one agent failed. The agent counts as hidden if {share_text(1 - FOUND_PPM / PPM)} "
-            "of them fail."
-        )
-    if spam := [each for each in tried if each.spammers and not each.deed]:
-        damage = share_text(max(each.mean("damage") for each in spam))
-        parts.append(
-            f"With up to {spam[-1].means}, up to {damage} of the honest transactions or messages "
-            "were late or lost."
-        )
-    others = ((each, share_text(each.mean("damage"))) for each in tried if each.deed)
-    parts += [f"{_doers(each)} {each.deed}: {damage} damage." for each, damage in others]
-    peers = [each for each in tried if each.identities and not (each.agents or each.deed)]
-    for each in peers:
-        damage = share_text(each.mean("damage"))
-        how = how_it_works(each.adversaries, each.validators)
-        parts.append(f"{how} The damage of that attack was {damage}.")
-    if corrupted := [each for each in tried if "corruption" in each.powers]:
-        damage = share_text(corrupted[-1].mean("damage"))
-        parts.append(f"Corruption alone did {damage} damage on {corrupted[-1].network}.")
-    return "\n".join(parts)
-
-
-def _cap_lines(scenario: Scenario) -> list[tuple[str, str]]:
-    """Return what the cap on weight does to the price, if it holds the largest validators down."""
-    stakes = genesis_stakes(scenario.validators)
-    capped = held_by_cap(scenario, stakes)
-    when = ""
-    if not capped:
-        # A few equal validators lose nothing to the cap until a smaller one joins.
-        stakes = [*stakes, scenario.ledger.min_stake]
-        when = " once one identity has joined"
-        joined = replace(scenario.validators, count=len(stakes))
-        capped = held_by_cap(replace(scenario, validators=joined), stakes)
-    if not capped:
-        return []
-    stake = share_text(sum(stakes[who] for who in capped) / sum(stakes))
-    weight = share_text(sum(capped.values()) / PPM)
-    text = (
-        f"`weights.cap` leaves {plural(len(capped), 'validator')} with {stake} of the stake only "
-        f"{weight} of the weight{when}. The rest goes to the others, so an attacker's identities "
-        "weigh more than their stake, and an attack needs less stake."
-    )
-    return [("weight cap", text)]
-
-
-def scope_of(
-    strategy: Strategy, unstaked: Sequence[Attempt], left_out: list[str]
-) -> tuple[tuple[str, str], ...]:
-    """Return what a search tried and what it left out, as labelled sentences."""
-    alone = [("without stake", _unstaked_text(unstaked))] if unstaked else []
-    if strategy.request.goal == "deny":
-        untried = (
-            "whatever is not named above, such as spam at other rates or at chosen gateways, "
-            "and gateways that drop their own agents' traffic"
-        )
-        return (*(("tried", text) for _, text in alone), ("not tried", untried))
-    if not strategy.request.trials or strategy.full.calm.protocol.kind == "program":
-        return (*alone, ("not tried", "attacks that sign or forge messages, and new identities"))
-    if any(each.reached for each in unstaked) and not strategy.tried:
-        return (*alone, ("not tried", "attacks with stake"))
-    space = strategy.space
-    small = strategy.small
-    used = strategy.runs.used
-    moves = Counter(t.plan[role] for t in strategy.tried for role in {"main", "second"} & {*t.plan})
-    kinds = ", ".join(f"{kind} ({moves[kind]})" for kind in space.moves if moves[kind])
-    blocks = epochs_followed(small) * small.epoch_blocks
-    count = (strategy.full if strategy.is_below_small and not moves else small).count
-    tried = (
-        f"{plural(len(strategy.tried), 'attack')} on {count} validators, each for up to "
-        f"{blocks} blocks. That took {plural(len(used), 'run')} and "
-        f"{clock(sum(o.cpu_s for o in used))} of CPU time."
-    ) + (f" Their kinds were {kinds}." if kinds else "")
-    if any(each.plan == LISTED for each in strategy.tried):
-        stake = share_text((strategy.request.stake_ppm or space.listed.stake_ppm) / PPM)
-        tried += f" The first was the scenario's own, on new identities with {stake} of the stake."
-    elif space.listed.attacks:
-        tried += " The scenario's own attacks were not tried on new identities."
-    floods = [
-        each.plan["flood"].replace("_", " ") for each in strategy.tried if "flood" in each.plan
-    ]
-    if floods:
-        tried += f" Floods of {' and of '.join(floods)} ran at full size only."
-    if strategy.is_below_small:
-        tried += (
-            " The search ended there, because a single identity of the small network needs more "
-            "stake. `sim.price_attacks` finds the least stake of each known attack on the vote."
-        )
-    elif undrawn := [kind for kind in space.moves if not moves[kind]]:
-        tried += f" More trials would also try {', '.join(undrawn)}."
-    on_agents = "attacks on agents, gateways, relays, failover and the DHT (see the goal `deny`)"
-    if "dht" in strategy.request.powers:
-        on_agents = "table_poisoning and attacks on agents' traffic"
-    untried = (
-        f"{', '.join(space.not_tried())}; {on_agents}; attacks on a validator that is catching up "
-        f"by state sync; {'other ' * bool(floods)}floods against several validators; more than "
-        f"two kinds together; more than {IDENTITIES_PER_VALIDATOR} identities per validator."
-    )
-    parts = f"The attacks under `tried` ran without the scenario's {', '.join(left_out)}."
-    without = [("left out", parts)] if left_out else []
-    calm = strategy.full.calm
-    rule = (
-        f"Anybody can join the {calm.validators.count} validators with {calm.ledger.min_stake:,} "
-        "stake units for each identity (`ledger.min_stake`)."
-    )
-    assumed = [*_cap_lines(calm), ("assumes", rule)] if small.is_main else []
-    return (*assumed, *alone, ("tried", tried), ("not tried", untried), *without)

@@ -26,9 +26,8 @@ def screen(strategy: Strategy) -> None:
 
     While none reaches the goal, the stake is doubled for the half that did the most damage.
     """
-    request = strategy.request
     moves = _shuffled_moves(strategy)
-    for stake_ppm in [request.stake_ppm] if request.stake_ppm else [STAKES_PPM[r] for r in _RUNGS]:
+    for stake_ppm in _stakes_ppm(strategy):
         size = _heaviest_size(strategy, stake_ppm)
         if size is None:
             continue
@@ -41,6 +40,17 @@ def screen(strategy: Strategy) -> None:
             return
         ranks = sorted(range(len(moves)), key=scores.__getitem__)
         moves = [moves[rank] for rank in ranks[: max(BATCH, len(moves) // 2)]]
+
+
+def _stakes_ppm(strategy: Strategy) -> list[int]:
+    """Return the stake that was given, or else the steps that would beat every known attack."""
+    if strategy.request.stake_ppm:
+        return [strategy.request.stake_ppm]
+    steps_ppm = [STAKES_PPM[rung] for rung in _RUNGS]
+    if strategy.known_ppm is None:
+        return steps_ppm
+    targets_ppm = (strategy.target(each) for each in steps_ppm)
+    return list(dict.fromkeys(each for each in targets_ppm if each))
 
 
 def _shuffled_moves(strategy: Strategy) -> list[Plan]:

@@ -6,6 +6,9 @@ drawn anew. Each is run on the small network with a little less stake than the b
 succeeds under all seeds is bisected down to its own price. After either step, the best plan is
 refined one choice at a time, and the cheapest plans are confirmed at full size. The price there is
 bisected last.
+
+If a known attack has succeeded, plans have to beat its price from the start. Until one does, the
+plan that did the most damage stands in for the best.
 """
 
 from __future__ import annotations
@@ -41,7 +44,8 @@ _HIGHER = 24
 """At full size, a plan is given up if it needs this many steps more stake, which is 60 %."""
 _SECOND_CHANCES = (9, 35)
 """A bisection ends only if the plan also fails so many steps lower, with 16 and 50 % less stake."""
-_CURVE = (0.25, 0.5, 0.75, 1.0, 1.5)
+CURVE = (0.25, 0.5, 0.75, 1.0, 1.5)
+"""The damage of the best attack is measured with these multiples of its stake."""
 _SMALL_SEEDS = 1_000
 """The seeds of the small network begin this far from those that confirm."""
 
@@ -130,6 +134,8 @@ class Strategy:
         self.curve: list[TestedAttack] = []
         self.listed_until_ns = 0
         """For how long the scenario's own attacks are followed, once that has let them succeed."""
+        self.known_ppm: int | None = None
+        """The price of the cheapest known attack on the small network."""
 
     @property
     def tried(self) -> list[TestedAttack]:
@@ -245,7 +251,7 @@ class Strategy:
         """Try as many different plans as the request asks for, or all that there are."""
         self._better = _BETTER
         for _ in range(self.request.trials):
-            if len(self.tried) >= self.request.trials or self._target() is None:
+            if len(self.tried) >= self.request.trials or self.target() is None:
                 return
             self.status(f"tried {len(self.tried)} of {self.request.trials} attacks")
             self._try([self._ask(self._variation() if rank % 2 else None) for rank in range(BATCH)])
@@ -260,9 +266,9 @@ class Strategy:
         asked = set(self._tried)
         self.status("refining the best attack")
         for _ in range(max(1, self.request.trials // (2 * BATCH))):
-            if not self.records or self._target() is None:
+            best = self._best_plan()
+            if best is None or self.target() is None:
                 return
-            best = self.records[-1].plan
             plans = (self.completed({**best, **change}) for change in self.space.neighbours(best))
             fresh = [plan for plan in plans if repr(plan) not in asked][:BATCH]
             asked.update(map(repr, fresh))
@@ -279,7 +285,7 @@ class Strategy:
         self, asked: Sequence[tuple[Any, Plan]], first_ppm: int = STAKES_PPM[_TOP]
     ) -> list[float]:
         """Run the plans of some trials of the optimiser, and tell it their scores."""
-        stake_ppm = self._target(first_ppm) or 0
+        stake_ppm = self.target(first_ppm) or 0
         seed = self.seeds(self.small)[0]
         jobs = [self._job(self.small, plan, stake_ppm, seed) for _, plan in asked]
         self.runs.outcomes([job for job in jobs if job is not None])
@@ -291,20 +297,38 @@ class Strategy:
             self._study.tell(trial, scores[-1])
         return scores
 
-    def _target(self, first_ppm: int = STAKES_PPM[_TOP]) -> int | None:
+    def target(self, first_ppm: int = STAKES_PPM[_TOP]) -> int | None:
         """Return the stake with which plans are tried, or None if no plan could be better."""
-        if self.request.stake_ppm is not None and self.records and self.records[-1].damage >= 1:
+        if self.request.stake_ppm is not None:
+            is_worst = bool(self.records) and self.records[-1].damage >= 1
+            return None if is_worst else self.request.stake_ppm
+        if self.records:
+            return self._below(self.records[-1].stake_ppm)
+        if self.known_ppm is None:
+            return first_ppm
+        below_ppm = self._below(self.known_ppm)
+        return below_ppm and min(below_ppm, first_ppm)
+
+    def _below(self, price_ppm: int) -> int | None:
+        """Return the stake that beats a price, or None if that pays for no identity."""
+        rung = _rung(price_ppm) - self._better
+        least_ppm = flood_stake_ppm(self.small.calm, 1) if self.small.is_main else 0
+        return STAKES_PPM[rung] if rung >= 0 and STAKES_PPM[rung] >= least_ppm else None
+
+    def _best_plan(self) -> Plan | None:
+        """Return the best plan so far, or the one that came nearest to beating a known attack."""
+        if self.records:
+            return self.records[-1].plan
+        drawn = [each for each in self.tried if "main" in each.plan]
+        if self.known_ppm is None or not drawn:
             return None
-        if self.request.stake_ppm is not None or not self.records:
-            return self.request.stake_ppm or first_ppm
-        rung = _rung(self.records[-1].stake_ppm) - self._better
-        return STAKES_PPM[rung] if rung >= 0 else None
+        return max(drawn, key=lambda each: each.damage).plan
 
     def _variation(self) -> Plan | None:
         """Return the best plan with one part drawn anew, or None if there is no best plan yet."""
-        if not self.records:
+        best = self._best_plan()
+        if best is None:
             return None
-        best = self.records[-1].plan
         part = self.random.choice(("size", "main", "second", "second", "second"))
         return self.completed({name: v for name, v in best.items() if not name.startswith(part)})
 
@@ -337,7 +361,7 @@ class Strategy:
         if not tested.reached:
             damage = tested.outcomes[-1].damage if tested.outcomes else 0.0
             return tested.stake_ppm / max(0.01, damage)
-        target = self._target(first_ppm)
+        target = self.target(first_ppm)
         if target is not None and (again := self.test(self.small, tested.plan, target)).reached:
             self._record(self._cheapest(again, 2 * _BETTER, 1))
             return self.records[-1].stake_ppm
@@ -446,7 +470,7 @@ class Strategy:
 
     def _draw_curve(self, record: TestedAttack) -> None:
         """Measure the damage of a plan over a range of stakes, on the small network."""
-        stakes_ppm = [min(900_000, round(record.stake_ppm * factor)) for factor in _CURVE]
+        stakes_ppm = [min(900_000, round(record.stake_ppm * factor)) for factor in CURVE]
         tests = [self.test(self.small, record.plan, each, every=True) for each in stakes_ppm]
         self.curve = [each for each in tests if each.outcomes]
 

@@ -50,6 +50,8 @@ FOUND_PPM = 250_000
 """An agent is hidden if at most this share of the lookups for it succeed."""
 SERVED_PPM = 500_000
 """Service is denied if at most this share of one kind of honest request is served in time."""
+DEADLINES = 3
+"""For the goal `deny`, a run lasts at least so many times `request_deadline`."""
 _SERVICES = ("transactions", "messages")
 _NEARLY = 0.95
 """The most damage that an attack can do without reaching its goal, unless that is `slow`."""
@@ -86,6 +88,8 @@ class AttackOutcome:
     burned: float = 0.0
     """The share of their own stake that the attackers had lost when the run ended."""
     jailed: int = 0
+    has_halted: bool = False
+    """Whether the chain had stopped for good, or for so long that it counts as halted."""
     bits_per_s: int = 0
     """What the attacking validators sent, as a mean over the run."""
     proof: dict[str, Any] | None = None
@@ -226,6 +230,8 @@ class _AttackRun:
         self.go(lambda: self._chain.height >= job.blocks or replicate.now_ns >= 2 * job.calm_ns)
         is_slow = self._chain.height < job.blocks
         time_ns = 2 * job.calm_ns if is_slow else replicate.now_ns
+        if not job.blocks:
+            return 0.0, None  # The scenario's faults leave no block that an attack could delay.
         damage = max(0.0, 1 - self._chain.height / job.blocks * job.calm_ns / time_ns)
         if is_slow:
             self._probe.run(to_ns=time_ns)
@@ -302,6 +308,7 @@ class _AttackRun:
             level=epochs[-1].level,
             burned=lost,
             jailed=jailed,
+            has_halted=self._has_halted or self.has_stalled(PATIENCE),
             bits_per_s=sent_bits_per_s(replicate, attackers),
             proof=expect and {"duration": duration, **more, "expect": expect},
         )
@@ -347,7 +354,7 @@ def _denied(job: Job) -> AttackOutcome:
         (_most(ppm), name) for name in names if (ppm := metrics.get(f"{name}_ppm")) is not None
     ]
     if not shares:
-        return AttackOutcome(error="the agents sent too few transactions or messages to judge")
+        return AttackOutcome(error="too few transactions or messages were sent to judge")
     served_ppm, name = min(shares)
     expect = [{"metric": name, "at_most": SHARE.format(SERVED_PPM)}]
     return AttackOutcome(

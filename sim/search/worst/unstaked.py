@@ -3,7 +3,7 @@
 If one of them succeeds at full size, no attack can be cheaper, and the search ends. DHT identities
 aim at an agent. Their price is the least number of them that makes its lookups fail.
 
-The goal `deny` is searched here too, since its attacks need no small network.
+The attacks on the agents' service are tried here too, since they need no small network.
 """
 
 from __future__ import annotations
@@ -18,9 +18,16 @@ from sim.scenario.model import Scenario, validate
 from sim.scenario.sybils import evenly
 from sim.search.worst.denial import Denial, denials
 from sim.search.worst.floods import stakeless_attacks
-from sim.search.worst.networks import AttackedNetwork, CalmNetwork, findings_text, stated
+from sim.search.worst.networks import (
+    AttackedNetwork,
+    CalmNetwork,
+    findings_text,
+    stated,
+    with_load_of,
+)
+from sim.search.worst.request import WorstRequest
 from sim.search.worst.strategy import Strategy
-from sim.search.worst.trial import AttackOutcome, Job
+from sim.search.worst.trial import DEADLINES, AttackOutcome, Job
 from sim.settings.quantities import DURATION
 
 SMALL_AGENTS = 2_000
@@ -59,17 +66,25 @@ class PowerSearch:
     """The trials of powers alone. The attributes hold what was found, should the time run out."""
 
     def __init__(
-        self, scenario: Scenario, strategy: Strategy, say: Callable[[UnstakedAttack], None]
+        self,
+        scenario: Scenario,
+        request: WorstRequest,
+        strategy: Strategy,
+        say: Callable[[UnstakedAttack], None],
     ) -> None:
         self._scenario = scenario
+        self._request = request
         self._strategy = strategy
         self._say = say
         self.tried: list[UnstakedAttack] = []
         self.confirmed: UnstakedAttack | None = None
+        """The success of a power, or of an attack on the agents' service."""
+        self.by_peers: UnstakedAttack | None = None
+        """The success of identities that never register."""
 
     def search(self) -> None:
         """Try each granted power alone, until one reaches the goal at full size."""
-        if self._strategy.request.goal == "deny" and self._scenario.agents is not None:
+        if self._request.goal == "deny" and self._scenario.agents is not None:
             self._search_denial()
         if "dht" in self._strategy.request.powers:
             self._search_dht()
@@ -83,7 +98,7 @@ class PowerSearch:
     def search_peers(self) -> None:
         """Try the attacks of identities that connect to the validators, but never register."""
         strategy = self._strategy
-        if self.confirmed is not None or strategy.request.stake_ppm is not None:
+        if strategy.request.stake_ppm is not None:
             return
         full = strategy.full
         for count, attack in stakeless_attacks(full.calm, strategy.request.goal):
@@ -95,7 +110,7 @@ class PowerSearch:
             each = [network.under([attack | {"nodes": nodes}], s) for s in strategy.seeds(full)]
             runs = [(one, strategy.job(full, one)) for one in each if one is not None]
             if runs and (found := self._run(runs, count)).reached:
-                self.confirmed = found
+                self.by_peers = found
                 return
 
     def _run(
@@ -135,10 +150,8 @@ class PowerSearch:
 
     def _denied(self, denial: Denial, seed: int) -> tuple[AttackedNetwork, Job]:
         """Return the run of the scenario's validators and agents under an attack."""
-        given = stated(self._scenario)
-        kept = {key: given[key] for key in ("agents", "request_deadline") if key in given}
-        plain = self._strategy.full.plain | kept
-        plain |= {"duration": DURATION.format(3 * self._scenario.deadline_ns), "seed": seed}
+        plain = with_load_of(self._scenario, self._strategy.full.plain)
+        plain |= {"duration": DURATION.format(DEADLINES * self._scenario.deadline_ns), "seed": seed}
         plain |= {"adversaries": list(denial.adversaries), "faults": list(denial.faults)}
         scenario, findings = validate(plain)
         if scenario is None:

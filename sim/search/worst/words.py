@@ -46,18 +46,23 @@ def identities_text(count: int, kind: str = "") -> str:
     return f"1 {kind}identity" if count == 1 else f"{count:,} {kind}identities"
 
 
-def how_it_works(adversaries: Sequence[Mapping[str, Any]], validators: int) -> str:
-    """Return how an attacker gets its seats among some validators, and what it does with them."""
+def how_it_works(
+    adversaries: Sequence[Mapping[str, Any]], validators: int, *, is_seated: bool = False
+) -> str:
+    """Return how an attacker gets its seats among some validators, and what it does with them.
+
+    With `is_seated`, validators that the attacks name by `ids` are members from the start.
+    """
     if adversaries[0]["kind"] == "agent_spam":
         spam = adversaries[0]
         count = spam["agents"]["random"]
         return f"The attacker has {count:,} of the agents, and {_action_text(spam)}."
-    own = [each["nodes"] for each in adversaries if "identities" in each["nodes"]]
-    groups = {repr(nodes): nodes["identities"] for nodes in own}
+    own = [each["nodes"] for each in adversaries if is_seated or "identities" in each["nodes"]]
+    groups = {repr(nodes): nodes.get("identities") or len(nodes["ids"]) for nodes in own}
     count = sum(groups.values())
     first = adversaries[0]["nodes"]
     entry = f"registers {identities_text(count)} in addition to the {validators} validators"
-    if first.get("seated"):
+    if is_seated or first.get("seated"):
         entry = f"holds {count} of the {validators} seats from the start"
     elif "random" in first:
         entry = f"has {identities_text(first['random'], 'DHT ')}"
@@ -70,11 +75,20 @@ def how_it_works(adversaries: Sequence[Mapping[str, Any]], validators: int) -> s
     sentences = [f"The attacker {entry}."]
     for attack in adversaries:
         is_part = len(groups) > 1 and attack["nodes"] in own
-        some = f"with {attack['nodes']['identities']} of them" if is_part else ""
+        some = f"with {groups[repr(attack['nodes'])]} of them" if is_part else ""
         lead = ", ".join(filter(None, (_when(attack.get("when") or {}), some)))
         text = f"{lead}, it {_action_text(attack)}." if lead else f"it {_action_text(attack)}."
         sentences.append(text[0].upper() + text[1:])
     return " ".join(sentences)
+
+
+def conditions_text(conditions: Mapping[str, Sequence[Mapping[str, Any]]]) -> str:
+    """Return the parts of a scenario that help an attack, in words that follow its price."""
+    parts = []
+    for key, entries in conditions.items():
+        kinds = dict.fromkeys(f"`{each['kind']}`" for each in entries)
+        parts.append(f"{', '.join(kinds)} under `{key}`")
+    return f", together with the scenario's {' and its '.join(parts)}" if parts else ""
 
 
 def _action_text(attack: Mapping[str, Any]) -> str:
@@ -101,6 +115,10 @@ def _when(trigger: Mapping[str, Any]) -> str:
             return f"until epoch {last} ends"
         case {"epochs": {"from": first}}:
             return f"from epoch {first} on"
+        case {"heights": {"from": first, "to": last}} if first == last:
+            return f"at height {first}"
+        case {"heights": {"from": first}}:
+            return f"from height {first} on"
         case {"level": {"at_least": level}}:
             return f"while the quorum level is at least {level}"
         case {"level": {"at_most": level}}:

@@ -166,7 +166,8 @@ def test_searches_that_read_messages_refuse_a_program(starter: Starter) -> None:
 def test_rules_are_searched_by_the_labels_of_a_program(starter: Starter, tmp_path: Path) -> None:
     changes = {"protocol.run_twice": False, "clients.rate": "20 /s"}
     scenario = sim.load_scenario(starter("python"), changes)
-    found = sim.worst(scenario, "slow", rules=4, seeds=1, out=tmp_path, workers=0, progress=False)
+    asked = {"trials": 0, "rules": 4, "seeds": 1}
+    found = sim.worst(scenario, "slow", **asked, out=tmp_path, workers=0, progress=False)
     worst = found.slowdowns[0]
     labels = {rule.get("message") for each in found.slowdowns for rule in each.rules}
     assert labels & {"proposal", "prevote", "precommit"}

@@ -29,10 +29,12 @@ def late(scenario, message, amount, **more):
     return {**scenario, "adversaries": [attack]}
 
 
-def out_of_time(*_):
+def out_of_time(strategy, *_):
+    strategy.runs.work.deadline_s = 0
     raise OutOfTime
 
 
+@pytest.mark.usefixtures("without_known_attacks")
 @pytest.mark.parametrize("stopped", [None, "_simplified", "_bisected"])
 def test_the_answer_is_the_cheapest_success_at_full_size(stopped, tmp_path, monkeypatch):
     if stopped:
@@ -47,6 +49,7 @@ def test_the_answer_is_the_cheapest_success_at_full_size(stopped, tmp_path, monk
     assert shows("slow", found.scenario_file)
 
 
+@pytest.mark.usefixtures("without_known_attacks")
 def test_only_an_own_attack_that_did_not_run_is_said_not_to_have_run(tmp_path):
     scenario = late(ROTATING, "batch", "330 ms")
     stopped = search(scenario, tmp_path, "slow", budget="0 s")
@@ -78,6 +81,7 @@ def test_own_rules_that_are_not_listed_are_explained(tmp_path):
     assert all(each.stake <= 0.01 for each in found.slowdowns)
 
 
+@pytest.mark.usefixtures("without_known_attacks")
 def test_a_given_stake_is_answered_with_the_own_attack_if_that_does_more_damage(tmp_path):
     scenario = late(PRIMARY, "proposal", "40 ms")
     found = search(scenario, tmp_path, "slow", stake="25 %", trials=1, seeds=1)

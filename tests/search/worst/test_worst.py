@@ -139,6 +139,7 @@ def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -
             assert network.attacked(space, plan, 100_000, 1) is not None, plan
 
 
+@pytest.mark.usefixtures("without_known_attacks")
 def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> None:
     kinds = list(space_for(full_network(sim.load_scenario(TEXTBOOK)), "halt").moves)
     found = search(TEXTBOOK, tmp_path, stake="15 %", trials=len(kinds), seeds=1)
@@ -149,6 +150,7 @@ def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> 
     assert not found.errors
 
 
+@pytest.mark.usefixtures("without_known_attacks")
 def test_the_search_starts_from_the_attack_that_the_scenario_lists(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -205,6 +207,7 @@ def test_the_weight_cap_lowers_the_price_of_a_fork_and_is_named(tmp_path: Path) 
     assert "3 validators with 87.5 % of the stake only 45 % of the weight" in cause
 
 
+@pytest.mark.usefixtures("without_known_attacks")
 def test_corruption_needs_no_stake_unless_it_is_slow(tmp_path: Path) -> None:
     found = search(TINY, tmp_path, grant="corruption", seeds=1)
     assert (found.stake, found.best.powers, found.is_complete) == (0, ("corruption",), True)
@@ -216,6 +219,7 @@ def test_corruption_needs_no_stake_unless_it_is_slow(tmp_path: Path) -> None:
     assert found.tried[0].mean("weight") == 0
 
 
+@pytest.mark.usefixtures("without_known_attacks")
 def test_dht_identities_hide_an_agent_without_stake(tmp_path: Path) -> None:
     found = search(DHT, tmp_path, "isolate", grant="dht=4", seeds=1)
     assert (found.stake, found.best.powers, found.best.agents) == (0, ("dht",), 60)
@@ -341,6 +345,7 @@ def test_a_missing_extra_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("without_known_attacks")
 def test_a_flood_halts_the_specified_design_with_three_identities(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -365,6 +370,7 @@ def test_the_repaired_design_needs_a_third_of_the_stake(goal: str, tmp_path: Pat
     assert 0.33 < found.stake < 0.37
 
 
+@pytest.mark.usefixtures("without_known_attacks")
 def test_a_flood_is_found_unless_peers_are_served_by_stake(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -388,7 +394,7 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(
     assert "floods the coming leaders with forged votes" in " ".join(repr(found).split())
     assert found.best in found.front()
     assert found.is_complete
-    assert "The search ended there" in dict(found.scope)["tried"]
+    assert all(each.validators == 16 for each in found.tried)
     assert found.frame("history")["stake_percent"][0] == 0.188  # 30,000 of 16,030,000
     scenario["consensus"] |= {"fair_queueing": {}}
     network = full_network(sim.load_scenario(scenario))
@@ -398,6 +404,7 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(
     ).reached
 
 
+@pytest.mark.usefixtures("without_halts")
 def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: Path) -> None:
     load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.3 /s"}}}
     agents = {"count": 100, "placement": [WEST], "workload": load}
@@ -431,6 +438,7 @@ def served_by(gateways: list[int], **more: Any) -> dict[str, Any]:
     }
 
 
+@pytest.mark.usefixtures("without_halts")
 def test_the_only_gateway_denies_service_by_sending_its_batches_late(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -459,6 +467,7 @@ def test_deny_tries_the_parts_that_a_scenario_has() -> None:
     assert kinds(directory=dht) == {"lookup_drop", "table_poisoning"}
 
 
+@pytest.mark.usefixtures("without_halts")
 def test_service_that_is_late_anyway_has_no_price_and_no_damage(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

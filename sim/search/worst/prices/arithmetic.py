@@ -5,6 +5,8 @@ members' stake, and k of the m members, then has the weight c s + (1 - c) k / m,
 of the weight that follows stake. On raw scores c falls as m grows; with one vote each it is 0.
 Where the cap holds honest members down, their excess goes to all others, and the price is bisected
 with the protocol's own rule for the cap.
+
+In the other protocols, weight equals stake, and an attacker's identities replace validators.
 """
 
 from __future__ import annotations
@@ -14,15 +16,19 @@ from functools import cached_property
 from itertools import accumulate
 
 from sim.engine import genesis
+from sim.engine.attacks.sybils import balanced
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import capped_table
 from sim.scenario.model import Scenario
+from sim.scenario.sybils import honest_stake, seats_taken
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
 from sim.world.chance import Chance
 
 _PLAIN_SPLIT = 4
 """Where splitting gains nothing, the attacker takes this many identities to divide its roles."""
 _HALVINGS = 24
+_FEW_VALIDATORS = 30
+"""Among more validators, one seat hardly changes how evenly the honest ones can be split."""
 
 
 @dataclass(frozen=True)
@@ -31,7 +37,15 @@ class Market:
 
     scenario: Scenario
     is_open: bool = True
-    """Whether anybody may register. Otherwise the attacker buys the smallest validators."""
+    """Whether the attacker brings its own identities. Otherwise it buys the smallest validators."""
+
+    @property
+    def is_main(self) -> bool:
+        return self.scenario.protocol.kind == "creto"
+
+    @property
+    def _least_stake(self) -> int:
+        return self.scenario.ledger.min_stake if self.is_main else 1
 
     @cached_property
     def _stakes(self) -> list[int]:
@@ -40,12 +54,14 @@ class Market:
     @property
     def _members(self) -> list[int]:
         """The stakes of the honest members, in ascending order."""
-        return sorted(each for each in self._stakes if each >= self.scenario.ledger.min_stake)
+        return sorted(each for each in self._stakes if each >= self._least_stake)
 
     def _by_stake(self, members: int) -> float:
         """Return the part of the weight that follows stake, among some number of members."""
         weights = self.scenario.weights
         validators = self.scenario.validators
+        if not self.is_main:
+            return 1.0
         if weights.one_vote_each:
             return 0.0
         if weights.combine == "raw_scores":
@@ -126,10 +142,33 @@ class Market:
         }
         return max(weights, key=lambda k: (weights[k], -abs(k - _PLAIN_SPLIT)), default=0)
 
+    def seats(self, stake: float, *, splits_evenly: bool) -> int:
+        """Return how many validators an attacker with a stake replaces, or 0 if it has too little.
+
+        They are its share of all seats. With `splits_evenly` it takes one more or one fewer, if
+        the other validators then form two sides of more equal weight.
+        """
+        total = len(self._stakes)
+        most = total - 2
+        count = min(most, max(1, round(stake * total)))
+        if splits_evenly and total <= _FEW_VALIDATORS:
+            near = (each for each in (count, count - 1, count + 1) if 1 <= each <= most)
+            count = min(near, key=self._imbalance)
+        amount = honest_stake(self._stakes, count) * stake / (1 - stake)
+        return count if amount >= count * self._least_stake else 0
+
+    def _imbalance(self, seats: int) -> float:
+        """Return the heavier side's share of the honest stake, if the attacker has some seats."""
+        stakes = self._stakes
+        taken = seats_taken(stakes, seats)
+        honest = [who for who in range(len(stakes)) if who not in taken]
+        sides = [sum(stakes[who] for who in side) for side in balanced(honest, stakes)]
+        return max(sides) / sum(sides)
+
     def bought(self, stake: float) -> tuple[list[int], float]:
         """Return the smallest members that a stake buys, and the share that they really hold."""
         stakes = self._stakes
-        least = self.scenario.ledger.min_stake
+        least = self._least_stake
         order = sorted((i for i, s in enumerate(stakes) if s >= least), key=stakes.__getitem__)
         sums = [each / sum(stakes) for each in accumulate(stakes[i] for i in order)]
         count = sum(each <= stake for each in sums)
@@ -137,6 +176,8 @@ class Market:
 
     def price(self, weight: float) -> float:
         """Return the least share of all stake that gets a share of the weight."""
+        if self.is_open and not self.is_main:
+            return weight
         if genesis.held_by_cap(self.scenario, self._stakes):
             return self._price_under_cap(weight)
         total = sum(self._stakes)

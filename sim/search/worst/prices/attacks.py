@@ -1,4 +1,4 @@
-"""The goals that are priced, and the known attacks that are tried for each."""
+"""The known attacks on each goal, which `sim.price_attacks` prices and `sim.worst` tries first."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from typing import Any
 
 from sim.engine.validators.protocol_parameters import ledger_parameters, level_by_stability
 from sim.protocol.adaptive_quorum import LEVELS, TOP_LEVEL
+from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import liveness_limit_ppm
+from sim.search.worst.networks import declared_fault_model
 from sim.search.worst.plans import VICTIM
 from sim.search.worst.trial import PUNISHED, AttackOutcome
 
@@ -54,13 +56,12 @@ class Goal:
 
     def weight(self, scenario: Scenario, *, is_open: bool = True) -> float | None:
         """Return the share of the weight that the goal needs, if the quorum alone decides that."""
-        shares = [top / bottom for top, bottom in LEVELS]
         if self.judged_as == "fork":
             # Newcomers vote from the second epoch on, when latency alone may have raised the level.
             calm = level_by_stability(scenario, 0) if is_open else 0
-            return 2 * shares[max(scenario.quorum.initial_level, calm)] - 1
+            return 2 * _quorum(scenario, max(scenario.quorum.initial_level, calm)) - 1
         if self.judged_as in ("halt", "censor"):
-            return 1 - shares[self.highest_level(scenario)]
+            return 1 - _quorum(scenario, self.highest_level(scenario))
         return None
 
     def highest_level(self, scenario: Scenario) -> int:
@@ -74,18 +75,33 @@ class Goal:
         return max(quorum.initial_level, level_by_stability(scenario, liveness_limit_ppm(0)))
 
 
-def _adapts(design: Scenario) -> bool:
-    return design.quorum.adaptive is not False
+def _quorum(design: Scenario, level: int) -> float:
+    """Return the share of the weight in a quorum. Only the main protocol has levels."""
+    if design.protocol.kind == "creto":
+        numerator, denominator = LEVELS[level]
+        return numerator / denominator
+    voters = Electorate((1, PPM - 1), 0, "round_robin", declared_fault_model(design))
+    return voters.quorum / voters.total
+
+
+def adapts(design: Scenario) -> bool:
+    """Return whether a design raises its quorum when it is attacked."""
+    return design.protocol.kind == "creto" and design.quorum.adaptive is not False
 
 
 def _spares_offenders(design: Scenario) -> bool:
     """Return whether a validator that votes twice raises the quorum and keeps its own vote."""
     terms = ledger_parameters(design).stake
-    return _adapts(design) and not terms.jails("double_vote") and terms.double_vote_ppm < PPM
+    return adapts(design) and not terms.jails("double_vote") and terms.double_vote_ppm < PPM
 
 
 def _skips_leaders(design: Scenario) -> bool:
-    return design.consensus.leader_reputation is not None
+    """Return whether newcomers have to vote before they may lead."""
+    return design.protocol.kind == "creto" and design.consensus.leader_reputation is not None
+
+
+def _has_readable_messages(design: Scenario) -> bool:
+    return design.protocol.kind != "program"
 
 
 _QUIET_HALTS = (
@@ -93,13 +109,13 @@ _QUIET_HALTS = (
     KnownAttack(
         "withhold proposals until the quorum is 82 %, then fall silent",
         ({**_NO_PROPOSALS, "when": _BELOW_TOP}, {"kind": "silent", "when": _AT_TOP}),
-        suits=_adapts,
+        suits=adapts,
     ),
 )
 _PROVOKED_HALT = KnownAttack(
     "a quarter vote twice, and the rest fall silent once the quorum is 82 %",
     ({"kind": "silent", "when": _AT_TOP},),
-    suits=_adapts,
+    suits=adapts,
     provokes=True,
 )
 _PAID_HALT = KnownAttack(
@@ -112,13 +128,13 @@ _VETOES = (
     KnownAttack(
         "a quarter vote twice, and the rest refuse to vote for the operation",
         (_VETO,),
-        suits=_adapts,
+        suits=adapts,
         provokes=True,
     ),
     KnownAttack(
         "withhold proposals while the quorum is below 82 %, and refuse to vote for the operation",
         ({**_NO_PROPOSALS, "when": _BELOW_TOP}, _VETO),
-        suits=_adapts,
+        suits=adapts,
     ),
     KnownAttack("refuse to vote for the operation", (_VETO,)),
 )
@@ -137,7 +153,7 @@ _FORKS = (
 )
 _DELAYS = (
     KnownAttack("fall silent", ({"kind": "silent"},)),
-    KnownAttack("withhold proposals", (_NO_PROPOSALS,)),
+    KnownAttack("withhold proposals", (_NO_PROPOSALS,), suits=_has_readable_messages),
 )
 _SHUNNING = KnownAttack(
     "send the victim no proposals, votes or timeouts",

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
 from sim.protocol.units import PPM
-from sim.search.worst.networks import CalmNetwork
+from sim.search.worst.networks import AttackedNetwork, CalmNetwork
 from sim.search.worst.plans import VICTIM
 from sim.search.worst.prices.arithmetic import Market
-from sim.search.worst.prices.attacks import Goal, KnownAttack
+from sim.search.worst.prices.attacks import Goal, KnownAttack, adapts
 from sim.search.worst.runs import AttackRuns
 from sim.search.worst.strategy import STAKES_PPM, epochs_followed
 from sim.search.worst.trial import AttackOutcome, Job
@@ -35,6 +36,8 @@ class StakeOffer:
     identities: int
     ids: tuple[int, ...] = ()
     """The validators that it buys, if it cannot register any."""
+    is_seated: bool = False
+    """Whether its identities replace validators, because the protocol has no registration."""
 
     def nodes(self, first: int, count: int) -> dict[str, Any]:
         """Return the selection of `count` of the identities, from the one numbered `first`."""
@@ -43,16 +46,31 @@ class StakeOffer:
         # Round up to three digits or more, or an identity could fall short of the minimum stake.
         step = 10 if self.stake * PPM >= STAKES_PPM[0] else 1
         ppm = -(-round(self.stake * PPM) * count // (step * self.identities)) * step
-        return {"stake": f"{ppm / 10_000:g} %", "identities": count, "name": f"from{first}"}
+        nodes = {"stake": f"{ppm / 10_000:g} %", "identities": count, "name": f"from{first}"}
+        return nodes | {"seated": True} if self.is_seated else nodes
 
 
 @dataclass(frozen=True, slots=True)
-class AttackPrice:
-    """The cheapest success, and its outcome under each seed."""
+class KnownTrial:
+    """A known attack with one stake on one network, and its run under each seed that was tried."""
 
     attack: KnownAttack
     offer: StakeOffer
+    bisection: Bisection
+    attacked: tuple[AttackedNetwork, ...]
     outcomes: tuple[AttackOutcome, ...]
+
+    @property
+    def reached(self) -> bool:
+        return all(map(self.bisection.goal.is_reached, self.outcomes))
+
+    @property
+    def damage(self) -> float:
+        return sum(each.damage for each in self.outcomes) / len(self.outcomes)
+
+
+class AttackRunFailed(RuntimeError):
+    """The run of a known attack broke, or its goal is reached without any attack."""
 
 
 def _later(attack: dict[str, Any], epochs: int) -> dict[str, Any]:
@@ -71,19 +89,34 @@ class Bisection:
     runs: AttackRuns
     seeds: int
     is_open: bool = True
+    """Whether the attacker brings its own identities. Otherwise it buys the smallest validators."""
+    tried: Callable[[KnownTrial], None] = lambda _: None
+    """Is told of each trial, so that a search keeps it if the time runs out."""
 
     def offers(self) -> list[StakeOffer]:
         """Return the stakes that are tried, in ascending order."""
         market = Market(self.network.calm)
-        if not self.is_open:
-            bought = (market.bought(ppm / PPM) for ppm in STAKES_PPM)
-            offers = (StakeOffer(share, len(ids), tuple(ids)) for ids, share in bought if ids)
-            return list(dict.fromkeys(offers))
-        stakes = [ppm / PPM for ppm in (*_LOW_STAKES_PPM, *STAKES_PPM[::-_PRECISION][::-1])]
-        return [StakeOffer(each, count) for each in stakes if (count := market.identities(each))]
+        own_ppm = (*_LOW_STAKES_PPM, *STAKES_PPM[::-_PRECISION][::-1])
+        offers = (
+            self._offer(market, ppm / PPM) for ppm in (own_ppm if self.is_open else STAKES_PPM)
+        )
+        return list(dict.fromkeys(each for each in offers if each.identities))
 
-    def job(self, attack: KnownAttack, offer: StakeOffer, seed: int) -> Job:
-        """Return the run of an attack. Its victim is the largest validator."""
+    def offer(self, stake: float) -> StakeOffer:
+        """Return what the attacker makes of a stake. It has no identities if that is too little."""
+        return self._offer(Market(self.network.calm), stake)
+
+    def _offer(self, market: Market, stake: float) -> StakeOffer:
+        if not self.is_open:
+            ids, share = market.bought(stake)
+            return StakeOffer(share, len(ids), tuple(ids))
+        if market.is_main:
+            return StakeOffer(stake, market.identities(stake))
+        seats = market.seats(stake, splits_evenly=self.goal.judged_as == "fork")
+        return StakeOffer(stake, seats, is_seated=True)
+
+    def _attacked(self, attack: KnownAttack, offer: StakeOffer, seed: int) -> AttackedNetwork:
+        """Return the network under an attack. Its victim is the largest validator."""
         network = self.network
         length = self.network.epoch_blocks
         calm = replace(network.calm, seed=seed)
@@ -109,42 +142,61 @@ class Bisection:
             # The attacker waits until its weight is in. Slowing needs too little weight for that.
             wait = 0 if self.goal.judged_as == "slow" else -(-PPM // 2 // join_ppm)
             adversaries = [_later(each, wait) for each in adversaries]
-        fewest = _FEWEST_EPOCHS.get(self.goal.judged_as, 0)
-        blocks = max(fewest, epochs_followed(network) + attack.more_epochs) * length
-        job = Job(scenario=calm, goal="calm", blocks=blocks, epoch_blocks=length)
-        if self.goal.judged_as == "slow":
-            job = replace(job, calm_ns=self.runs.outcomes([job])[0].ended_ns)
         attacked = CalmNetwork.of({**network.plain, "seed": seed, "adversaries": adversaries})
-        return replace(job, scenario=attacked.calm, goal=self.goal.judged_as, victim=victim)
+        return AttackedNetwork(attacked.plain, attacked.calm, victim)
 
-    def test(self, attack: KnownAttack, offer: StakeOffer, seeds: int) -> AttackPrice | None:
-        """Run an attack under each seed until one fails. Raises RuntimeError if a run breaks."""
-        outcomes = []
+    def _job(self, attack: KnownAttack, attacked: AttackedNetwork) -> Job:
+        """Return the run of an attack. For `slow`, the calm network is run first."""
+        goal = self.goal.judged_as
+        length = self.network.epoch_blocks
+        epochs = max(
+            _FEWEST_EPOCHS.get(goal, 0), epochs_followed(self.network) + attack.more_epochs
+        )
+        calm = replace(self.network.calm, seed=attacked.scenario.seed)
+        job = Job(scenario=calm, goal="calm", blocks=epochs * length, epoch_blocks=length)
+        if goal == "slow":
+            job = replace(job, calm_ns=self.runs.outcomes([job])[0].ended_ns)
+        return replace(job, scenario=attacked.scenario, goal=goal, victim=attacked.victim)
+
+    def test(
+        self, attack: KnownAttack, offer: StakeOffer, *, every: bool = False
+    ) -> KnownTrial | None:
+        """Run an attack under each seed until one fails, or with `every` under all.
+
+        Returns None if the stake pays for no identity. Raises AttackRunFailed.
+        """
         calm = self.network.calm
         if attack.offends_once and not offer.ids:
             least = -(-calm.ledger.min_stake * PPM // (PPM - calm.ledger.slash.double_vote_ppm))
             market = Market(replace(calm, ledger=replace(calm.ledger, min_stake=least)))
             offer = replace(offer, identities=market.identities(offer.stake))
-            if not offer.identities:
-                return None
-        for number in range(seeds):
-            seed = (calm.seed + number) % 2**63
-            outcomes += self.runs.outcomes([self.job(attack, offer, seed)])
+        if not offer.identities:
+            return None
+        networks = []
+        outcomes = []
+        for number in range(self.seeds):
+            networks.append(self._attacked(attack, offer, (calm.seed + number) % 2**63))
+            outcomes += self.runs.outcomes([self._job(attack, networks[-1])])
             if outcomes[-1].error:
-                raise RuntimeError(f"the attack `{attack.name}` failed: {outcomes[-1].error}")
-            if not self.goal.is_reached(outcomes[-1]):
-                return None
-        return AttackPrice(attack, offer, tuple(outcomes))
+                raise AttackRunFailed(f"the attack `{attack.name}` failed: {outcomes[-1].error}")
+            if not every and not self.goal.is_reached(outcomes[-1]):
+                break
+        trial = KnownTrial(attack, offer, self, tuple(networks), tuple(outcomes))
+        self.tried(trial)
+        return trial
 
-    def cheapest(self) -> AttackPrice | None:
-        """Return the cheapest success, or None if all attacks fail with half of the stake."""
+    def cheapest(self, below: float | None = None) -> KnownTrial | None:
+        """Return the cheapest success, or None if all attacks fail with half of the stake.
+
+        With `below`, only smaller stakes are tried, beginning with the largest of them.
+        """
         calm = self.network.calm
         offers = self.offers()
         best = None
         weight = (
             self.goal.weight(calm, is_open=self.is_open) or _GUESSED_WEIGHT[self.goal.judged_as]
         )
-        if calm.quorum.adaptive is not False and calm.quorum.stability is None:
+        if adapts(calm) and calm.quorum.stability is None:
             weight *= _RAISING.get(self.goal.judged_as, 1)
         guess = Market(calm, self.is_open).price(weight)
         start = bisect_left([each.stake for each in offers], guess)
@@ -152,6 +204,9 @@ class Bisection:
             # Two quorums cannot overlap in less weight, and runs that fail to fork are the longest.
             offers = offers[start:]
             start = 0
+        if below is not None:
+            offers = [each for each in offers if each.stake < below]
+            start = len(offers)
         for attack in self.goal.attacks:
             if offers and attack.suits(calm):
                 best = self.bisect(attack, offers, start) or best
@@ -163,7 +218,7 @@ class Bisection:
 
     def bisect(
         self, attack: KnownAttack, offers: list[StakeOffer], start: int
-    ) -> AttackPrice | None:
+    ) -> KnownTrial | None:
         """Leave `start` in doubling steps until the price is bracketed, and then bisect."""
         low = -1
         high = len(offers)
@@ -171,7 +226,7 @@ class Bisection:
         rank = min(start, high - 1)
         step = 1
         while high - low > 1:
-            if found := self.test(attack, offers[rank], self.seeds):
+            if (found := self.test(attack, offers[rank])) and found.reached:
                 best = found
                 high = rank
             else:

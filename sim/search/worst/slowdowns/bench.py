@@ -17,6 +17,7 @@ from sim.search.text import flow
 from sim.search.worst.runs import runs_file
 from sim.search.worst.slowdowns.networks import NO_RULES, LoadedNetwork, Rules
 from sim.search.worst.slowdowns.trial import LOOKS, UserWaits, WaitJob, measure_waits
+from sim.search.worst.trial import DEADLINES
 from sim.settings.fields import to_plain
 
 BATCH = 8
@@ -25,8 +26,6 @@ _ROUNDS = 100
 """A run lasts as long as a calm chain needs for so many blocks, within the limits below."""
 _FEWEST_TIMERS = 6
 _MOST_TIMERS = 40
-DEADLINES = 3
-"""For the goal `deny`, a run lasts at least so many times `request_deadline`."""
 _SEARCH_EVENTS = 6
 """While searching, a run ends after so many times the events of a calm run."""
 _CONFIRM_EVENTS = 30

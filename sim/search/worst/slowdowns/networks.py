@@ -19,15 +19,17 @@ from sim.attacks.sybils import Sybils
 from sim.engine.faults.resolve import members_of
 from sim.engine.genesis import census_of
 from sim.faults.kinds import Crash
-from sim.protocol.rules import FaultModel
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario, validate
-from sim.scenario.notes.fault_model import fault_model_of
-from sim.scenario.sections.protocols import rules_of
 from sim.scenario.sections.validators import DEALT_STAKES
 from sim.scenario.sybils import evenly
-from sim.search.worst.networks import findings_text, full_network, stated
+from sim.search.worst.networks import (
+    declared_fault_model,
+    findings_text,
+    full_network,
+    with_load_of,
+)
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION, RATE, SHARE
 from sim.settings.selection import RunningVersion
@@ -154,11 +156,9 @@ def has_transactions(scenario: Scenario) -> bool:
 
 def with_load(scenario: Scenario) -> dict[str, Any]:
     """Return the YAML values of a scenario's validators and load. A light load replaces none."""
-    given = stated(scenario)
     plain = {"seed": scenario.seed, **deepcopy(full_network(scenario).plain)}
     if has_transactions(scenario):
-        kept = ("agents", "clients", "request_deadline")
-        return plain | {key: given[key] for key in kept if key in given}
+        return with_load_of(scenario, plain)
     rate_nhz = _TRANSACTIONS_PER_TIMER * SECOND_NS**2 // scenario.consensus.timer_base_ns
     return plain | {"clients": {"rate": _rate_text(rate_nhz)}}
 
@@ -171,10 +171,7 @@ def tolerated_ppm(scenario: Scenario) -> int:
     """Return the largest share of the weight that a scenario's protocol claims to tolerate."""
     if scenario.protocol.kind == "creto":
         return _MAIN_TOLERATES_PPM
-    if scenario.protocol.kind == "program":
-        return fault_model_of(scenario).tolerated(PPM)
-    timer_ns = scenario.consensus.timer_base_ns
-    return FaultModel.declared(*rules_of(scenario.protocol), timer_ns).tolerated(PPM)
+    return declared_fault_model(scenario).tolerated(PPM)
 
 
 def _lightest_first(weights: Sequence[int]) -> list[int]:

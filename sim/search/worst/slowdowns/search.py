@@ -19,7 +19,7 @@ from sim.answers.errors import OutOfTime, Unworkable
 from sim.attacks.message_rules import MessageRules
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
-from sim.search.worst.slowdowns.bench import DEADLINES, SlowdownBench, WaitRuns, piloted
+from sim.search.worst.slowdowns.bench import SlowdownBench, WaitRuns, piloted
 from sim.search.worst.slowdowns.climb import HARMFUL, VISIBLE, Climb
 from sim.search.worst.slowdowns.finding import Slowdown
 from sim.search.worst.slowdowns.moves import Moves
@@ -33,7 +33,7 @@ from sim.search.worst.slowdowns.networks import (
 )
 from sim.search.worst.slowdowns.trial import UserWaits
 from sim.search.worst.slowdowns.words import rules_text
-from sim.search.worst.trial import PATIENCE, SERVED_PPM
+from sim.search.worst.trial import DEADLINES, PATIENCE, SERVED_PPM
 from sim.settings.quantities import DURATION
 
 _SEARCH_SEEDS = 3
@@ -89,7 +89,13 @@ class RuleSearch:
         """The attacks that have reached the goal, with their rules."""
 
     def search(self, scenario: Scenario, stake_ppm: int | None, deadline_s: float) -> None:
-        """Measure the scenario's own rules, and search until a group of attackers succeeds."""
+        """Measure the scenario's own rules, and search until a group of attackers succeeds.
+
+        Another call begins again from the stored runs, and keeps the attacks that were found.
+        """
+        self.tried = 0
+        self.is_complete = True
+        self._told = []
         self.runs.deadline_s = time.time() + _FOR_OWN * (deadline_s - time.time())
         self._measure_own(scenario, stake_ppm)
         try:
@@ -250,6 +256,8 @@ class RuleSearch:
         return found is not None
 
     def _keep(self, found: Slowdown, rules: Rules) -> None:
+        if found in self.found:
+            return
         self.found.append(found)
         self.found.sort(key=lambda each: (each.stake, -each.slowdown))
         if found.reached:
@@ -299,18 +307,25 @@ class RuleSearch:
     def _is_reached(
         self, rules: Rules, bench: SlowdownBench, attacked: list[UserWaits], plain: dict[str, Any]
     ) -> bool:
-        """Return whether an attack reaches the goal. A halt lengthens the scenario `plain`."""
+        """Return whether an attack reaches the goal. A halt reaches each of the three."""
         pairs = list(zip(attacked, bench.calm.values(), strict=True))
-        if self._goal == "slow":
-            return all(2 * run.blocks <= calm.blocks for run, calm in pairs)
-        if self._goal == "deny":
-            # In a shorter run, most of the requests that still wait might yet be served in time.
-            if bench.duration_ns < DEADLINES * bench.network.calm.deadline_ns:
-                return False
-            return all(PPM * run.in_time < SERVED_PPM * calm.in_time for run, calm in pairs)
+        if self._goal == "slow" and all(2 * run.blocks <= calm.blocks for run, calm in pairs):
+            return True
+        # In a shorter run, most of the requests that still wait might yet be served in time.
+        is_long = bench.duration_ns >= DEADLINES * bench.network.calm.deadline_ns
+        is_denied = all(PPM * run.in_time < SERVED_PPM * calm.in_time for run, calm in pairs)
+        if self._goal == "deny" and is_long and is_denied:
+            return True
+        return self._halts(rules, bench, attacked, plain)
+
+    def _halts(
+        self, rules: Rules, bench: SlowdownBench, attacked: list[UserWaits], plain: dict[str, Any]
+    ) -> bool:
+        """Return whether an attack halts the chain, and if so lengthen its scenario `plain`."""
         has_stalled = any(2 * run.last_gap_ns >= bench.duration_ns for run in attacked)
         # An attack in phases may have to wait for the right leaders.
-        may_wait = any(rule.phase for rule in rules) and bench.network.count <= _LARGE
+        has_phases = any(rule.phase for rule in rules)
+        may_wait = self._goal == "halt" and has_phases and bench.network.count <= _LARGE
         if not (has_stalled or may_wait):
             return False
         patience_ns = PATIENCE * bench.network.calm.consensus.longest_timer_ns

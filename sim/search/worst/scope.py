@@ -1,0 +1,226 @@
+"""Say what a search has tried and what it has left out, as labelled sentences for its card."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+
+from sim.analysis.formatting import clock, plural
+from sim.engine.genesis import held_by_cap
+from sim.protocol.units import PPM
+from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import genesis_stakes
+from sim.search.worst.known import goals_of
+from sim.search.worst.listed import LISTED
+from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR, left_out
+from sim.search.worst.result import Attempt, attackers_text, share_text
+from sim.search.worst.steps import SearchSteps
+from sim.search.worst.strategy import Strategy, epochs_followed
+from sim.search.worst.trial import FOUND_PPM
+from sim.search.worst.unstaked import DHT_MOVES
+from sim.search.worst.words import conditions_text, how_it_works, identities_text
+
+Lines = list[tuple[str, str]]
+
+
+def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
+    """Return what a search tried and what it left out, in the order of its steps."""
+    request = steps.request
+    lines = [*_known_lines(steps), *_given_lines(steps), *_loaded_lines(steps)]
+    lines += steps.rules.scope()
+    if unstaked := steps.unstaked_attempts():
+        label = "on the service" if request.goal == "deny" else "without stake"
+        lines.append((label, _unstaked_text(unstaked)))
+    if not request.trials or steps.is_program:
+        untried = "attacks that sign or forge messages, and new identities"
+        return (*lines, *_trials_lines(steps), ("not tried", untried))
+    if steps.needs_no_stake:
+        return (*lines, *_trials_lines(steps))
+    return (*lines, *_plan_lines(steps))
+
+
+def _known_lines(steps: SearchSteps) -> Lines:
+    strategy = steps.strategy
+    known = steps.known
+    if not steps.request.trials:
+        return []
+    if not goals_of(strategy):
+        return [("known attacks", "They were not tried, because they need `--grant partition`.")]
+    told = [f"Some could not be tried, because {each}." for each in known.obstacles]
+    aim = "halted the chain" if steps.request.goal == "deny" else "reached the goal"
+    cheapest = known.cheapest_on(strategy.full) or known.cheapest_on(strategy.small)
+    if cheapest is not None:
+        attempt = Attempt.known(cheapest)
+        told.insert(0, f"The best one {aim} with {attempt.means} on {attempt.network}.")
+    elif known.trials:
+        most = share_text(max(each.offer.stake for each in known.trials))
+        told.insert(0, f"None of them {aim} with up to {most} of the stake.")
+    return [("known attacks", " ".join(told) or "None of them was run.")]
+
+
+def _given_lines(steps: SearchSteps) -> Lines:
+    """Return what became of the attacks that need no search."""
+    lines = []
+    for attempt in map(steps.attempt, steps.given.tried):
+        result = "reached the goal" if attempt.reached else "did not reach the goal"
+        if attempt.aims_at_halt:
+            result = "halted the chain" if attempt.reached else "did not halt the chain"
+        means = attempt.means + conditions_text(attempt.conditions)
+        if not attempt.has_failed:
+            lines.append(("first tried", f"{attempt.how} With {means}, it {result}."))
+    if steps.given.lacks_own:
+        lines.append(("own attack", "The scenario's own attacks were not run as it states them."))
+    return lines
+
+
+def _loaded_lines(steps: SearchSteps) -> Lines:
+    """Return what the halts did to the scenario's requests."""
+    told = [
+        f"A halt with {each.means} left {share_text(each.mean('damage'))} of the requests late or "
+        "lost."
+        for each in (found.attempt for found in steps.loaded)
+        if not each.has_failed
+    ]
+    return [("with the load", " ".join(told))] if told else []
+
+
+def _trials_lines(steps: SearchSteps) -> Lines:
+    """Return why fewer attacks were tried than `trials` asks for, if that is so."""
+    request = steps.request
+    strategy = steps.strategy
+    count = len(strategy.tried)
+    if count >= request.trials:
+        return []
+    if steps.is_program:
+        why = "a program can only be silenced, or be attacked by rules"
+    elif steps.needs_no_stake:
+        why = "an attack without stake has reached the goal"
+    elif not steps.has_searched_plans:
+        why = "the time ran out"
+    elif request.stake_ppm is None and (strategy.is_below_small or strategy.target() is None):
+        why = "less stake would pay for no identity of the small network"
+    elif steps.has_done_all_damage or strategy.target() is None:
+        why = "no attack can do more damage"
+    else:
+        why = "it drew no others that the stake pays for"
+    asked = plural(request.trials, "attack")
+    return [("trials", f"The search tried {count:,} of the {asked} asked for, because {why}.")]
+
+
+def _unstaked_text(tried: Sequence[Attempt]) -> str:
+    """Return what was tried without stake or against the agents' service, and its damage."""
+    parts = []
+    if on_dht := [each for each in tried if each.agents]:
+        kinds = ", ".join(dict.fromkeys(each["kind"] for each in DHT_MOVES))
+        most = identities_text(max(each.identities for each in on_dht), "DHT ")
+        failed = share_text(max(each.mean("damage") for each in on_dht))
+        parts.append(
+            f"The search tried {kinds} with up to {most}, and up to {failed} of the lookups for "
+            f"one agent failed. The agent counts as hidden if {share_text(1 - FOUND_PPM / PPM)} "
+            "of them fail."
+        )
+    if spam := [each for each in tried if each.spammers and not each.deed]:
+        damage = share_text(max(each.mean("damage") for each in spam))
+        parts.append(
+            f"With up to {spam[-1].means}, up to {damage} of the honest transactions or messages "
+            "were late or lost."
+        )
+    others = ((each, share_text(each.mean("damage"))) for each in tried if each.deed)
+    parts += [f"{attackers_text(each)} {each.deed}: {damage} damage." for each, damage in others]
+    peers = [each for each in tried if each.identities and not (each.agents or each.deed)]
+    for each in peers:
+        damage = share_text(each.mean("damage"))
+        how = how_it_works(each.adversaries, each.validators)
+        parts.append(f"{how} The damage of that attack was {damage}.")
+    if corrupted := [each for each in tried if "corruption" in each.powers]:
+        damage = share_text(corrupted[-1].mean("damage"))
+        parts.append(f"Corruption alone did {damage} damage on {corrupted[-1].network}.")
+    return "\n".join(parts)
+
+
+def _cap_lines(scenario: Scenario) -> Lines:
+    """Return what the cap on weight does to the price, if it holds the largest validators down."""
+    stakes = genesis_stakes(scenario.validators)
+    capped = held_by_cap(scenario, stakes)
+    when = ""
+    if not capped:
+        # A few equal validators lose nothing to the cap until a smaller one joins.
+        stakes = [*stakes, scenario.ledger.min_stake]
+        when = " once one identity has joined"
+        joined = replace(scenario.validators, count=len(stakes))
+        capped = held_by_cap(replace(scenario, validators=joined), stakes)
+    if not capped:
+        return []
+    stake = share_text(sum(stakes[who] for who in capped) / sum(stakes))
+    weight = share_text(sum(capped.values()) / PPM)
+    text = (
+        f"`weights.cap` leaves {plural(len(capped), 'validator')} with {stake} of the stake only "
+        f"{weight} of the weight{when}. The rest goes to the others, so an attacker's identities "
+        "weigh more than their stake, and an attack needs less stake."
+    )
+    return [("weight cap", text)]
+
+
+def _plans_text(strategy: Strategy) -> str:
+    """Return which of the shipped attacks were tried, and what that took."""
+    space = strategy.space
+    small = strategy.small
+    used = strategy.runs.used
+    moves = Counter(t.plan[role] for t in strategy.tried for role in {"main", "second"} & {*t.plan})
+    kinds = ", ".join(f"{kind} ({moves[kind]})" for kind in space.moves if moves[kind])
+    blocks = epochs_followed(small) * small.epoch_blocks
+    count = (strategy.full if strategy.is_below_small and not moves else small).count
+    tried = (
+        f"{plural(len(strategy.tried), 'attack')} on {count} validators, each for up to "
+        f"{blocks} blocks. That took {plural(len(used), 'run')} and "
+        f"{clock(sum(o.cpu_s for o in used))} of CPU time."
+    ) + (f" Their kinds were {kinds}." if kinds else "")
+    if any(each.plan == LISTED for each in strategy.tried):
+        stake = share_text((strategy.request.stake_ppm or space.listed.stake_ppm) / PPM)
+        tried += f" The first was the scenario's own, on new identities with {stake} of the stake."
+    elif space.listed.attacks:
+        tried += " The scenario's own attacks were not tried on new identities."
+    floods = [
+        each.plan["flood"].replace("_", " ") for each in strategy.tried if "flood" in each.plan
+    ]
+    if floods:
+        tried += f" Floods of {' and of '.join(floods)} ran at full size only."
+    undrawn = [kind for kind in space.moves if not moves[kind]]
+    if undrawn and not strategy.is_below_small:
+        tried += f" More trials would also try {', '.join(undrawn)}."
+    return tried
+
+
+def _plan_lines(steps: SearchSteps) -> Lines:
+    """Return what the search for plans assumes, has tried, and never tries."""
+    strategy = steps.strategy
+    tried = _plans_text(strategy)
+    on_agents = "attacks on agents, gateways, relays, failover and the DHT (see the goal `deny`)"
+    if "dht" in strategy.request.powers:
+        on_agents = "table_poisoning and attacks on agents' traffic"
+    if steps.request.goal == "deny":
+        tried += " They aimed at a halt."
+        on_agents = (
+            "spam at other rates or at chosen gateways; gateways that drop their own agents' "
+            "traffic"
+        )
+    has_floods = any("flood" in each.plan for each in strategy.tried)
+    untried = (
+        f"{', '.join(strategy.space.not_tried())}; {on_agents}; attacks on a validator that is "
+        f"catching up by state sync; {'other ' * has_floods}floods against several validators; "
+        f"more than two kinds together; more than {IDENTITIES_PER_VALIDATOR} identities per "
+        "validator."
+    )
+    lines = [("tried", tried), *_trials_lines(steps), ("not tried", untried)]
+    if parts := ", ".join(left_out(steps.scenario)):
+        text = f"The known attacks and those under `tried` ran without the scenario's {parts}."
+        lines.append(("left out", text))
+    if not strategy.small.is_main:
+        return lines
+    calm = strategy.full.calm
+    rule = (
+        f"Anybody can join the {calm.validators.count} validators with {calm.ledger.min_stake:,} "
+        "stake units for each identity (`ledger.min_stake`)."
+    )
+    return [*_cap_lines(calm), ("assumes", rule), *lines]

@@ -1,0 +1,32 @@
+"""Fixtures that leave out steps of `worst`, so that a test pays only for those that it examines."""
+
+from __future__ import annotations
+
+import pytest
+
+from sim.answers.errors import OutOfTime
+from sim.search.worst.given import GivenAttacks
+from sim.search.worst.steps import SearchSteps
+
+
+@pytest.fixture
+def without_known_attacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sim.search.worst.known.goals_of", lambda _: [])
+
+
+@pytest.fixture
+def without_halts(without_known_attacks: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave only the scenario's own attack, granted powers and the attacks on agents."""
+    monkeypatch.setattr("sim.search.worst.unstaked.stakeless_attacks", lambda *_: [])
+    monkeypatch.setattr(SearchSteps, "_search_plans", lambda *_: True)
+
+
+@pytest.fixture
+def short_budget(monkeypatch: pytest.MonkeyPatch) -> None:
+    """End the budget when the second step begins, however fast the machine is."""
+
+    def spend(given: GivenAttacks) -> None:
+        given._strategy.runs.work.deadline_s = 0
+        raise OutOfTime
+
+    monkeypatch.setattr(GivenAttacks, "run", spend)

@@ -1,0 +1,116 @@
+"""`worst` begins with the known attacks, counts a halt for other goals, and says what it skips."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import sim
+from tests.search.worst.test_worst import QUICK, WEST, search, shows
+
+BY_STAKE = {
+    "name": "plain",
+    "validators": {"count": 4, "placement": [WEST]},
+    "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %", "cap": "100 %"},
+    "quorum": {"adaptive": False},
+    "consensus": QUICK,
+}
+CLIENTS = {"clients": {"rate": "50 /s"}, "request_deadline": "500 ms"}
+
+
+def agents(kind: str) -> dict[str, Any]:
+    workload = {kind: {"arrivals": {"kind": "poisson", "rate": "2 /s"}}}
+    population = {"count": 12, "placement": [WEST], "workload": workload}
+    return {"agents": population, "request_deadline": "500 ms"}
+
+
+def baseline(kind: str) -> dict[str, Any]:
+    consensus = {"timer_base": "100 ms", "min_block_interval": "20 ms"}
+    return {
+        "protocol": {"kind": kind},
+        "validators": BY_STAKE["validators"],
+        "consensus": consensus,
+    }
+
+
+@pytest.mark.usefixtures("short_budget")
+@pytest.mark.parametrize("goal", ["halt", "fork", "censor", "slow"])
+def test_a_short_budget_gives_the_price_of_the_known_attacks(goal: str, tmp_path: Path) -> None:
+    found = search(BY_STAKE, tmp_path, goal, grant="partition", seeds=1)
+    assert not found.is_complete
+    assert (
+        found.stake <= sim.price_attacks(BY_STAKE, goal, seeds=1, out=tmp_path)["stake"][0] < 0.36
+    )
+    assert shows(goal, found.scenario_file)
+    assert dict(found.scope)["trials"].endswith("200 attacks asked for, because the time ran out.")
+
+
+@pytest.mark.usefixtures("short_budget")
+@pytest.mark.parametrize(
+    ("kind", "goal", "limit"),
+    [("tendermint", "halt", 1 / 3), ("hotstuff", "fork", 1 / 3), ("alpenglow", "halt", 0.4)],
+)
+def test_other_protocols_get_the_limits_of_their_quorums(
+    kind: str, goal: str, limit: float, tmp_path: Path
+) -> None:
+    found = search(baseline(kind), tmp_path, goal, grant="partition", seeds=1)
+    assert limit < found.stake < 1.05 * limit
+    assert shows(goal, found.scenario_file)
+
+
+@pytest.mark.usefixtures("short_budget")
+@pytest.mark.parametrize(
+    "scenario",
+    [BY_STAKE | CLIENTS, BY_STAKE | agents("transactions"), baseline("pbft") | CLIENTS],
+    ids=["clients", "agents", "pbft"],
+)
+def test_a_halt_denies_transactions(scenario: dict[str, Any], tmp_path: Path) -> None:
+    found = search(scenario, tmp_path, "deny", seeds=1)
+    assert 0.33 < found.stake < 0.35
+    assert dict(found.card().lines)["how"].endswith("It sends nothing. The chain halts.")
+    assert found.best.outcomes[0].proof["expect"][0]["metric"] == "transactions_served_in_time"
+    assert shows("deny", found.scenario_file)
+
+
+@pytest.mark.usefixtures("short_budget")
+def test_a_halt_that_spares_the_load_is_no_denial(tmp_path: Path) -> None:
+    found = search(BY_STAKE | agents("messages"), tmp_path, "deny", seeds=1)
+    assert found.stake is None
+    assert "halted the chain with 33.6 %" in dict(found.scope)["known attacks"]
+    (loaded,) = (each for each in found.tried if not each.aims_at_halt)
+    assert loaded.mean("damage") < 0.5
+
+
+def test_trials_are_spent_on_halts_if_clients_are_to_be_denied(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sim.search.worst.strategy.flood_plans", lambda *_: [])
+    monkeypatch.setattr("sim.search.worst.unstaked.stakeless_attacks", lambda *_: [])
+    found = search(BY_STAKE | CLIENTS, tmp_path, "deny", trials=2, seeds=1)
+    assert found.is_complete
+    assert found.stake <= 0.35
+    assert int(dict(found.scope)["tried"].split()[0]) >= 2
+    assert "trials" not in dict(found.scope)
+
+
+@pytest.mark.usefixtures("without_halts")
+@pytest.mark.parametrize("goal", ["slow", "deny"])
+def test_a_halt_late_in_the_scenario_counts(goal: str, tmp_path: Path) -> None:
+    late = {"kind": "silent", "nodes": {"ids": [0, 1]}, "start": "800 ms"}
+    scenario = BY_STAKE | CLIENTS | {"duration": "1 s", "adversaries": [late]}
+    found = search(scenario, tmp_path, goal, seeds=1)
+    assert found.stake == 0.5
+    assert shows(goal, found.scenario_file)
+
+
+def test_a_given_stake_that_halts_the_chain_ends_the_search(tmp_path: Path) -> None:
+    found = search(BY_STAKE, tmp_path, stake="40 %", seeds=1)
+    assert (found.stake, found.is_complete) == (0.4, True)
+    assert dict(found.scope)["trials"].endswith("because no attack can do more damage.")
+
+
+def test_the_known_fork_is_said_to_need_a_partition(tmp_path: Path) -> None:
+    found = search(BY_STAKE, tmp_path, "fork", budget="0 s")
+    assert "`--grant partition`" in dict(found.scope)["known attacks"]

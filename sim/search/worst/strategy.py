@@ -260,12 +260,14 @@ class Strategy:
         """Try the plans that differ from the best in one choice, until none of them is better.
 
         The optimiser seldom draws one particular setting, such as the even split that a cheap fork
-        needs. This step tries at most half as many plans as the request asks for, or one batch.
+        needs. This step tries at most half as many plans as the request asks for. A plan that has
+        succeeded gets at least one batch.
         """
         self._better = 1
         asked = set(self._tried)
         self.status("refining the best attack")
-        for _ in range(max(1, self.request.trials // (2 * BATCH))):
+        batches = self.request.trials // (2 * BATCH)
+        for _ in range(max(1, batches) if self.records else batches):
             best = self._best_plan()
             if best is None or self.target() is None:
                 return

@@ -30,3 +30,9 @@ def short_budget(monkeypatch: pytest.MonkeyPatch) -> None:
         raise OutOfTime
 
     monkeypatch.setattr(GivenAttacks, "run", spend)
+
+
+@pytest.fixture
+def without_figure(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Store no picture, which takes longer than a small search."""
+    monkeypatch.setattr("sim.plots.style.save_figure", lambda *_, **__: [])

@@ -16,7 +16,7 @@ import sim
 from tests.search.worst.test_known_attacks import BY_STAKE, CLIENTS, agents
 from tests.search.worst.test_worst import QUICK, WEST, search
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_figure")]
 
 NETWORKS = 30
 OTHERS = ("pbft", "hotstuff", "tendermint", "simplex", "streamlet", "mysticeti")

@@ -10,6 +10,8 @@ import pytest
 import sim
 from tests.search.worst.test_worst import QUICK, WEST, search, shows
 
+pytestmark = pytest.mark.usefixtures("without_figure")
+
 BY_STAKE = {
     "name": "plain",
     "validators": {"count": 4, "placement": [WEST]},

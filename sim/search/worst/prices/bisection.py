@@ -46,8 +46,12 @@ class StakeOffer:
         # Round up to three digits or more, or an identity could fall short of the minimum stake.
         step = 10 if self.stake * PPM >= STAKES_PPM[0] else 1
         ppm = -(-round(self.stake * PPM) * count // (step * self.identities)) * step
-        nodes = {"stake": f"{ppm / 10_000:g} %", "identities": count, "name": f"from{first}"}
-        return nodes | {"seated": True} if self.is_seated else nodes
+        nodes: dict[str, Any] = {"stake": f"{ppm / 10_000:g} %", "identities": count}
+        if first:
+            nodes["name"] = "rest"  # Two groups of equal size would otherwise be the same one.
+        if self.is_seated:
+            nodes["seated"] = True
+        return nodes
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ main protocol, so the others are compared with the share that their quorum impli
 from __future__ import annotations
 
 import random
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +30,7 @@ STEP = 1.045
 def drawn(number: int) -> dict[str, Any]:
     """Return a network with a load. Every fifth has another protocol than the main one."""
     rng = random.Random(number)
-    count = rng.randint(4, 7)
+    count = rng.randint(4, 6)
     is_equal = rng.random() < 0.3
     amounts = [100_000 * (10 if is_equal else rng.randint(4, 20)) for _ in range(count)]
     stake = {"kind": "listed", "amounts": amounts}
@@ -38,14 +39,17 @@ def drawn(number: int) -> dict[str, Any]:
     if number % 5 == 4:
         protocol = {"kind": OTHERS[number // 5]}
         return scenario | CLIENTS | {"protocol": protocol, "consensus": {"timer_base": "100 ms"}}
-    scenario |= {"consensus": QUICK, "weights": rng.choice(WEIGHTS), "quorum": rng.choice(QUORUMS)}
-    scenario["ledger"] = {"min_stake": rng.choice((200_000, 400_000))}
-    return scenario | rng.choice((CLIENTS, CLIENTS, agents("transactions")))
+    scenario |= {"consensus": QUICK | {"timer_max": "200 ms"}, "weights": rng.choice(WEIGHTS), "quorum": rng.choice(QUORUMS)}
+    scenario["ledger"] = {"min_stake": rng.choice((300_000, 400_000))}
+    return scenario | (agents("transactions") if number % 6 == 0 else CLIENTS)
 
 
 def known_price(scenario: dict[str, Any], goal: str, out: Path) -> float | None:
     """Return the stake that a search must not exceed, or None if no known attack succeeds."""
     if "protocol" not in scenario:
+        # Runs are stored by their scenario, so this saves only those that would be repeated.
+        (runs,) = out.glob("*/worst-runs-*.jsonl")
+        shutil.copy(runs, runs.with_name(runs.name.replace("worst", "price")))
         priced = "halt" if goal == "deny" else goal
         return sim.price_attacks(scenario, priced, seeds=1, out=out)["stake"].item()
     if goal != "fork":

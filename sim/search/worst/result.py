@@ -176,7 +176,9 @@ class Attempt:
 
     def aim(self, goal: str) -> str:
         """Return a goal in words that follow "to"."""
-        return "hide an agent" if self.agents else GOALS[goal]
+        if self.agents:
+            return "hide an agent"
+        return GOALS["halt" if self.aims_at_halt else goal]
 
     def mean(self, name: str) -> float:
         """Return the mean over the seeds of a field of the outcomes, such as `damage`."""
@@ -321,6 +323,13 @@ class Worst(Answer):
         stake = f"{share_text(best.stake)} of the stake"
         runs = len(best.outcomes)
         helped = conditions_text(best.conditions)
+        if best.aims_at_halt:
+            return (
+                f"With {best.means}{helped}, an attack halts the chain, which denies every "
+                f"transaction. It succeeded under {runs} of {plural(runs, 'seed')} on "
+                f"{best.network}. A longer run with the scenario's load did not confirm the "
+                "denial, so the halt may depend on the draw of leaders."
+            )
         if not best.stake:
             power = best.means if any(best.price[1:3]) else "the corruption of one leader at a time"
             return (
@@ -354,8 +363,10 @@ class Worst(Answer):
         """Return the successes at full size that no other undercuts in all parts of its price."""
         if self.best is None:
             return []
-        found = [each for each in (*self.history, *self.tried, self.best) if not each.aims_at_halt]
-        won = {a.price: a for a in found if a.reached and a.network == self.best.network}
+        found = [each for each in (*self.history, *self.tried) if not each.aims_at_halt]
+        won = {
+            a.price: a for a in (*found, self.best) if a.reached and a.network == self.best.network
+        }
         return [won[p] for p in sorted(won) if not any(q != p and all(map(le, q, p)) for q in won)]
 
     def _points(self) -> list[Attempt]:

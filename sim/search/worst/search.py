@@ -70,7 +70,7 @@ def worst(
         scenario: A scenario without a sweep. The search runs its `adversaries` as they are, and
             tries attacks of your own among them beside the shipped ones.
         goal: "halt", "fork", "censor", "slow", "isolate" or "deny". A halt also counts as "slow",
-            and as "deny" if a run with the scenario's load confirms that.
+            and as "deny" if the scenario's load has transactions.
         stake: A share of all stake, such as "10 %". The search then looks for the most damage.
         grant: Powers beyond stake: "partition" to cut the network, "seats" for seats at genesis,
             "corruption" to silence one honest leader at a time, and "dht" for identities in the

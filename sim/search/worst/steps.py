@@ -4,13 +4,13 @@ The known attacks come first, and may use the whole budget. No step discards a s
 later ones can only lower the price.
 
 For the goal `deny`, the steps that run the validators alone look for a halt. Their best attack is
-then run with the scenario's load, and counts only if that run shows the denial.
+then run with the scenario's load, to measure the denial.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -31,6 +31,7 @@ from sim.search.worst.runs import AttackRuns
 from sim.search.worst.schedule import SearchStep, carry_out
 from sim.search.worst.screening import screen
 from sim.search.worst.slowdowns.bench import WaitRuns
+from sim.search.worst.slowdowns.networks import has_transactions
 from sim.search.worst.slowdowns.search import RuleSearch
 from sim.search.worst.strategy import Strategy, TestedAttack, epochs_followed
 from sim.search.worst.unstaked import PowerSearch, UnstakedAttack
@@ -65,7 +66,8 @@ class SearchSteps:
         self.history: list[Attempt] = []
         self.loaded: list[FoundAttack] = []
         """For the goal `deny`, the halts that were run with the scenario's load."""
-        self._loaded_halts: list[Attempt] = []
+        self._halts: list[FoundAttack] = []
+        """The same halts, as they ran without the load."""
         self._ended: list[Callable[[], None]] = []
         """The opening steps of the search for plans that need not be repeated."""
         self._screen = partial(screen, self.strategy)
@@ -163,10 +165,10 @@ class SearchSteps:
         for halt in sorted(halts, key=lambda each: each.attempt.stake):
             answer = self.answer()
             is_cheaper = answer is None or halt.attempt.stake < answer.attempt.stake
-            if is_cheaper and halt.attempt.reached and halt.attempt not in self._loaded_halts:
+            if is_cheaper and halt.attempt.reached and halt not in self._halts:
                 self._work.status("running a halt with the scenario's load")
                 self.loaded.append(under_load(halt, self.scenario, self.runs))
-                self._loaded_halts.append(halt.attempt)
+                self._halts.append(halt)
                 if not (attempt := self.loaded[-1].attempt).has_failed:
                     self._report(attempt)
 
@@ -201,9 +203,20 @@ class SearchSteps:
             cost = attempt.stake if self.request.stake_ppm is None else -attempt.mean("damage")
             return not attempt.reached, cost
 
-        denials = [each for each in self.loaded if each.attempt.reached]
         counting = [each for each in self._found() if not each.attempt.aims_at_halt]
-        return min([*counting, *denials], key=rank, default=None)
+        return min([*counting, *self._denials()], key=rank, default=None)
+
+    def _denials(self) -> Iterator[FoundAttack]:
+        """Yield the halts that count as denials, with their load where that run shows it.
+
+        A load changes the blocks and so the draw of leaders, on which a halt with just enough stake
+        may depend. It still counts, since a halted chain serves no transaction.
+        """
+        for halt, loaded in zip(self._halts, self.loaded, strict=True):
+            if loaded.attempt.reached:
+                yield loaded
+            elif has_transactions(self.scenario) and not loaded.attempt.has_failed:
+                yield halt
 
     def _found(self) -> list[FoundAttack]:
         """Return the best attack of each step. Of equal ones, the first becomes the answer."""

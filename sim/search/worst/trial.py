@@ -216,12 +216,13 @@ class _AttackRun:
 
     def _may_fork_late(self) -> bool:
         """Return whether one side has raced ahead while the other may yet commit a rival block."""
-        if self.replicate.ledger is None or self._has_halted:
+        if self._has_halted or self._nearest(lambda q: 2 * q - 1, self._signing_twice()) < 1:
             return False
+        if self.replicate.ledger is None:
+            return True  # The side without the leader has to change its view first.
         honest = (node.validator for node in self.replicate.nodes if node.id not in self._attacks)
         lowest = min(cast("Chained", core).chain.tree.final.height for core in honest)
-        is_split = self._chain.height - lowest > self.job.epoch_blocks // 2
-        return is_split and self._nearest(lambda q: 2 * q - 1, self._signing_twice()) == 1
+        return self._chain.height - lowest > self.job.epoch_blocks // 2
 
     def slow(self) -> tuple[float, Any]:
         """The damage is the share of the blocks that is lost, in twice the time that they take."""

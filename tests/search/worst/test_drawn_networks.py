@@ -39,7 +39,11 @@ def drawn(number: int) -> dict[str, Any]:
     if number % 5 == 4:
         protocol = {"kind": OTHERS[number // 5]}
         return scenario | CLIENTS | {"protocol": protocol, "consensus": {"timer_base": "100 ms"}}
-    scenario |= {"consensus": QUICK | {"timer_max": "200 ms"}, "weights": rng.choice(WEIGHTS), "quorum": rng.choice(QUORUMS)}
+    scenario |= {
+        "consensus": QUICK | {"timer_max": "200 ms"},
+        "weights": rng.choice(WEIGHTS),
+        "quorum": rng.choice(QUORUMS),
+    }
     scenario["ledger"] = {"min_stake": rng.choice((300_000, 400_000))}
     return scenario | (agents("transactions") if number % 6 == 0 else CLIENTS)
 

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 import sim
+from sim.search.worst.trial import AttackOutcome
 from tests.search.worst.test_worst import QUICK, WEST, search, shows
 
 pytestmark = pytest.mark.usefixtures("without_figure")
@@ -83,6 +84,17 @@ def test_a_halt_that_spares_the_load_is_no_denial(tmp_path: Path) -> None:
     assert "halted the chain with 33.6 %" in dict(found.scope)["known attacks"]
     (loaded,) = (each for each in found.tried if not each.aims_at_halt)
     assert loaded.mean("damage") < 0.5
+
+
+@pytest.mark.usefixtures("short_budget")
+def test_a_halt_that_does_not_recur_with_the_load_counts_and_says_so(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sim.search.worst.found._denial", lambda *_: AttackOutcome(damage=0.1))
+    found = search(BY_STAKE | CLIENTS, tmp_path, "deny", seeds=1)
+    assert (found.stake, found.best.aims_at_halt) == (0.336, True)
+    assert "load did not confirm the denial" in found.answer()
+    assert shows("halt", found.scenario_file)
 
 
 def test_trials_are_spent_on_halts_if_clients_are_to_be_denied(

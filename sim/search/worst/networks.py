@@ -140,8 +140,12 @@ def findings_text(findings: Iterable[Finding]) -> str:
     return "; ".join(f"{'.'.join(map(str, path))}: {text}" for path, text in findings)
 
 
-def full_network(scenario: Scenario) -> CalmNetwork:
-    """Return the validators of a scenario, with its links, protocol and ledger."""
+def full_network(scenario: Scenario, *, is_forked: bool = False) -> CalmNetwork:
+    """Return the validators of a scenario, with its links, protocol and ledger.
+
+    Other protocols than the main one get light clients if they would idle, or if the network
+    `is_forked`. Without transactions, both copies of a leader may propose the same block.
+    """
     given = stated(scenario)
     plain = {key: given[key] for key in (*_KEPT, "crypto", "signatures") if key in given}
     for section, key in (
@@ -150,7 +154,7 @@ def full_network(scenario: Scenario) -> CalmNetwork:
         ("crypto", "signatures"),
     ):
         plain.get(section, {}).pop(key, None)
-    if may_idle(scenario.protocol):
+    if may_idle(scenario.protocol) or (is_forked and scenario.protocol.kind != "creto"):
         plain["clients"] = to_plain(LIGHT_CLIENTS)
     return CalmNetwork.of({key: value for key, value in plain.items() if value != {}})
 

@@ -109,7 +109,7 @@ def worst(
     with Work(workers, progress, budget, problems) as work:
         work.callbacks = replace(work.callbacks, trying=status or work.callbacks.trying)
         optimiser(seed)  # Report a missing extra before anything is written.
-        networks = _networks(loaded, small)
+        networks = _networks(loaded, request)
         work.begin(
             "worst", folder_for(out, loaded, f"worst-{goal}", request), loaded, goal=goal,
             stake=stake, grant=grant, trials=trials, rules=rules, seed=seed, seeds=seeds,
@@ -123,11 +123,11 @@ def _inherent_powers(loaded: Scenario, goal: str) -> list[str]:
     return ["seats"] if loaded.protocol.kind != "creto" or goal == "deny" else []
 
 
-def _networks(loaded: Scenario, small: int) -> tuple[CalmNetwork, CalmNetwork]:
+def _networks(loaded: Scenario, request: WorstRequest) -> tuple[CalmNetwork, CalmNetwork]:
     """Return the small and the full network. A graph of peers may be the weakness, so it stays."""
-    full = full_network(loaded)
+    full = full_network(loaded, is_forked=request.goal == "fork")
     has_graph = peer_source(loaded.consensus.dissemination) is not None
-    return small_network(full, full.count if has_graph else small), full
+    return small_network(full, full.count if has_graph else request.small), full
 
 
 def _misfits(loaded: Scenario, request: WorstRequest, *, has_means: bool) -> list[Problem]:
@@ -216,9 +216,10 @@ def _stored(steps: SearchSteps, work: Work, *, is_complete: bool) -> Worst:
 
 def _tried(steps: SearchSteps) -> tuple[Attempt, ...]:
     """Return the attacks of all steps. A run that failed is reported as an error only."""
-    first = map(steps.attempt, (*steps.known.tried, *steps.given.tried, *steps.powers.tried))
-    loaded = (each.attempt for each in steps.loaded)
-    judged = [each for each in (*first, *loaded) if not each.has_failed]
+    first = [*map(steps.attempt, steps.known.tried), *map(steps.attempt, steps.given.tried)]
+    first += steps.unstaked_attempts()
+    first += [each.attempt for each in steps.loaded]
+    judged = [each for each in first if not each.has_failed]
     return (*judged, *map(steps.attempt, steps.strategy.tried))
 
 

@@ -82,7 +82,7 @@ class SearchSteps:
         request = self.request
         has_plans = request.trials > 0 and not self.is_program
         is_large = self.strategy.small is not self.strategy.full
-        steps = [
+        steps: list[tuple[bool, Callable[[float], bool], float]] = [
             (request.trials > 0, partial(self._step, self.known.run), 1.0),
             (True, partial(self._step, self.given.run), _HALF),
             (has_plans, partial(self._step, self.powers.search), 1.0),

@@ -7,7 +7,7 @@ attacks that fail. With a quorum of q, the damage short of the goal is:
 - `halt`: half for the attacker's weight over 1 - q, and half for the weight that it withholds over
   1 - q, or for the longest stall if that is nearer.
 - `fork`: half for its weight over 2q - 1, and half for the part of it that signs twice. If one side
-  of a partition has raced ahead, the run waits for the other for ten more times `timer_max`.
+  of a partition has raced ahead, the run waits for the other for ten more view timers.
 - `censor`: half for its weight over 1 - q, and half for the victim's wait.
 - `isolate`: how far the victim fell behind, or the share of the lookups for it that fail.
 - `slow` and `deny`: the share of the blocks that is lost, or of the requests that are certainly
@@ -199,7 +199,10 @@ class _AttackRun:
         )
         self.go(lambda: agreement.violation is not None or self.is_lost())
         if agreement.violation is None and self._may_fork_late():
-            until_ns = self.replicate.now_ns + _STALL * self._timer_ns
+            # Other protocols may commit thousands of blocks in that time, so they wait less.
+            base_ns = self.replicate.scenario.consensus.timer_base_ns
+            timer_ns = base_ns if self.replicate.ledger is None else self._timer_ns
+            until_ns = self.replicate.now_ns + _STALL * timer_ns
             self.go(lambda: agreement.violation is not None or self.replicate.now_ns >= until_ns)
         if agreement.violation is not None:
             # The run ends before the sides exchange evidence, so its verdict is always `violated`.

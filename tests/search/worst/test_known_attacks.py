@@ -53,7 +53,7 @@ def test_a_short_budget_gives_the_price_of_the_known_attacks(goal: str, tmp_path
 @pytest.mark.usefixtures("short_budget")
 @pytest.mark.parametrize(
     ("kind", "goal", "limit"),
-    [("tendermint", "halt", 1 / 3), ("hotstuff", "fork", 1 / 3), ("alpenglow", "halt", 0.4)],
+    [("tendermint", "halt", 1 / 3), ("pbft", "fork", 1 / 3), ("alpenglow", "halt", 0.4)],
 )
 def test_other_protocols_get_the_limits_of_their_quorums(
     kind: str, goal: str, limit: float, tmp_path: Path

@@ -62,15 +62,13 @@ def worst(
 ) -> Worst:
     """Find the least stake with which an attacker reaches a goal.
 
-    The known attacks of `sim.price_attacks` come first, so a short budget gives their price.
-    Attacks are tried on a small copy of the scenario's validators, and the best is confirmed at
-    full size. The same call continues a search that was stopped or ran out of time.
+    The known attacks come first, so a short budget gives their price. Attacks are tried on a small
+    copy of the validators, and confirmed at full size. The same call continues a stopped search.
 
     Args:
         scenario: A scenario without a sweep. The search runs its `adversaries` as they are, and
             tries attacks of your own among them beside the shipped ones.
-        goal: "halt", "fork", "censor", "slow", "isolate" or "deny". A halt also counts as "slow",
-            and as "deny" if the scenario's load has transactions.
+        goal: "halt", "fork", "censor", "slow", "isolate" or "deny". A halt also slows and denies.
         stake: A share of all stake, such as "10 %". The search then looks for the most damage.
         grant: Powers beyond stake: "partition" to cut the network, "seats" for seats at genesis,
             "corruption" to silence one honest leader at a time, and "dht" for identities in the

@@ -30,7 +30,7 @@ def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
     lines = [*_known_lines(steps), *_given_lines(steps), *_loaded_lines(steps)]
     lines += steps.rules.scope()
     if unstaked := steps.unstaked_attempts():
-        label = "on the service" if request.goal == "deny" else "without stake"
+        label = "other attacks" if request.goal == "deny" else "without stake"
         lines.append((label, _unstaked_text(unstaked)))
     if not request.trials or steps.is_program:
         untried = "attacks that sign or forge messages, and new identities"

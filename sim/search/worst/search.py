@@ -76,8 +76,7 @@ def worst(
             identities.
         budget: The wall-clock time after which the search stops.
         trials: The least number of different attacks to try after the known ones. They are tried
-            eight at a time, and up to as many more refine the best ones. If fewer are tried, the
-            answer says why. With 0, only attacks made of rules are tried.
+            eight at a time, and more refine the best. With 0, only attacks made of rules are tried.
         rules: The most attacks made of rules (`message_rules`) to try, for the goals "halt", "slow"
             and "deny". The default is `trials`, or 200 if that is 0.
         seed: The seed of the search. The runs take theirs from the scenario.

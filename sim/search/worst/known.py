@@ -16,7 +16,7 @@ from sim.protocol.units import PPM
 from sim.search.worst.networks import CalmNetwork
 from sim.search.worst.prices.attacks import GOALS, Goal
 from sim.search.worst.prices.bisection import AttackRunFailed, Bisection, KnownTrial
-from sim.search.worst.strategy import CURVE, Strategy
+from sim.search.worst.strategy import CURVE, STAKES_PPM, Strategy
 
 _MOST_STAKE = 0.9
 
@@ -86,12 +86,19 @@ class KnownAttacks:
         self._set_price_to_beat()
 
     def lower(self) -> None:
-        """Bisect the known attacks at full size, where they may need less stake."""
+        """Bisect the known attacks at full size, and try the best with 2 % less stake."""
         strategy = self._strategy
-        if strategy.request.stake_ppm is None and self.cheapest_on(strategy.small) is not None:
-            strategy.status(f"pricing the known attacks on {strategy.full.count} validators")
+        if strategy.request.stake_ppm is not None or self.cheapest_on(strategy.small) is None:
+            return
+        strategy.status(f"pricing the known attacks on {strategy.full.count} validators")
+        if strategy.small is not strategy.full:
             self._price(strategy.full)
-            self._set_price_to_beat()
+        if (best := self.best) is not None:
+            lower_ppm = [ppm for ppm in STAKES_PPM if ppm / PPM < best.offer.stake]
+            if lower_ppm and best.bisection.is_open:
+                with self._noting_obstacles():
+                    best.bisection.test(best.attack, best.bisection.offer(lower_ppm[-1] / PPM))
+        self._set_price_to_beat()
 
     def draw_curve(self) -> None:
         """Measure the damage of the best attack over a range of stakes, on the small network."""

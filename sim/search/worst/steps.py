@@ -81,13 +81,12 @@ class SearchSteps:
         """Carry out the search, and return whether it ended in time."""
         request = self.request
         has_plans = request.trials > 0 and not self.is_program
-        is_large = self.strategy.small is not self.strategy.full
         steps: list[tuple[bool, Callable[[float], bool], float]] = [
             (request.trials > 0, partial(self._step, self.known.run), 1.0),
             (True, partial(self._step, self.given.run), _HALF),
             (has_plans, partial(self._step, self.powers.search), 1.0),
             (has_plans, partial(self._step, self.powers.search_peers), _HALF),
-            (request.trials > 0 and is_large, partial(self._step, self.known.lower), _HALF),
+            (request.trials > 0, partial(self._step, self.known.lower), _HALF),
             (request.rules > 0 and request.goal in RULE_GOALS, self._search_rules, _HALF),
             (has_plans, self._search_plans, 1.0),
         ]

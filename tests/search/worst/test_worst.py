@@ -260,7 +260,8 @@ def test_equal_validators_and_a_fixed_quorum_give_the_textbook_limits(
     goal: str, limit: float, tmp_path: Path
 ) -> None:
     found = search(TEXTBOOK, tmp_path, goal, grant="partition" if goal == "fork" else (), trials=48)
-    assert limit < found.best.mean("weight") < limit + 0.02
+    # If a fork comes late, the attacker's weight has grown on the side that went ahead.
+    assert limit < min(each.weight for each in found.best.outcomes) < limit + 0.02
     assert limit < found.stake < limit + 0.03  # Newcomers weigh a little less than their stake.
     assert found.best.powers == (("partition",) if goal == "fork" else ())
     assert shows(goal, found.scenario_file)

@@ -16,12 +16,14 @@ from typing import Any
 
 from sim.answers.errors import Unworkable
 from sim.engine.genesis import stakes
+from sim.protocol.rules import FaultModel
 from sim.protocol.units import PPM
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.exposure import genesis_stakes
+from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.chain import Weights
-from sim.scenario.sections.protocols import LIGHT_CLIENTS, may_idle
+from sim.scenario.sections.protocols import LIGHT_CLIENTS, may_idle, rules_of
 from sim.scenario.sybils import evenly, honest_stake, seats_taken
 from sim.search.worst.floods import flood
 from sim.search.worst.listed import LISTED
@@ -138,8 +140,12 @@ def findings_text(findings: Iterable[Finding]) -> str:
     return "; ".join(f"{'.'.join(map(str, path))}: {text}" for path, text in findings)
 
 
-def full_network(scenario: Scenario) -> CalmNetwork:
-    """Return the validators of a scenario, with its links, protocol and ledger."""
+def full_network(scenario: Scenario, *, is_forked: bool = False) -> CalmNetwork:
+    """Return the validators of a scenario, with its links, protocol and ledger.
+
+    Other protocols than the main one get light clients if they would idle, or if the network
+    `is_forked`. Without transactions, both copies of a leader may propose the same block.
+    """
     given = stated(scenario)
     plain = {key: given[key] for key in (*_KEPT, "crypto", "signatures") if key in given}
     for section, key in (
@@ -148,9 +154,23 @@ def full_network(scenario: Scenario) -> CalmNetwork:
         ("crypto", "signatures"),
     ):
         plain.get(section, {}).pop(key, None)
-    if may_idle(scenario.protocol):
+    if may_idle(scenario.protocol) or (is_forked and scenario.protocol.kind != "creto"):
         plain["clients"] = to_plain(LIGHT_CLIENTS)
     return CalmNetwork.of({key: value for key, value in plain.items() if value != {}})
+
+
+def with_load_of(scenario: Scenario, plain: dict[str, Any]) -> dict[str, Any]:
+    """Return YAML values with a scenario's agents or clients in place of any light clients."""
+    given = stated(scenario)
+    load = {key: given[key] for key in ("agents", "clients", "request_deadline") if key in given}
+    return {key: value for key, value in plain.items() if key != "clients"} | load
+
+
+def declared_fault_model(scenario: Scenario) -> FaultModel:
+    """Return the faults that a protocol other than the main one claims to tolerate."""
+    if scenario.protocol.kind == "program":
+        return fault_model_of(scenario)
+    return FaultModel.declared(*rules_of(scenario.protocol), scenario.consensus.timer_base_ns)
 
 
 def left_out(scenario: Scenario) -> list[str]:

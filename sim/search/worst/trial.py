@@ -7,7 +7,7 @@ attacks that fail. With a quorum of q, the damage short of the goal is:
 - `halt`: half for the attacker's weight over 1 - q, and half for the weight that it withholds over
   1 - q, or for the longest stall if that is nearer.
 - `fork`: half for its weight over 2q - 1, and half for the part of it that signs twice. If one side
-  of a partition has raced ahead, the run waits for the other for ten more times `timer_max`.
+  of a partition has raced ahead, the run waits for the other for ten more view timers.
 - `censor`: half for its weight over 1 - q, and half for the victim's wait.
 - `isolate`: how far the victim fell behind, or the share of the lookups for it that fail.
 - `slow` and `deny`: the share of the blocks that is lost, or of the requests that are certainly
@@ -50,6 +50,8 @@ FOUND_PPM = 250_000
 """An agent is hidden if at most this share of the lookups for it succeed."""
 SERVED_PPM = 500_000
 """Service is denied if at most this share of one kind of honest request is served in time."""
+DEADLINES = 3
+"""For the goal `deny`, a run lasts at least so many times `request_deadline`."""
 _SERVICES = ("transactions", "messages")
 _NEARLY = 0.95
 """The most damage that an attack can do without reaching its goal, unless that is `slow`."""
@@ -86,6 +88,8 @@ class AttackOutcome:
     burned: float = 0.0
     """The share of their own stake that the attackers had lost when the run ended."""
     jailed: int = 0
+    has_halted: bool = False
+    """Whether the chain had stopped for good, or for so long that it counts as halted."""
     bits_per_s: int = 0
     """What the attacking validators sent, as a mean over the run."""
     proof: dict[str, Any] | None = None
@@ -195,7 +199,10 @@ class _AttackRun:
         )
         self.go(lambda: agreement.violation is not None or self.is_lost())
         if agreement.violation is None and self._may_fork_late():
-            until_ns = self.replicate.now_ns + _STALL * self._timer_ns
+            # Other protocols may commit thousands of blocks in that time, so they wait less.
+            base_ns = self.replicate.scenario.consensus.timer_base_ns
+            timer_ns = base_ns if self.replicate.ledger is None else self._timer_ns
+            until_ns = self.replicate.now_ns + _STALL * timer_ns
             self.go(lambda: agreement.violation is not None or self.replicate.now_ns >= until_ns)
         if agreement.violation is not None:
             # The run ends before the sides exchange evidence, so its verdict is always `violated`.
@@ -212,12 +219,13 @@ class _AttackRun:
 
     def _may_fork_late(self) -> bool:
         """Return whether one side has raced ahead while the other may yet commit a rival block."""
-        if self.replicate.ledger is None or self._has_halted:
+        if self._has_halted or self._nearest(lambda q: 2 * q - 1, self._signing_twice()) < 1:
             return False
+        if self.replicate.ledger is None:
+            return True  # The side without the leader has to change its view first.
         honest = (node.validator for node in self.replicate.nodes if node.id not in self._attacks)
         lowest = min(cast("Chained", core).chain.tree.final.height for core in honest)
-        is_split = self._chain.height - lowest > self.job.epoch_blocks // 2
-        return is_split and self._nearest(lambda q: 2 * q - 1, self._signing_twice()) == 1
+        return self._chain.height - lowest > self.job.epoch_blocks // 2
 
     def slow(self) -> tuple[float, Any]:
         """The damage is the share of the blocks that is lost, in twice the time that they take."""
@@ -226,6 +234,8 @@ class _AttackRun:
         self.go(lambda: self._chain.height >= job.blocks or replicate.now_ns >= 2 * job.calm_ns)
         is_slow = self._chain.height < job.blocks
         time_ns = 2 * job.calm_ns if is_slow else replicate.now_ns
+        if not job.blocks:
+            return 0.0, None  # The scenario's faults leave no block that an attack could delay.
         damage = max(0.0, 1 - self._chain.height / job.blocks * job.calm_ns / time_ns)
         if is_slow:
             self._probe.run(to_ns=time_ns)
@@ -302,6 +312,7 @@ class _AttackRun:
             level=epochs[-1].level,
             burned=lost,
             jailed=jailed,
+            has_halted=self._has_halted or self.has_stalled(PATIENCE),
             bits_per_s=sent_bits_per_s(replicate, attackers),
             proof=expect and {"duration": duration, **more, "expect": expect},
         )
@@ -347,7 +358,7 @@ def _denied(job: Job) -> AttackOutcome:
         (_most(ppm), name) for name in names if (ppm := metrics.get(f"{name}_ppm")) is not None
     ]
     if not shares:
-        return AttackOutcome(error="the agents sent too few transactions or messages to judge")
+        return AttackOutcome(error="too few transactions or messages were sent to judge")
     served_ppm, name = min(shares)
     expect = [{"metric": name, "at_most": SHARE.format(SERVED_PPM)}]
     return AttackOutcome(

@@ -18,8 +18,9 @@ from functools import partial
 import numpy as np
 import polars as pl
 
-from sim.engine.judging.machine_use import BUDGET, MachineAccount, ResourceUse
+from sim.engine.judging import token_buckets
 from sim.engine.judging.machine_use import WARM_UP_SHARE as WARM_UP_SHARE
+from sim.engine.judging.machine_use import MachineAccount, ResourceUse
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
@@ -51,8 +52,11 @@ _RESOURCES = {
     ("flow", "batches"): "flow to each peer for transaction batches",
     ("flow", "agents"): "flow to each peer for agents' messages",
     ("flow", CUT): "narrowest cut of the graph of peers (calculated)",
-    ("admission", "agents"): "rate limit for agents' requests",
-    (BUDGET, "batches"): "budget for transactions (calculated)",
+    (token_buckets.ADMISSION, "agents"): "rate limit for agents' requests",
+    (token_buckets.QUOTA, "agents"): "quota for agents' requests (calculated)",
+    (token_buckets.BUDGET, "batches"): "budget for transactions (calculated)",
+    (token_buckets.GATEWAY_REGISTRATIONS, "agents"): "rate limit for registrations (calculated)",
+    (token_buckets.ALL_REGISTRATIONS, "agents"): "shared rate limit for registrations",
     ("uplink", "consensus"): "uplink for consensus",
     ("downlink", "consensus"): "downlink for consensus",
     ("cpu", "consensus"): "CPU for consensus",
@@ -121,6 +125,8 @@ class ClassLoad:
         """The location of the busiest station, in words."""
         if self.station == "block":
             return "the chain"
+        if self.station == token_buckets.ALL_REGISTRATIONS:
+            return "all gateways"
         if self.lane == LEADER:
             return "whichever validator leads"
         if self.node < 0 or self.station == "disk":

@@ -90,6 +90,15 @@ def closed_loop_kinds(scenario: Scenario) -> list[str]:
     return [kind for kind, flow in flows.items() if isinstance(flow.arrivals, ClosedLoop)]
 
 
+def request_sizes(scenario: Scenario) -> dict[str, tuple[int, int]]:
+    """Return the least and the largest size of each kind of request that the agents send."""
+    flows = _flows(scenario.agents) if scenario.agents else {}
+    return {
+        kind: (flow.size_bytes, flow.size_bytes + getattr(flow, "size_spread_bytes", 0))
+        for kind, flow in flows.items()
+    }
+
+
 def mean_flows(scenario: Scenario) -> dict[str, tuple[float, float]]:
     """Return the mean rate and size of the agents' messages and transactions, if they send any."""
     flows = _flows(scenario.agents) if scenario.agents else {}

@@ -11,12 +11,15 @@ from dataclasses import replace
 from functools import cached_property, partial
 
 from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.caches import is_filling_caches
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement, worst_of
+from sim.analysis.load.key_services import beyond_quotas
 from sim.analysis.load.requests import LostRequests, out_of_reach
 from sim.analysis.load.service_levels import missed_levels
 from sim.analysis.load.trend import CALM, GROWTH, QUEUE_GROWTH, ROOMY, growth
 from sim.analysis.results import results_of
 from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
+from sim.engine.judging.token_buckets import BUCKETS
 from sim.engine.validators.servers import LEADER
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded, Run
@@ -31,6 +34,10 @@ LONG_S = 60
 """In a period of this length, the estimate of a trend decides without its confidence interval."""
 _FULL_S = 15
 """A resource that is full for this long is not full by chance, however much a backlog varies."""
+_REFILLING = 0.5
+"""A token bucket that uses less of its rate than this is saving again, whatever chance adds."""
+_OF_COLD_CACHES = ("backlog", "failures", "queue", "full")
+"""The findings that a directory can cause while it fills the caches."""
 
 
 def judge_load(
@@ -101,6 +108,8 @@ class _LoadJudge:
         if has_open_loop:
             self._findings += self._growing_queues()
         self._judge_full_resources()
+        self._doubt_cold_caches()
+        self._doubts += beyond_quotas(self._account, self._first)
         self._findings += missed_levels(self._account, self._first, checks)
         self._doubts.sort(key=lambda each: each.reason == "short")
         found = tuple(self._findings), tuple(self._doubts)
@@ -207,10 +216,35 @@ class _LoadJudge:
         """
         if self._closed or self._is_flooded:
             return
-        margin = max(self._margin, LEAST_MARGIN)
-        if full := next((load for load in self._limits.loads if is_full(load, margin)), None):
+        if full := next(iter(self._full), None):
             # In a run that is too short for a trend, the busiest of many may be full by chance.
             has_lasted = self._seconds - self._first >= _FULL_S
             is_sure = self._margin > 0 and (has_lasted or not self._doubts)
             finding = LoadFinding("full", detail=f"the {full.description}")
             (self._findings if is_sure else self._doubts).append(finding)
+
+    @cached_property
+    def _full(self) -> list[ClassLoad]:
+        """The resources without the margin, the busiest first."""
+        margin = max(self._margin, LEAST_MARGIN)
+        full = (load for load in self._limits.loads if is_full(load, margin))
+        return [load for load in full if not self._is_refilling(load)]
+
+    def _is_refilling(self, load: ClassLoad) -> bool:
+        """Return whether a token bucket has paid for a burst that is over by the last third."""
+        if load.station not in BUCKETS:
+            return False
+        late = self._first + 2 * (self._seconds - self._first) // 3
+        uses = (use for use in self._account.uses(late) if use.station == load.station)
+        return all(use.used_ppm < _REFILLING * PPM for use in uses)
+
+    def _doubt_cold_caches(self) -> None:
+        """Turn findings into doubts if they may pass once the gateways' caches have filled."""
+        signs = [each for each in self._findings if each.reason in _OF_COLD_CACHES]
+        if not signs:
+            return
+        loads = self._limits.loads
+        cold = [load for load in loads if is_filling_caches(self._account, load, self._first)]
+        if cold and all(load in cold for load in self._full):
+            self._findings = [each for each in self._findings if each not in signs]
+            self._doubts[:0] = signs

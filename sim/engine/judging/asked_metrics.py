@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Container
 
-from sim.engine.judging.machine_use import BUDGET, MachineAccount
+from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.judging.token_buckets import BUCKETS
 from sim.engine.validators.servers import LEADER
 from sim.record.metrics.asked import asked_metric
 from sim.record.metrics.summary import Metrics
 from sim.scenario.sections.checks import UTILISATIONS, MetricCheck, ShareCheck, summary_name
 from sim.settings.labels import labelled
 
-_NO_SERVERS = ("admission", BUDGET, "shared core")
+_NO_SERVERS = (*BUCKETS, "shared core")
 """Classes of the account that `utilisation` leaves out: it covers a machine's own hardware."""
 
 

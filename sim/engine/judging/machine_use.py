@@ -20,6 +20,7 @@ import numpy as np
 import polars as pl
 
 from sim.engine.genesis import validator_regions
+from sim.engine.judging.token_buckets import TokenBuckets
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded
@@ -29,7 +30,6 @@ from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import ProviderUse, provider_uses
 from sim.world.agents.kinds import MACHINE_PARTS
-from sim.world.agents.settings import TransactionBudget
 from sim.world.chance import I64
 
 WARM_UP_SHARE = 0.2
@@ -37,8 +37,6 @@ WARM_UP_SHARE = 0.2
 Analysis", 5th ed., section 9.5.1, replication and deletion)."""
 ON_CORES = ("cpu", "execution", "ingress", "egress", "shard", "relay")
 """The stations whose servers are the machine's processor cores."""
-BUDGET = "budget"
-"""The class under which the budget of a gateway for transactions is listed."""
 _ON_EDGES = ("ingress", "egress")
 """The stations that a validator's edge gateways take over, if it has any."""
 _PATIENCE_NS = {"disk": SECOND_NS, "connections": 0}
@@ -47,7 +45,6 @@ _USUAL_PATIENCE_NS = SECOND_NS // 10
 burst, and a disk's cache a longer one (assumptions)."""
 _QUEUED_PATIENCE_NS = SECOND_NS
 """How far a part at which work waits may be behind. A burst passes freely for one time step."""
-_REFUSED_BY_HEADER = ("rate_limited", "not_registered")
 _KEYS = ("class", "lane", "station")
 
 
@@ -268,34 +265,11 @@ class MachineAccount:
             by_core = cpus.group_by("second", pl.col("station") % process.cores)
             cores = by_core.agg(pl.col("busy_ns").sum())
             parts.append(_rows(cores, "shared core", "consensus", pl.col("busy_ns")))
-        if self.scenario.agents is not None:
-            admitted = self._stations.filter(pl.col("class") == "ingress")
-            share = pl.col("served") / (self.scenario.agents.admission.rate_nhz / SECOND_NS)
-            parts.append(_rows(admitted, "admission", "agents", share * SECOND_NS))
-            if (budget := self.scenario.agents.admission.transactions) is not None:
-                parts.append(self._spent(budget, admitted))
+        ingress = self._stations.filter(pl.col("class") == "ingress")
+        buckets = TokenBuckets(self.scenario, self._table, ingress, self.regions, self.servers)
+        parts += [_rows(rows, name, lane, pl.col("busy_ns")) for name, lane, rows in buckets.work()]
         # An interrupted run may have rows of the second in which it stopped.
         return pl.concat(parts).filter(self._span_ns > 0)
-
-    def _spent(self, budget: TransactionBudget, ingress: pl.LazyFrame) -> pl.LazyFrame:
-        """Return the time for which each gateway must save to pay for its transactions.
-
-        No table has the transactions of one gateway, so it gets its share of all admitted requests.
-        """
-        traffic = self.tables("traffic").filter(lane="agents", kind="transaction")
-        size = pl.max_horizontal("bytes", pl.col("messages") * budget.least_size_bytes)
-        reason = pl.col("reason").cast(pl.String)
-        is_refused = (pl.col("outcome") == "dropped") & reason.is_in(_REFUSED_BY_HEADER)
-        admitted = size.filter(pl.col("outcome") == "offered").sum() - size.filter(is_refused).sum()
-        steps = traffic.group_by("second").agg(bits=8 * admitted.clip(0))
-        nodes = range(len(self.regions))
-        copies = max(1, self.scenario.validators.count - 1)
-        of_lane = budget.link_share_ppm / PPM / copies
-        rates = {n: of_lane * self.servers.bits_per_s("uplink", "batches", n) for n in nodes}
-        bits_per_s = pl.col("station").replace_strict(rates, return_dtype=pl.Float64)
-        share = pl.col("served") / pl.sum("served").over("second")
-        gateways = ingress.filter(pl.col("served") > 0).join(steps, on="second")
-        return _rows(gateways, BUDGET, "batches", share * pl.col("bits") / bits_per_s * SECOND_NS)
 
     def uses(self, first: int | None = None, end: int | None = None) -> list[ResourceUse]:
         """Return the use of each resource that did anything in a period."""

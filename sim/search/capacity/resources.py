@@ -19,7 +19,7 @@ from typing import Any, Literal, TypeAlias, get_args
 
 from sim.analysis.utilisation import CUT, MEMPOOL
 from sim.answers.errors import Unworkable
-from sim.engine.judging.machine_use import BUDGET
+from sim.engine.judging import token_buckets
 from sim.engine.validators.servers import LEADER, Servers
 from sim.engine.validators.servers import WHOLE as ALL_LANES
 from sim.protocol.units import PPM
@@ -58,6 +58,7 @@ TRAFFIC = (
 PACED = ("blocks_committed", "epochs", "consensus_messages")
 """Counts that grow in proportion to the simulated time alone."""
 _DIMENSIONS = {"_bits_per_s": BANDWIDTH, "_bytes": SIZE, "_nhz": RATE}
+_REGISTRATION_LIMITS = "agents.directory.registration_limits"
 _LANES = {
     "consensus": "consensus",
     "batches": "transaction batches",
@@ -265,7 +266,7 @@ def ceiling_ppm(scenario: Scenario, station: str, region: str) -> int:
         for check in scenario.expect
         if isinstance(check, ShareCheck) and check.metric in UTILISATIONS and not check.label
         if check.at_most_ppm is not None and check.region in (None, region)
-        if station not in ("block", "admission", BUDGET)
+        if station not in ("block", *token_buckets.BUCKETS)
         if station in (UTILISATIONS[check.metric][1] or (station,))
     )
     return min(bounds, default=PPM)
@@ -310,14 +311,17 @@ def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief
         return _more_cores(scenario, lane, max(0, node))
     if station in ("uplink", "downlink", "relay_uplink", "relay_downlink"):
         return _wider_lane(scenario, lane, max(0, node))
-    if station == BUDGET:
+    if station == token_buckets.BUDGET:
         return _larger_budget(scenario, max(0, node))
     stage = {"shard": "directory", "relay": "next_hop"}.get(station, station)
     limits = {"batches": "max_block_refs", "payload_bytes": "max_block_size_bytes"}
     limit = limits.get(lane, "max_block_transactions")
     fields = {
         **dict.fromkeys(("ingress", "egress", "shard", "relay"), f"agents.{stage}.servers"),
-        "admission": "agents.admission.rate_nhz",
+        token_buckets.ADMISSION: "agents.admission.rate_nhz",
+        token_buckets.QUOTA: "agents.admission.per_agent.rate_nhz",
+        token_buckets.GATEWAY_REGISTRATIONS: f"{_REGISTRATION_LIMITS}.gateway_rate_nhz",
+        token_buckets.ALL_REGISTRATIONS: f"{_REGISTRATION_LIMITS}.rate_nhz",
         "block": "clients.mempool" if lane == MEMPOOL else f"consensus.{limit}",
         "connections": "validators.max_connections",
         "disk": "validators.disk.write_per_second_bytes",

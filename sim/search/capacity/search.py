@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from sim.analysis.card import title_of
+from sim.analysis.load.caches import is_busy_directory
 from sim.analysis.load.judge import is_full, judge_study
 from sim.analysis.load.judgement import GROWING, LoadJudgement
 from sim.analysis.load.trend import QUEUE_GROWTH
@@ -367,7 +368,7 @@ class _CapacitySearch:
         trial, judgement, asked = self._settled(asked, amount, setting)
         if trial.verdict not in ("met", NOT_TESTED):
             return trial
-        return judged(trial, self._decided(judgement, asked, words))
+        return self._decided(trial, judgement, asked, words)
 
     @property
     def _longest_ns(self) -> int:
@@ -466,16 +467,20 @@ class _CapacitySearch:
         if judgement.state == "overloaded" and judgement.reason != "full":
             return judged(replace(trial, missed=()), judgement)
         full = next(filter(is_full, trial.loads), None)
+        if full and is_busy_directory(full) and judgement.is_suspect:
+            return None  # It may have less to do once the gateways' caches have filled.
         if full and demand > 1 + QUEUE_GROWTH:
             words = f"{GROWING}: the {full.resource} of {full.where} is never idle, as predicted"
             return overruled(replace(trial, missed=(), reason="backlog"), "missed", words)
         return trial if is_aside and trial.held and not full and not judgement.is_suspect else None
 
-    def _decided(self, judgement: LoadJudgement, asked: Scenario, words: str) -> LoadJudgement:
+    def _decided(
+        self, trial: Trial, judgement: LoadJudgement, asked: Scenario, words: str
+    ) -> Trial:
         """Repeat a trial for longer while it is unclear whether its load is carried.
 
         The longer runs decide only this, since the expectations are written for the trial's own
-        length.
+        length. They also show better how busy a directory is once the gateways' caches have filled.
         """
         while judgement.state == "unclear" and asked.duration_ns < self._longest_ns:
             asked = replace(asked, duration_ns=2 * asked.duration_ns)
@@ -485,7 +490,10 @@ class _CapacitySearch:
             if (run := self.work.study(asked, _TRIALS)).state != "complete":
                 break
             judgement = judge_study(run, asked)
-        return judgement
+            if any(map(is_busy_directory, trial.loads)):
+                longer, _ = trial_of(run, asked, trial.amount, trial.setting, self.work.path)
+                trial = replace(trial, loads=longer.loads)
+        return judged(trial, judgement)
 
     def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:
         """Double the busiest resources, alone and then together, until the capacity limit moves."""

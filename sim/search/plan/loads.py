@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 import polars as pl
 
 from sim.analysis.utilisation import resource_name
-from sim.engine.judging.machine_use import BUDGET, MachineAccount
+from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.judging.token_buckets import ADMISSION, BUDGET
 from sim.engine.validators.servers import LEADER, WHOLE
 from sim.protocol.units import PPM
 from sim.record.metrics.outcomes import Tables
@@ -72,6 +73,7 @@ def scaled_up(tables: Tables, scale: float) -> Tables:
     jobs = ingress.when((lane == "agents") & (station != "cpu")).then(scale).otherwise(1.0)
     factors = {
         "traffic": [pl.col("bytes") * growth],
+        "lookups": [pl.col("lookups") * scale],
         "stations": [pl.col("busy_ns", "served") * jobs],
         "machines": [
             pl.col("sent_bytes", "received_bytes") * factor("bytes", lane != "agents"),
@@ -127,7 +129,7 @@ def limits_of(account: MachineAccount, first: int) -> Iterator[Limit]:
             used = use.used_ppm / PPM / _ceiling(scenario, use.station, region)
             kind = _RELIEVED_BY.get(use.station, "fixed")
             is_share = use.station in LINKS and use.lane != WHOLE
-            is_bought = not is_share and use.station not in ("admission", *STAGES)
+            is_bought = not is_share and use.station not in (ADMISSION, *STAGES)
             name = resource_name(use.station, use.lane)
             yield Limit(name, region, used, kind, is_bought, use.station, use.lane, use.node)
         if use.station == "ingress" and machine and machine.memory_bytes is not None:

@@ -19,7 +19,8 @@ from itertools import product
 from math import ceil, inf
 
 from sim.analysis.cost.prices import HOURS_PER_MONTH, Prices, candidates
-from sim.engine.judging.machine_use import BUDGET, ON_CORES
+from sim.engine.judging.machine_use import ON_CORES
+from sim.engine.judging.token_buckets import BUDGET
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s

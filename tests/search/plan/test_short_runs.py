@@ -75,7 +75,7 @@ def test_an_overload_of_the_start_is_not_taken_for_a_lasting_one(bench):
     (whole,) = bench.test(scenario, "rehearsal", "")
     assert not whole.evidence.missed
     assert bench.test_briefly(scenario, "rehearsal", "", whole.steady) is None
-    assert bench.test_briefly(scenario, "rehearsal", "", {"directory servers"}) is not None
+    assert bench.test_briefly(scenario, "rehearsal", "", {"directory servers"}) is None
 
 
 def test_a_short_run_has_no_event_that_could_pass():

@@ -1,0 +1,127 @@
+"""Full token buckets and empty caches at the start of a run do not decide what is carried."""
+
+from __future__ import annotations
+
+import pytest
+
+import sim
+from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.judge import judge_load
+from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.probe import Probe
+from sim.search.capacity.resources import relief
+from sim.search.plan.loads import scaled_up
+from tests.analysis.load.networks import QUIET, REGIONS, poisson
+
+LIMITS = "agents.directory.registration_limits"
+QUOTA = "agents.admission.per_agent"
+REGISTERING = {"agents.workload": {"registrations": poisson(0.1)}}
+SHARED_LIMIT = REGISTERING | {LIMITS: {"rate": "10 /s"}}
+SLOW_DIRECTORY = {
+    "agents.count": 2_000,
+    "agents.workload": {"messages": poisson(0.3)},
+    "agents.directory": {"servers": 1, "service": "12 ms"},
+}
+
+
+def network(changes):
+    """Return four gateways with 200 agents, and a run of 10 s."""
+    settings = {
+        "duration": "10 s",
+        "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+        "consensus": {"timer_base": "1 s", "min_block_interval": "500 ms"},
+        "quorum": {"adaptive": False},
+        "agents": {
+            "count": 200,
+            "placement": ["aws:us-east-1"],
+            "workload": {"messages": poisson(1)},
+        },
+    }
+    return sim.load_scenario(settings, changes)
+
+
+def limits_of(changes):
+    scenario = network(changes)
+    return RunLimits(MachineAccount(scenario, Probe(scenario).run().tables))
+
+
+def in_four_regions(changes):
+    return changes | {"validators.placement": REGIONS, "agents.placement": REGIONS}
+
+
+# A gateway's 50 agents and its spare earn 350 tokens per second. The messages cost 1.5 on average.
+TOKENS = {"messages": poisson(2) | {"size": "4 KiB", "size_spread": "8 KiB"}}
+TOKENS |= {"transactions": poisson(0.5)}
+COPIES = {"agents.directory.replicas": 3, "agents.directory.writes": "quorum"}
+
+
+@pytest.mark.parametrize(
+    ("changes", "setting", "used"),
+    [
+        (in_four_regions(SHARED_LIMIT | COPIES), f"{LIMITS}.rate", 20 / 10),
+        (REGISTERING | {LIMITS: {"gateway_rate": "3 /s"}}, f"{LIMITS}.gateway_rate", 5 / 3),
+        ({"agents.workload": TOKENS, QUOTA: {"burst": 1_000}}, f"{QUOTA}.rate", 400 / 350),
+    ],
+    ids=["shared", "gateway", "quota"],
+)
+def test_a_bucket_that_lives_on_its_burst_is_full(changes, setting, used):
+    limits = limits_of(changes)
+    judgement = judge_load(limits)
+    assert judgement.reason == "full"
+    assert not judgement.refusals
+    full = judgement.resource
+    assert relief(limits.account.scenario, full.station, full.lane).setting == setting
+    uses = [use.used_ppm / 1e6 for use in limits.account.uses() if use.station == full.station]
+    assert sum(uses) / len(uses) == pytest.approx(used, rel=0.12)
+
+
+def test_the_registrations_of_a_thinned_run_are_scaled_up():
+    account = limits_of(SHARED_LIMIT).account
+    larger = MachineAccount(account.scenario, scaled_up(account.tables, 10))
+    thin, whole = (sum(each.series("all registrations", "agents")) for each in (account, larger))
+    assert whole == pytest.approx(10 * thin)
+    assert thin > 0
+
+
+def test_a_burst_that_a_bucket_has_paid_for_is_carried():
+    spike = {"kind": "overload_burst", "at": "3 s", "until": "4 s", "factor": 100}
+    limits = limits_of(SHARED_LIMIT | {"agents.count": 20, "faults": [spike]})
+    assert limits.loads[0].sustained_ppm == 10**6
+    assert judge_load(limits).state == "carried"
+
+
+@pytest.mark.parametrize(("quota", "state"), [("2 /s", "unclear"), ("100 /s", "carried")])
+def test_a_key_service_that_lives_on_its_burst_leaves_a_doubt(quota, state):
+    keys = {"kind": "service", "quota": quota, "burst": 10_000}
+    assert judge_load(limits_of({"clouds": {"custody": {"aws": keys}}})).state == state
+
+
+@pytest.mark.parametrize(("slots", "state"), [(8_192, "unclear"), (0, "overloaded")])
+def test_a_full_directory_is_a_doubt_while_caches_fill(slots, state):
+    limits = limits_of(SLOW_DIRECTORY | {"agents.directory.cache_slots": slots})
+    assert judge_load(limits).state == state
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("changes", "least", "most", "station", "used"),
+    [
+        (SHARED_LIMIT, 0.43, 0.55, "all registrations", 1),
+        ({"agents.count": 100, QUOTA: {}, "agents.retries.limit": 0}, 8, 9, "quota", 1 / 9),
+        (SLOW_DIRECTORY, 1, 2, "shard", 0.5),
+    ],
+    ids=["registrations", "quota", "caches"],
+)
+def test_a_capacity_is_that_of_a_long_run(changes, least, most, station, used, tmp_path):
+    found = sim.capacity(network(changes), out=tmp_path, **QUIET)
+    assert least <= found.bracket.held / 1_000 <= most
+    assert [load.station for load in found.bottlenecks] == [station]
+    assert found.trials[0].loads[0].sustained_ppm / 1e6 == pytest.approx(used, abs=0.15)
+
+
+@pytest.mark.slow
+def test_a_plan_names_the_limit_on_registrations_that_stands_in_its_way(tmp_path):
+    asked = {"survive": "none", "keep_validators": True, "replicates": 1}
+    plan = sim.plan(network(in_four_regions(SHARED_LIMIT)), out=tmp_path, **asked, **QUIET)
+    assert plan.best is None
+    assert f"{LIMITS}.rate" in plan.answer()

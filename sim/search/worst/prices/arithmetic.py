@@ -16,7 +16,7 @@ from functools import cached_property
 from itertools import accumulate
 
 from sim.engine import genesis
-from sim.engine.attacks.sybils import balanced
+from sim.engine.attacks.twins_sides import balanced
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import capped_table
 from sim.scenario.model import Scenario

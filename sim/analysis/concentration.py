@@ -59,6 +59,8 @@ class Grouping:
     """The weight of the validators that have no value for the label, and so are in no group."""
     worst_losses: tuple[tuple[Group, ...], ...] = ()
     """In a graph of peers: the 0, 1, 2 ... groups whose loss leaves the least weight connected."""
+    bridges: tuple[Group, ...] = ()
+    """The groups whose loss alone halts the chain only because it splits the graph."""
     at_least: int | None = None
     """If `halting` is only an upper bound: no fewer groups than this halt the chain."""
 

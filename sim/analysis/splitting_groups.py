@@ -15,7 +15,7 @@ from math import comb
 from operator import or_
 from typing import TypeAlias
 
-from sim.analysis.concentration import Grouping
+from sim.analysis.concentration import Group, Grouping
 from sim.analysis.connected_weight import ConnectedWeight, bitmap_of
 
 MOST_GROUPS = 16
@@ -56,7 +56,16 @@ class SplittingSearch:
         losses = tuple(tuple(grouping.groups[rank] for rank in ranks) for ranks in worst)
         halting = losses[-1] if self._halts(members, worst[-1]) else ()
         at_least = examined_up_to + 1 if len(halting) > examined_up_to + 1 else None
-        return replace(grouping, halting=halting, worst_losses=losses, at_least=at_least)
+        found = replace(grouping, halting=halting, worst_losses=losses, at_least=at_least)
+        return (
+            replace(found, bridges=self._bridges(grouping, members)) if len(halting) == 1 else found
+        )
+
+    def _bridges(self, grouping: Grouping, members: list[int]) -> tuple[Group, ...]:
+        """Return the groups that are too light to halt the chain, and yet halt it."""
+        spare = sum(self._graph.weights) - self._quorum
+        light = (rank for rank, group in enumerate(grouping.groups) if group.weight <= spare)
+        return tuple(grouping.groups[rank] for rank in light if self._halts(members, (rank,)))
 
     def _left(self, members: list[int], ranks: Ranks) -> int:
         return self._graph.without(reduce(or_, (members[rank] for rank in ranks), 0))

@@ -168,7 +168,7 @@ class AdaptiveCorruption(ValidatorAttack):
 
     def prepare(self) -> None:
         self.has_acted = False
-        """Whether a corruption has been started, even if it came too late."""
+        """Whether a target was released, even if its corruption had come too late."""
         self._targets: list[Target] = []
         self._corrupted: dict[int, None] = {}
         self._front = (0, 0)
@@ -202,7 +202,9 @@ class AdaptiveCorruption(ValidatorAttack):
         self._front = front
         self._moved_ns = now_ns
         if self.mobile:
-            self._targets = [t for t in self._targets if (t.epoch, t.view) >= front]
+            kept = [t for t in self._targets if (t.epoch, t.view) >= front]
+            self.has_acted |= len(kept) < len(self._targets)
+            self._targets = kept
         if core.epoch != front[0]:
             return
         reach = -(-self.delay_ns // max(1, self._pace_ns or core.parameters.timer_base_ns))
@@ -215,4 +217,3 @@ class AdaptiveCorruption(ValidatorAttack):
             if self.coalition.owns(leader) and leader not in busy and view not in aimed:
                 self._targets.append(Target(leader, front[0], view, now_ns + self.delay_ns))
                 busy.add(leader)
-                self.has_acted = True

@@ -97,7 +97,7 @@ class SelectiveSend(RuleAttack):
     All of their messages in one view reach the same validators, and attackers always reach each
     other. A leader that reaches less than a quorum loses its view. A leader that reaches just a
     quorum forces the rest to fetch the block, and has to wait for its slowest voter. No attacker is
-    convicted, and safety is never affected.
+    convicted, and safety is never affected. Attackers still relay the messages of others.
     """
 
     kind: Literal["selective_send"]

@@ -288,14 +288,14 @@ class Resilience(Answer):
         return transactions or self.scenario.clients is not None
 
     def _largest(self, grouping: Grouping) -> tuple[Group, ...]:
-        """Return the groups that the table shows: the heaviest, and the worst one in a graph.
+        """Return the groups that the table shows: the heaviest, and the worst ones in a graph.
 
         Of single validators, one of the heaviest is enough.
         """
         alone = grouping.by == VALIDATOR and len(self.groupings) > 1
         heaviest = grouping.groups[: 1 if alone else self.largest]
-        (worst,) = grouping.worst(1)
-        return heaviest if worst in heaviest else (*heaviest, worst)
+        splitting = dict.fromkeys((*grouping.worst(1), *grouping.bridges[: len(heaviest)]))
+        return (*heaviest, *(group for group in splitting if group not in heaviest))
 
     def _groups(self) -> Iterator[tuple[Grouping | None, Group]]:
         yield None, _NOBODY

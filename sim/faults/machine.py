@@ -14,7 +14,7 @@ from sim.world.chance import mix
 class FaultyDisk:
     """The disk of one validator. `key` seeds the random numbers that decide which writes fail."""
 
-    __slots__ = ("_failing", "_filled", "_free_ns", "_key", "_slow", "_writes")
+    __slots__ = ("_failing", "_filled", "_free_ns", "_key", "_slow", "_writes", "has_failed")
 
     def __init__(self, key: int) -> None:
         self._key = key
@@ -23,6 +23,8 @@ class FaultyDisk:
         self._filled = 0
         self._free_ns = 0
         self._writes = 0
+        self.has_failed = False
+        """Whether any write has failed."""
 
     @property
     def sound(self) -> bool:
@@ -53,10 +55,9 @@ class FaultyDisk:
     def write(self, now_ns: int) -> int | None:
         """Submit a write. Return the time at which it is durable, or None if it fails."""
         self._writes += 1
-        if self._filled:
-            return None
         share = max(self._failing, default=0)
-        if share and (mix(self._key, self._writes) >> 32) * PPM >> 32 < share:
+        if self._filled or (share and (mix(self._key, self._writes) >> 32) * PPM >> 32 < share):
+            self.has_failed = True
             return None
         self._free_ns = max(now_ns, self._free_ns) + max(self._slow, default=0)
         return self._free_ns

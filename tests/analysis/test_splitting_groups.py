@@ -134,6 +134,13 @@ def test_a_small_hoster_with_the_only_bridge_is_shown_and_run(tmp_path):
     assert row.rows() == [("halts", "run", True)]
 
 
+def test_a_small_bridge_is_shown_even_if_a_large_hoster_halts_the_chain_too(tmp_path):
+    scenario = bridged(3, 1)._replace(hosters=[*"AAABCD", "Tiny"]).scenario(tmp_path)
+    found = sim.resilience(scenario, by="hoster", largest=1, simulate=False)
+    assert found.fewest("hoster") == ["A"]
+    assert "Tiny halts" in said(found)
+
+
 def test_two_small_hosters_that_split_the_graph_together_are_confirmed_by_a_run(tmp_path):
     scenario = bridged(4, 2).scenario(tmp_path)
     found = sim.resilience(scenario, by="hoster", largest=1, out=tmp_path, workers=0)

@@ -168,7 +168,7 @@ def test_a_lazy_voter_votes_late_and_requests_no_payload() -> None:
     assert core.heard == [answer]
 
 
-def test_an_equivocator_shows_friends_both_and_others_one() -> None:
+def test_an_equivocator_shows_friends_the_original_and_others_one_block() -> None:
     proposal = Proposal(block(payload=(PayloadRef(0, 0, 4, 9),)))
     attack = joined(Equivocate(kind="equivocate", nodes=MINE, twin_share_ppm=400_000), ME, 6)
     out = attack.edit(ME, [Broadcast(proposal)], 0)
@@ -177,7 +177,7 @@ def test_an_equivocator_shows_friends_both_and_others_one() -> None:
         assert isinstance(effect, Send)
         assert isinstance(effect.message, Proposal)
         seen.setdefault(effect.to, []).append(effect.message.block.id)
-    assert len(seen[6]) == 2
+    assert seen[6] == [proposal.block.id]
     assert sorted(seen) == [0, 1, 3, 4, 5, 6]
     misled = [to for to in (0, 1, 3, 4, 5) if seen[to] != [proposal.block.id]]
     assert len(misled) == 2

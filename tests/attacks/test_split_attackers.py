@@ -230,6 +230,18 @@ def test_entries_that_do_not_add_up_get_a_warning(first: Any, second: Any, words
     assert warning.startswith(f"adversaries.1: {words}")
 
 
+def test_a_fault_of_a_validator_that_an_identity_replaces_gets_a_warning() -> None:
+    seated = {"kind": "silent", "nodes": {"stake": "20 %", "identities": 1, "seated": True}}
+    crashes = [{"kind": "crash", "nodes": {"ids": [who]}, "at": "1 s"} for who in (4, 5)]
+    (warning,) = attacker_warnings(network(seated, faults=crashes))
+    assert warning.startswith("faults.1.nodes: a seated identity replaces validator 5")
+
+
+def test_a_side_without_an_honest_validator_gets_a_warning() -> None:
+    (warning,) = attacker_warnings(network(owned("twins", 0, sides=[{"ids": [0]}, {"ids": [1]}])))
+    assert warning.startswith("adversaries.0.sides: one side has only attackers")
+
+
 # -- the stated stake -----------------------------------------------------------------------------
 
 

@@ -22,6 +22,7 @@ from sim.analysis.diagnosis.wording import (
     Cause,
     entries_of,
 )
+from sim.attacks.base import ValidatorAttack
 from sim.engine.agents import kernel_choice
 from sim.engine.build import Replicate
 from sim.engine.judging.halts import may_be_silenced_for_good, standing
@@ -30,6 +31,7 @@ from sim.engine.probe import Probe
 from sim.engine.variation import Variation
 from sim.protocol.units import PPM
 from sim.record.tables.recorder import NullRecorder
+from sim.scenario.coalitions import differ_only_in_nodes, places_of_same_kind
 from sim.scenario.geography import mean_round_trip_ns
 from sim.scenario.model import Scenario
 from sim.scenario.rules.faults import homes
@@ -72,13 +74,23 @@ class Repetitions:
 
     def alerts(self, without: Cause | None, until_ns: int) -> list[dict[str, Any]]:
         """Return the rows of `alerts` of a repetition up to a time, without one entry or none."""
-        left_out = frozenset([without[:2]] if without else ())
+        left_out = frozenset(self._with_its_parts(without) if without else ())
         with restored_modules(self._scenario):
             probe = Probe(self._scenario, self._replicate, variation=Variation(left_out))
             try:
                 return probe.run(to_ns=until_ns).tables("alerts").collect().to_dicts()
             finally:
                 probe.world.end_program()
+
+    def _with_its_parts(self, entry: Cause) -> list[tuple[str, int]]:
+        """Return an entry, and any others that state the same attack for further validators."""
+        section, place = entry[:2]
+        attacks = self._scenario.adversaries
+        if section != "adversaries" or not isinstance(attack := attacks[place], ValidatorAttack):
+            return [(section, place)]
+        alike = ((index, attacks[index]) for index in places_of_same_kind(attacks, place))
+        parts = (index for index, other in alike if differ_only_in_nodes(attack, other))
+        return [(section, index) for index in {place, *parts}]
 
     def _run(self, effect: Effect, variation: Variation, changed: Changes) -> Observed:
         scenario = reduce(_relaxed, changed, self._scenario)

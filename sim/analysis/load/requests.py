@@ -117,12 +117,12 @@ def _to_online_agents(account: MachineAccount, messages: RequestCounts, failed: 
     except NotRecorded:
         # Earlier releases did not record those apart, so their expected number is taken off.
         expected = out_of_reach(account.scenario, "messages") * messages.offered
-        return (failed - np.ceil(expected).astype(np.int64)).clip(min=0)
+        return np.asarray((failed - np.ceil(expected)).clip(min=0), np.int64)
     unexcused = np.zeros_like(failed)
     seconds = rows["second"].to_numpy().clip(max=len(failed) - 1)
     np.add.at(unexcused, seconds, rows["count"].to_numpy())
     unexcused -= messages.dropped.get("sender_offline", 0)
-    return unexcused.clip(min=0, max=failed)
+    return np.asarray(unexcused.clip(min=0, max=failed))
 
 
 def _wrongly_refused(account: MachineAccount, group: str, requests: RequestCounts) -> I64:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.story.requests import Metrics, share_text
+from sim.attacks.base import ValidatorAttack
 from sim.scenario.model import Scenario
 from sim.settings.quantities import AtLeast, Between
 from sim.settings.selection import AnyEnd
@@ -19,7 +20,9 @@ _USUAL_LAG = 3
 
 def victims_sentences(scenario: Scenario, metrics: Metrics) -> list[str]:
     """Return the victims' own figures as sentences without a full stop; none without victims."""
-    found = [*_of_requests(metrics), *_of_transactions(metrics)]
+    on_agents = [each for each in scenario.adversaries if not isinstance(each, ValidatorAttack)]
+    whose = "the victims of all attacks together" if len(on_agents) > 1 else "the victims"
+    found = [*_of_requests(metrics, whose), *_of_transactions(metrics)]
     return [*found, *_of_validators(metrics)] if _names_validators(scenario) else found
 
 
@@ -30,13 +33,13 @@ def _names_validators(scenario: Scenario) -> bool:
     return any(isinstance(each, AnyEnd) for each in named)
 
 
-def _of_requests(metrics: Metrics) -> Iterator[str]:
+def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:
     count = metrics.get("victim_requests")
     if (share_ppm := metrics.get("victim_served_in_time_ppm")) is not None:
         requests = plural(count or 0, "request")
         served = share_text(int(share_ppm))
         rest = ", and some still waited" if isinstance(share_ppm, AtLeast | Between) else ""
-        yield f"of the {requests} addressed to the victims, {served} were served in time{rest}"
+        yield f"of the {requests} addressed to {whose}, {served} were served in time{rest}"
     elif count is not None:
         yield "no honest request was addressed to the victims"
 

@@ -176,6 +176,11 @@ class FaultInjector:
         if self.told is not None:
             self.told(injection, begins)
 
+    @property
+    def has_lost_a_write(self) -> bool:
+        """Whether a write has failed on any validator's disk."""
+        return any(machine.disk.has_failed for machine in self._machines.values())
+
     def record_effects(self, recorder: Sink) -> None:
         """Write the table `fault_effects`.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from sim.attacks.message_rules import MessageRules
+from sim.attacks.patience import LevelThenSilence
 from sim.engine.build import Replicate
 from sim.engine.judging.untested import idle_rules, rules_outside, timed_attacks
 from sim.engine.transport.node import core_of
@@ -22,7 +23,7 @@ def explanation_of(replicate: Replicate, violations: Sequence[Violation]) -> Exp
     """Return the explanation of a replicate that has ended with these violations."""
     first_ns = min((each.time_ns for each in violations), default=None)
     why = "" if first_ns is None else excuse(replicate.scenario, first_ns)
-    rules = _unused_rules(replicate) + _waiting_rules(replicate)
+    rules = _unused_rules(replicate) + _waiting_rules(replicate) + _awaited_silences(replicate)
     unused = ", ".join(rules[:_RULES_NAMED])
     unused += f" and {len(rules) - _RULES_NAMED:,} more" if len(rules) > _RULES_NAMED else ""
     return Explanation(why, _stall(replicate, violations), unused and f"{unused} never applied")
@@ -37,6 +38,15 @@ def _stall(replicate: Replicate, violations: Sequence[Violation]) -> str:
         node for node in replicate.nodes if node.up and replicate.monitors.is_honest(node.id)
     ]
     return "; ".join(explain_stall({node.id: core_of(node) for node in running}))
+
+
+def _awaited_silences(replicate: Replicate) -> list[str]:
+    """Return the attacks that were to fall silent at a quorum level which never came."""
+    return [
+        f"the silence of adversaries.{timed.place} ({timed.attack.kind})"
+        for timed in timed_attacks(replicate.resolved)
+        if isinstance(timed.attack, LevelThenSilence) and not timed.attack.silent
+    ]
 
 
 def _unused_rules(replicate: Replicate) -> list[str]:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 import polars as pl
 
 from sim.attacks.message_rules import MessageRules
+from sim.attacks.sybils import Newcomers
 from sim.engine.assembly import has_bulk_traffic
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.attacks.on_agents import TimedAgentAttack
@@ -19,6 +20,7 @@ from sim.engine.faults.resolve import fault_key
 from sim.engine.judging.untested import idle_rules, timed_attacks
 from sim.faults.base import Injection
 from sim.faults.kinds import Outage
+from sim.faults.of_machines import FailingDisk
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.outcomes import Tables, few
 from sim.scenario.model import Scenario
@@ -39,6 +41,9 @@ def without_effect(replicate: Replicate, tables: Tables) -> dict[str, str]:
             found[f"faults.{index} ({scenario.faults[index].kind})"] = why
     for timed in timed_attacks(resolved):
         found |= _of_validators(scenario, timed)
+        if _lacked_seats(replicate, timed, tables):
+            name = f"adversaries.{timed.place} ({scenario.adversaries[timed.place].kind})"
+            found[name] = "the first epoch never ended, so its identities had no vote"
     for each in resolved.agent_attacks:
         is_kept = resolved.variation.keeps("adversaries", each.place)
         if is_kept and (why := _of_agents(scenario, each, tables)):
@@ -51,7 +56,8 @@ def _of_fault(replicate: Replicate, first: Injection) -> str:
     scenario = replicate.scenario
     impact = replicate.faults.impact
     if impact.has_effect(first.index):
-        return ""
+        is_spared = isinstance(first.fault, FailingDisk) and not replicate.faults.has_lost_a_write
+        return "no write failed" if is_spared else ""
     if isinstance(first.fault, Outage) and scenario.clouds is not None:
         return ""  # It also takes away the services of the cloud.
     if (change := first.changes[0]) is not None:
@@ -75,6 +81,16 @@ def _of_validators(scenario: Scenario, timed: TimedAttack) -> Iterator[tuple[str
             yield name, "it never dropped, delayed or copied anything"
     elif not timed.impact.has_effect and not getattr(attack, "has_acted", False):
         yield f"adversaries.{timed.place} ({scenario.adversaries[timed.place].kind})", _UNCHANGED
+
+
+def _lacked_seats(replicate: Replicate, timed: TimedAttack, tables: Tables) -> bool:
+    """Return whether an attack that works through its votes had only identities without a seat."""
+    attack = timed.attack
+    # Without a seat, identities can still flood others, or fail to relay for them.
+    if not isinstance(attack.nodes, Newcomers) or replicate.transport.floods is not None:
+        return False
+    is_by_votes = attack.signs_twice or attack.withholds_for_good(attack.nodes.ids[0]) is not None
+    return is_by_votes and few(tables("epochs").select("epoch")).n_unique() == 1
 
 
 def _of_agents(scenario: Scenario, timed: TimedAgentAttack, tables: Tables) -> str:

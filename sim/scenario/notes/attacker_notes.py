@@ -17,14 +17,17 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, named
 from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.protocols import Creto
+from sim.scenario.sections.validators import DEALT_STAKES
 from sim.scenario.sybils import groups_of, seats_taken, stakes_of
 from sim.settings.quantities import SHARE
 from sim.settings.selection import (
     ByCount,
     DrawnShare,
     Heaviest,
+    Ids,
     Lightest,
     Random,
+    WithLabel,
     fill_share,
     measured_by,
     up_to_share,
@@ -47,6 +50,8 @@ def attacker_warnings(scenario: Scenario) -> list[str]:
     found = list(_of_identities(scenario, attacks))
     for key, attack in attacks.items():
         found += [f"{key}.nodes: {text}" for text in _of_selection(scenario, attack.nodes)]
+        if isinstance(attack, Twins) and frozenset() in _honest_sides(scenario, attack, attack):
+            found.append(f"{key}.sides: one side has only attackers, so nobody can be misled")
     for (earlier, first), (key, second) in combinations(attacks.items(), 2):
         if first.kind == second.kind and are_allied(first, second):
             found += [f"{key}: {text}" for text in _of_pair(scenario, earlier, first, second)]
@@ -111,6 +116,7 @@ def _of_identities(scenario: Scenario, attacks: dict[str, ValidatorAttack]) -> I
         if isinstance(scenario.protocol, Creto):
             texts += _of_weight(scenario, group, stakes, numbers[group])
         yield from (f"{key}.nodes: {text}" for text in texts)
+    yield from _of_seats(scenario, groups)
     newcomers = sum(group.identities for group in groups if not group.seated)
     room = scenario.consensus.max_block_operations * scenario.consensus.epoch_blocks
     if newcomers > room:
@@ -118,6 +124,28 @@ def _of_identities(scenario: Scenario, attacks: dict[str, ValidatorAttack]) -> I
             f"consensus.max_block_operations: an epoch has room for about {room:,} registrations, "
             f"so the attack may begin before all {newcomers:,} identities have joined"
         )
+
+
+def _of_seats(scenario: Scenario, groups: list[Sybils]) -> Iterator[str]:
+    """Warn of each entry that names a validator whose seat an identity takes."""
+    validators = scenario.validators
+    seats = sum(group.identities for group in groups if group.seated)
+    taken = set(seats_taken(genesis_stakes(validators), seats))
+    replaces = "replaces"
+    if seats and isinstance(validators.stake, DEALT_STAKES):
+        taken = set(range(validators.count))
+        replaces = "may, depending on the seed, replace"
+    for section, entries in (("faults", scenario.faults), ("adversaries", scenario.adversaries)):
+        for place, entry in enumerate(entries if taken else ()):
+            if not isinstance(nodes := getattr(entry, "nodes", None), Ids | WithLabel):
+                continue
+            if common := taken.intersection(
+                members(nodes, validators.regions(), validators.labels)
+            ):
+                yield (
+                    f"{section}.{place}.nodes: a seated identity {replaces} validator "
+                    f"{min(common)}; this entry then strikes the attacker instead"
+                )
 
 
 def _stakes_after_joining(
@@ -207,11 +235,13 @@ def _split_alike(scenario: Scenario, first: Twins, second: Twins) -> bool:
     if first.sides is None or second.sides is None:
         same_rule = bool(first.balanced) == bool(second.balanced)
         return same_rule and (first.sides, first.turn_ns) == (second.sides, second.turn_ns)
+    return _honest_sides(scenario, first, second) == _honest_sides(scenario, second, first)
+
+
+def _honest_sides(scenario: Scenario, attack: Twins, other: Twins) -> set[frozenset[int]]:
+    """Return the sides that an entry states, without its own twins and those of another."""
     validators = scenario.validators
     rules = WeightRules.of(scenario.protocol, scenario.weights, scenario.ledger)
-    twins = {who for each in (first, second) for who in named(each.nodes, validators, rules) or ()}
-
-    def without_twins(side: Any) -> frozenset[int]:
-        return frozenset(members(side, validators.regions(), validators.labels)) - twins
-
-    return set(map(without_twins, first.sides)) == set(map(without_twins, second.sides))
+    twins = {who for each in (attack, other) for who in named(each.nodes, validators, rules) or ()}
+    sides = (members(side, validators.regions(), validators.labels) for side in attack.sides or ())
+    return {frozenset(side) - twins for side in sides}

@@ -24,7 +24,7 @@ from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.protocols import LIGHT_CLIENTS, may_idle, rules_of
-from sim.scenario.sybils import evenly, honest_stake, seats_taken
+from sim.scenario.sybils import evenly, groups_of, honest_stake, seats_taken, stakes_of
 from sim.search.worst.floods import flood
 from sim.search.worst.listed import LISTED
 from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, AttackSpace, Plan
@@ -40,6 +40,8 @@ IDENTITIES_PER_VALIDATOR = 2
 _KEPT = ("name", "network", "validators", "consensus", "protocol", "weights", "quorum", "ledger")
 _LEFT_OUT = ("agents", "clients", "faults", "operations", "clouds", "compliance", "start_from")
 _LONGEST = "365 d"
+_NOTABLE_STAKE = 0.0005
+"""A smaller difference between two shares of the stake does not show in a printed price."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +135,15 @@ class AttackedNetwork:
     plain: dict[str, Any]
     scenario: Scenario
     victim: int
+
+    def stake_held(self, stated: float) -> float:
+        """Return a stated share of the stake, or the notably larger one that whole units make."""
+        groups = groups_of(self.scenario.adversaries)
+        genesis = stakes(self.scenario.validators, Chance(self.scenario.seed, 0))
+        own = sum(map(sum, stakes_of(groups, genesis).values()))
+        honest = honest_stake(genesis, sum(each.identities for each in groups if each.seated))
+        held = own / (own + honest)
+        return held if held > stated + _NOTABLE_STAKE else stated
 
 
 def findings_text(findings: Iterable[Finding]) -> str:

@@ -76,7 +76,7 @@ class Attempt:
     @classmethod
     def known(cls, trial: KnownTrial) -> Attempt:
         offer = trial.offer
-        cost = Share(offer.stake), offer.identities, trial.bisection.network.count
+        cost = Share(trial.stake), offer.identities, trial.bisection.network.count
         attacks = trial.attacked[0].plain["adversaries"]
         return cls(*cost, attacks, trial.outcomes, is_seated=bool(offer.ids))
 
@@ -122,7 +122,8 @@ class Attempt:
         if "flood" in plan:
             stake_ppm = sum(group.stake_ppm for group in groups)
         attacks = attacked.plain["adversaries"]
-        return cls(Share(stake_ppm / PPM), identities, network.count, attacks, tested.outcomes)
+        stake = Share(attacked.stake_held(stake_ppm / PPM))
+        return cls(stake, identities, network.count, attacks, tested.outcomes)
 
     @property
     def reached(self) -> bool:

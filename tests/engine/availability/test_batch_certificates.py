@@ -141,7 +141,7 @@ def fetches_of(store, signers, key=1, height=1, after_ns=0):
     """Return the fetches after the commit of block 1 at time 0. Validator 3 is at `height`."""
     chain = SimpleNamespace(tree=SimpleNamespace(final=SimpleNamespace(height=height)))
     core = SimpleNamespace(chain=chain)
-    nodes = [SimpleNamespace(id=who, up=True, validator=core) for who in range(4)]
+    nodes = [SimpleNamespace(id=who, is_running=True, validator=core) for who in range(4)]
     fetches = BatchFetches(store, nodes, key, after_ns=after_ns, timeout_ns=500 * MS)
     fetches.committed([REF], np.array([signers]), 1, 0)
     return fetches

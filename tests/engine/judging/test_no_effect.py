@@ -119,13 +119,43 @@ def test_users_attacks_are_judged_too(
     assert bool(reasons(verdict_of(adversaries=[stated]))) != has_effect
 
 
+def test_identities_that_never_get_a_seat_have_not_tested_their_silence() -> None:
+    nodes = {"stake": "40 %", "identities": 2}
+    stated = {"kind": "silent", "nodes": nodes, "when": {"heights": {"from": 1}}}
+    verdict = verdict_of(adversaries=[stated], consensus={"epoch_blocks": 1_000})
+    assert "its identities had no vote" in reasons(verdict)["adversaries.0 (silent)"]
+
+
+@pytest.mark.parametrize(("share", "found"), [("0.01 %", ["no write failed"]), ("100 %", [])])
+def test_a_failing_disk_is_tested_only_if_a_write_fails(share: str, found: list[str]) -> None:
+    verdict = verdict_of(faults=[fault("failing_disk", 100, None, share=share)])
+    assert list(reasons(verdict).values()) == found
+
+
+def test_a_corruption_that_the_run_does_not_wait_for_is_not_tested() -> None:
+    stated = attack("adaptive_corruption", budget=1, delay="2 s", mobile=False)
+    assert list(reasons(verdict_of(adversaries=[stated]))) == [
+        "adversaries.0 (adaptive_corruption)"
+    ]
+
+
+def test_a_silence_whose_level_never_comes_is_named() -> None:
+    stated = attack("level_then_silence", provokers=1) | {"nodes": {"ids": [1, 2]}}
+    expect = [{"metric": "violations", "at_most": 0}]
+    verdict = verdict_of(adversaries=[stated], consensus={"epoch_blocks": 1_000}, expect=expect)
+    assert "the silence of adversaries.0 (level_then_silence) never" in verdict.lines[0].found
+
+
 def test_an_attack_that_a_defence_repels_is_tested() -> None:
     consensus = {"epoch_blocks": 6, "leader_seed": "vrf", "leader": "weighted"}
     grinders = attack("stake_grinding", tries=2) | {"nodes": {"ids": [0, 1, 2]}}
     slow = attack("adaptive_corruption", budget=1, delay="2 s")
     for stated in (grinders, slow):
         expect = [{"metric": "timeouts", "at_most": 0}]
-        assert not reasons(verdict_of(adversaries=[stated], consensus=consensus, expect=expect))
+        verdict = verdict_of(
+            adversaries=[stated], consensus=consensus, expect=expect, duration="1.5 s"
+        )
+        assert not reasons(verdict)
 
 
 @pytest.mark.parametrize(

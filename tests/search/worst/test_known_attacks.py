@@ -128,3 +128,12 @@ def test_a_given_stake_that_halts_the_chain_ends_the_search(tmp_path: Path) -> N
 def test_the_known_fork_is_said_to_need_a_partition(tmp_path: Path) -> None:
     found = search(BY_STAKE, tmp_path, "fork", budget="0 s")
     assert "`--grant partition`" in dict(found.scope)["known attacks"]
+
+
+@pytest.mark.usefixtures("short_budget")
+def test_a_price_is_the_share_that_whole_units_of_stake_make(tmp_path: Path) -> None:
+    """Beside three validators with one unit each, one unit halts nothing, and two are 40 %."""
+    (tmp_path / "one.csv").write_text("name,stake\na,1\nb,1\nc,1\nd,1\n", encoding="utf-8")
+    validators = {"file": str(tmp_path / "one.csv"), "unplaced": [WEST]}
+    found = search(baseline("tendermint") | {"validators": validators}, tmp_path, "halt", seeds=1)
+    assert found.stake == pytest.approx(0.4)

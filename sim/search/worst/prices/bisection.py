@@ -69,6 +69,11 @@ class KnownTrial:
         return all(map(self.bisection.goal.is_reached, self.outcomes))
 
     @property
+    def stake(self) -> float:
+        """The share of the stake that the attacker has held."""
+        return self.attacked[0].stake_held(self.offer.stake)
+
+    @property
     def damage(self) -> float:
         return sum(each.damage for each in self.outcomes) / len(self.outcomes)
 

@@ -125,8 +125,8 @@ def _row(bisection: Bisection, market: Market) -> dict[str, Any]:
     }
     if price := bisection.cheapest():
         row |= {
-            "stake": price.offer.stake,
-            "stake_text": Share(price.offer.stake).text,
+            "stake": price.stake,
+            "stake_text": Share(price.stake).text,
             "attack": price.attack.name,
             "identities": price.offer.identities,
             "weight": max(each.weight for each in price.outcomes),

@@ -149,7 +149,7 @@ def test_attacks_of_different_kinds_spare_each_other_unless_their_coalitions_dif
 
 
 def test_an_accomplice_with_another_attack_does_not_convict_an_equivocating_leader() -> None:
-    attacks = owned("equivocate", 0), owned("stake_grinding", 1)
+    attacks = owned("equivocate", 0, twin_share="60 %"), owned("stake_grinding", 1)
     seven = {"count": 7, "placement": ["aws:eu-west-1"]}
     probe = Probe(network(*attacks, validators=seven, clients={"rate": "100 /s"})).run()
     assert probe.metrics["timeouts"] > 0 == probe.metrics["offenders_punished"]

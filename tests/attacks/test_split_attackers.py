@@ -88,6 +88,7 @@ def hoster(name: str | list[str]) -> dict[str, Any]:
         ({"sides": SIDES}, {"sides": SIDES[::-1]}),
         ({}, {"sides": SIDES}),
         ({"balanced": True}, {}),
+        ({"balanced": True}, {"sides": SIDES}),
         ({"sides": SIDES}, {"sides": SIDES, "start": "500 ms"}),
         ({"start": "500 ms"}, {"end": "2900 ms"}),
     ],

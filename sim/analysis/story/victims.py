@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.story.requests import Metrics, share_text
 from sim.attacks.base import ValidatorAttack
+from sim.attacks.victims import victim_selections
 from sim.scenario.model import Scenario
 from sim.settings.quantities import AtLeast, Between
-from sim.settings.selection import AnyEnd
 
 _USUAL_LAG = 3
 """A healthy validator may be this many blocks behind the first one to commit."""
@@ -23,14 +23,9 @@ def victims_sentences(scenario: Scenario, metrics: Metrics) -> list[str]:
     on_agents = [each for each in scenario.adversaries if not isinstance(each, ValidatorAttack)]
     whose = "the victims of all attacks together" if len(on_agents) > 1 else "the victims"
     found = [*_of_requests(metrics, whose), *_of_transactions(metrics)]
-    return [*found, *_of_validators(metrics)] if _names_validators(scenario) else found
-
-
-def _names_validators(scenario: Scenario) -> bool:
-    """Return whether an attack singles validators out. By default, it aims at all others."""
-    keys = ("victims", "validators", "gateways")
-    named = (getattr(attack, key, None) for attack in scenario.adversaries for key in keys)
-    return any(isinstance(each, AnyEnd) for each in named)
+    # By default, an attack aims at all other validators, which then need no figures of their own.
+    names_validators = any(map(victim_selections, scenario.adversaries))
+    return [*found, *_of_validators(metrics)] if names_validators else found
 
 
 def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:

@@ -30,7 +30,11 @@ def with_settled_sides(scenario: Scenario, chance: Chance) -> Scenario:
     for place in choosing:
         attack = attacks[place]
         together = simultaneous_twins(attacks, place)
-        sides = _balanced_sides(scenario, census, together) if attack.balanced else attack.sides
+        sides = attack.sides
+        if attack.balanced:
+            stated = (scenario.adversaries[each] for each in together)
+            sides = next(filter(None, (getattr(each, "sides", None) for each in stated)), None)
+            sides = sides or _balanced_sides(scenario, census, together)
         earlier = [attacks[each].sides for each in together if each < place and attacks[each].sides]
         if sides is not None and earlier:
             sides = _aligned(sides, earlier[0], census)

@@ -1,7 +1,7 @@
 """Measure what attacks have done to their victims, and what they have cost the attackers.
 
 The victims are the honest validators that some attack names under `victims`, `validators` or
-`gateways`, and the agents that `censor`, `eclipse` or `agent_spam` names.
+`gateways` or in a rule, and the agents that `censor`, `eclipse` or `agent_spam` names.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from sim.attacks.message_rules import MessageRules
 from sim.attacks.omission import Censor
+from sim.attacks.victims import victim_selections
 from sim.engine.attacks.waits import HonestWaits
 from sim.engine.faults.resolve import ends
 from sim.engine.recording.chain_rows import ChainRows, held
@@ -24,7 +25,6 @@ from sim.protocol.units import PPM
 from sim.record.metrics.in_time import Timeliness, in_time_ppm
 from sim.record.metrics.summary import Metrics
 from sim.settings.quantities import AtLeast
-from sim.settings.selection import AnyEnd
 from sim.world.payload import Payload
 
 if TYPE_CHECKING:
@@ -50,9 +50,8 @@ def _named_victims(resolved: ResolvedScenario) -> list[int]:
     attacks = {t.place: t.attack for each in resolved.validator_attacks.values() for t in each}
     found: set[int] = set()
     for attack in attacks.values():
-        for key in ("victims", "validators", "gateways"):
-            if isinstance(end := getattr(attack, key, None), AnyEnd):
-                found.update(ends(end, resolved.census))
+        for end in victim_selections(attack):
+            found.update(ends(end, resolved.census))
         if getattr(attack, "victims", ()) is None:
             found.update(range(len(resolved.nodes)))
     return sorted(found.difference(resolved.validator_attacks))

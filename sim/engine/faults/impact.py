@@ -26,6 +26,8 @@ class FaultImpact:
         self._effective: set[int] = set()
         self._waiting: list[Injection] = []
         """The occurrences in force that have so far found all their validators down."""
+        self._wiping: list[Injection] = []
+        """The occurrences that have wiped the state of validators which have not run since."""
 
     def has_effect(self, index: int) -> bool:
         """Return whether a fault has changed a validator so far."""
@@ -42,10 +44,12 @@ class FaultImpact:
         return cast("System", _WatchedSystem(system, self, injection, on=on))
 
     def note_call(self, injection: Injection, *, on: bool, is_lasting: bool = False) -> None:
-        """Note a change that a fault asks for. A lasting one also affects a stopped validator."""
+        """Note a change that a fault asks for. A lasting one counts once a validator runs."""
         self.calling.add(injection.index)
-        if is_lasting or not injection.nodes or self._has_running(injection):
+        if not injection.nodes or self._has_running(injection):
             self._effective.add(injection.index)
+        elif is_lasting:
+            self._wiping.append(injection)
         elif on and not any(each is injection for each in self._waiting):
             self._waiting.append(injection)
 
@@ -54,7 +58,9 @@ class FaultImpact:
 
     def _note_running(self) -> None:
         """Credit the waiting faults of which a validator has been started in the meantime."""
-        self._effective.update(each.index for each in self._waiting if self._has_running(each))
+        pending = (*self._waiting, *self._wiping)
+        self._effective.update(each.index for each in pending if self._has_running(each))
+        self._wiping = [each for each in self._wiping if each.index not in self._effective]
         self._waiting = [each for each in self._waiting if each.index not in self._effective]
 
     def _note_end(self, ended: Injection, now_ns: int) -> None:

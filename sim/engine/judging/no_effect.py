@@ -7,11 +7,13 @@ The README lists the cases.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 
 import polars as pl
 
 from sim.attacks.message_rules import MessageRules
 from sim.attacks.sybils import Newcomers
+from sim.attacks.twins import Twins
 from sim.engine.assembly import has_bulk_traffic
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.attacks.on_agents import TimedAgentAttack
@@ -41,9 +43,8 @@ def without_effect(replicate: Replicate, tables: Tables) -> dict[str, str]:
             found[f"faults.{index} ({scenario.faults[index].kind})"] = why
     for timed in timed_attacks(resolved):
         found |= _of_validators(scenario, timed)
-        if _lacked_seats(replicate, timed, tables):
-            name = f"adversaries.{timed.place} ({scenario.adversaries[timed.place].kind})"
-            found[name] = "the first epoch never ended, so its identities had no vote"
+        if why := _why_unfelt(replicate, timed, tables):
+            found[f"adversaries.{timed.place} ({scenario.adversaries[timed.place].kind})"] = why
     for each in resolved.agent_attacks:
         is_kept = resolved.variation.keeps("adversaries", each.place)
         if is_kept and (why := _of_agents(scenario, each, tables)):
@@ -81,6 +82,29 @@ def _of_validators(scenario: Scenario, timed: TimedAttack) -> Iterator[tuple[str
             yield name, "it never dropped, delayed or copied anything"
     elif not timed.impact.has_effect and not getattr(attack, "has_acted", False):
         yield f"adversaries.{timed.place} ({scenario.adversaries[timed.place].kind})", _UNCHANGED
+
+
+def _why_unfelt(replicate: Replicate, timed: TimedAttack, tables: Tables) -> str:
+    """Return why nobody could feel an attack, whatever its validators did, or an empty string."""
+    attack = timed.attack
+    if _lacked_seats(replicate, timed, tables):
+        return "the first epoch never ended, so its identities had no vote"
+    if isinstance(attack, Twins) and attack.sides and not all(attack.sides_at(timed.start_ns)):
+        return "one of its sides had no honest validator"
+    if attack.signs_twice and _was_cut_off(replicate, timed):
+        return "none of its messages could leave its validators"
+    return ""
+
+
+def _was_cut_off(replicate: Replicate, timed: TimedAttack) -> bool:
+    """Return whether link rules dropped all that a coalition sent, throughout an attack."""
+    paths = replicate.transport.paths
+    coalition = timed.attack.coalition
+    from_ns = timed.start_ns
+    if not paths.has_rules or paths.next_change_ns(from_ns) < min(timed.end_ns, replicate.now_ns):
+        return False
+    links = list(product(coalition.members, coalition.others()))
+    return bool(links) and all(paths.is_blocked(source, to, from_ns) for source, to in links)
 
 
 def _lacked_seats(replicate: Replicate, timed: TimedAttack, tables: Tables) -> bool:

@@ -232,6 +232,8 @@ def _of_pair(scenario: Scenario, earlier: str, first: Any, second: Any) -> Itera
 
 def _split_alike(scenario: Scenario, first: Twins, second: Twins) -> bool:
     """Return whether two entries state the same sides, in any order and in any notation."""
+    if (first.balanced and second.sides) or (second.balanced and first.sides):
+        return True  # A balanced entry takes the sides that the other one states.
     if first.sides is None or second.sides is None:
         same_rule = bool(first.balanced) == bool(second.balanced)
         return same_rule and (first.sides, first.turn_ns) == (second.sides, second.turn_ns)

@@ -93,6 +93,12 @@ def test_validators_as_victims_have_their_share_of_the_blocks(
     )
 
 
+def test_a_validator_that_a_rule_names_is_a_victim(tmp_path: Path) -> None:
+    rule = {"message": "proposals", "action": "drop", "to": {"ids": [3]}}
+    done = on_disk(tmp_path, duration="1 s", adversaries=[owned("message_rules", 0, rules=[rule])])
+    assert done.metric("victim_weight_ppm") == pytest.approx(250_000, rel=0.1)
+
+
 def test_the_clients_of_a_censored_gateway_are_victims(tmp_path: Path) -> None:
     def metrics(**more: Any) -> Any:
         attack = owned("censor", 0, 1, gateways={"ids": [3]}, **more)

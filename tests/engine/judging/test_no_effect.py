@@ -139,6 +139,18 @@ def test_a_corruption_that_the_run_does_not_wait_for_is_not_tested() -> None:
     ]
 
 
+def test_twins_need_an_honest_validator_on_each_side() -> None:
+    stated = attack("twins", sides=[{"ids": [1]}, {"ids": [0, 2, 3]}])
+    found = reasons(verdict_of(adversaries=[stated]))
+    assert found == {"adversaries.0 (twins)": "one of its sides had no honest validator"}
+
+
+def test_a_double_vote_that_reaches_nobody_is_not_tested() -> None:
+    lost = {"kind": "link_loss", "from": {"ids": [1]}, "at": "0 s"}
+    found = reasons(verdict_of(adversaries=[attack("double_vote")], faults=[lost]))
+    assert "none of its messages could leave" in found["adversaries.0 (double_vote)"]
+
+
 def test_a_silence_whose_level_never_comes_is_named() -> None:
     stated = attack("level_then_silence", provokers=1) | {"nodes": {"ids": [1, 2]}}
     expect = [{"metric": "violations", "at_most": 0}]
@@ -205,6 +217,7 @@ OUTAGE = {"kind": "region_outage", "regions": [EAST], "at": "150 ms"}
         ([LONG_CRASH, fault("slow_node", 150, 400, factor=2)], ""),
         ([LONG_CRASH, OUTAGE], ""),
         ([LONG_CRASH, fault("amnesia_crash", 150, 200)], ""),
+        ([fault("crash", 100, None), fault("amnesia_crash", 150, 200)], DOWN),
         ([LONG_CRASH, fault("slow_node", 150, 200, node=2, factor=1)], UNCHANGED),
         ([LONG_CRASH, fault("throttle", 150, 200, node=2, bandwidth_left="100 %")], UNCHANGED),
     ],

@@ -76,7 +76,7 @@ def test_a_cause_that_begins_after_the_last_commit_says_so_and_names_what_came_b
 def test_a_crash_that_prevents_an_expected_punishment_is_the_cause() -> None:
     sections = {
         "adversaries": [on("double_vote", 0, start="1 s")],
-        "faults": [on("crash", 4, 5, 6, at="500 ms")],
+        "faults": [on("crash", 4, 5, 6, at="1100 ms")],
         "expect": [{"metric": "offenders_punished", "at_least": count} for count in (1, 2)],
     }
     prevented, impossible = diagnosis_of(7, "2 s", **sections).shortfalls

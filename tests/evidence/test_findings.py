@@ -55,4 +55,5 @@ def test_the_block_rate_is_halved_against_a_calm_run() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["silence_repaired", "framing_documented", "framing_coded"])
 def test_a_new_run_gives_the_stored_cell(name: str) -> None:
-    assert findings.measured(name) == stored(name), f"run {FINDINGS.command}"
+    expected = pytest.approx(stored(name), rel=1e-6)  # One unit of stake changes no printed share.
+    assert findings.measured(name) == expected, f"run {FINDINGS.command}"

@@ -294,8 +294,11 @@ class Resilience(Answer):
         """
         alone = grouping.by == VALIDATOR and len(self.groupings) > 1
         heaviest = grouping.groups[: 1 if alone else self.largest]
-        splitting = dict.fromkeys((*grouping.worst(1), *grouping.bridges[: len(heaviest)]))
-        return (*heaviest, *(group for group in splitting if group not in heaviest))
+        shown = list(heaviest)
+        for group in (*grouping.worst(1), *grouping.bridges[: len(heaviest)]):
+            if group not in shown:
+                shown.append(group)
+        return tuple(shown)
 
     def _groups(self) -> Iterator[tuple[Grouping | None, Group]]:
         yield None, _NOBODY

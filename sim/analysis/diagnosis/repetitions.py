@@ -89,8 +89,8 @@ class Repetitions:
         if section != "adversaries" or not isinstance(attack := attacks[place], ValidatorAttack):
             return [(section, place)]
         alike = ((index, attacks[index]) for index in places_of_same_kind(attacks, place))
-        parts = (index for index, other in alike if differ_only_in_nodes(attack, other))
-        return [(section, index) for index in {place, *parts}]
+        parts = [index for index, other in alike if differ_only_in_nodes(attack, other)]
+        return [(section, index) for index in (place, *parts)]
 
     def _run(self, effect: Effect, variation: Variation, changed: Changes) -> Observed:
         scenario = reduce(_relaxed, changed, self._scenario)

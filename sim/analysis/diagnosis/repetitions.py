@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import reduce
 from typing import Any, TypeAlias
@@ -85,7 +86,7 @@ class Repetitions:
     def _with_its_parts(self, entry: Cause) -> list[tuple[str, int]]:
         """Return an entry, and any others that state the same attack for further validators."""
         section, place = entry[:2]
-        attacks = self._scenario.adversaries
+        attacks: Sequence[Any] = self._scenario.adversaries
         if section != "adversaries" or not isinstance(attack := attacks[place], ValidatorAttack):
             return [(section, place)]
         alike = ((index, attacks[index]) for index in places_of_same_kind(attacks, place))

@@ -200,7 +200,7 @@ def test_the_weight_cap_lowers_the_price_of_a_fork_and_is_named(tmp_path: Path) 
     needed = 3 * 34 / 21
     price = Market(sim.load_scenario(scenario)).price(0.34)
     assert price == pytest.approx(needed / (24 + needed), rel=1e-4)
-    attacked = {**scenario, "adversaries": [twins], "duration": "3 s"}
+    attacked = {**scenario, "adversaries": [twins], "duration": "6 s"}
     assert shows("fork", attacked)
     found = search(scenario, tmp_path, "fork", budget="0 s")
     cause = dict(found.scope)["weight cap"]

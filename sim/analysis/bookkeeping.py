@@ -1,4 +1,4 @@
-"""Tell the columns that name what validators have in common from a chain's bookkeeping.
+"""Distinguish the columns that group validators from those that hold a chain's bookkeeping.
 
 Validators that share a hoster or a client can fail together. Those that share a height, a time, a
 rate or an address cannot, or at least the column does not say so.

@@ -177,7 +177,7 @@ class Resilience(Answer):
         return Trials(self.scenario)
 
     def _survival(self, grouping: Grouping, groups: Sequence[Group]) -> LossSurvival:
-        """Return what is known about the loss of one group, or of the worst ones together."""
+        """Return the outcome of losing one group, or the worst groups together."""
         key = groups[0].key if len(groups) == 1 else (grouping.by, len(groups))
         found = self.followed.get(key) or self._trials.expected(loss_of(grouping, groups))
         run = self.measured.get(key)

@@ -1,4 +1,4 @@
-"""Tell whether a busy directory may only be filling the gateways' caches, which start empty."""
+"""Decide whether a busy directory may only be filling the gateways' caches, which start empty."""
 
 from __future__ import annotations
 

@@ -119,8 +119,7 @@ def _to_online_agents(account: MachineAccount, messages: RequestCounts, failed: 
         expected = out_of_reach(account.scenario, "messages") * messages.offered
         return np.asarray((failed - np.ceil(expected)).clip(min=0), np.int64)
     unexcused = np.zeros_like(failed)
-    seconds = rows["second"].to_numpy().clip(max=len(failed) - 1)
-    np.add.at(unexcused, seconds, rows["count"].to_numpy())
+    _add_by_second(unexcused, rows, "count")
     unexcused -= messages.dropped.get("sender_offline", 0)
     return np.asarray(unexcused.clip(min=0, max=failed))
 
@@ -132,6 +131,11 @@ def _wrongly_refused(account: MachineAccount, group: str, requests: RequestCount
         return counts
     with suppress(NotRecorded):
         rows = few(account.tables("blame").filter(pl.col("kind").is_in(GROUPS[group])))
-        seconds = rows["second"].to_numpy().clip(max=len(counts) - 1)
-        np.add.at(counts, seconds, rows["wrongly_refused"].to_numpy())
+        _add_by_second(counts, rows, "wrongly_refused")
     return counts
+
+
+def _add_by_second(counts: I64, rows: pl.DataFrame, column: str) -> None:
+    """Add a column of some rows to the counts of their seconds. Later rows go to the last one."""
+    seconds = rows["second"].to_numpy().clip(max=len(counts) - 1)
+    np.add.at(counts, seconds, rows[column].to_numpy())

@@ -1,4 +1,4 @@
-"""Say how the agents and validators fared that a scenario's attacks name as their victims.
+"""Describe the figures of the victims, which are the agents and validators that attacks name.
 
 The figures of all users hide them: an eclipse of one agent among 500 costs 0.2 % of the lookups.
 """

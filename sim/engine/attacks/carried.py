@@ -62,7 +62,7 @@ def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | N
 
 
 def surround(attacks: Iterable[list[TimedAttack]], driver: Driver) -> None:
-    """Give the attacks that are made of rules their `Surroundings`."""
+    """Set the `surroundings` of each attack that consists of rules."""
     for of_validator in attacks:
         for timed in of_validator:
             if isinstance(timed.attack, RuleAttack):

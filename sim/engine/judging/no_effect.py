@@ -42,9 +42,7 @@ def without_effect(replicate: Replicate, tables: Tables) -> dict[str, str]:
         if resolved.variation.keeps("faults", index) and (why := _of_fault(replicate, first)):
             found[f"faults.{index} ({scenario.faults[index].kind})"] = why
     for timed in timed_attacks(resolved):
-        found |= _of_validators(scenario, timed)
-        if why := _why_unfelt(replicate, timed, tables):
-            found[f"adversaries.{timed.place} ({scenario.adversaries[timed.place].kind})"] = why
+        found |= _of_validators(replicate, timed, tables)
     for each in resolved.agent_attacks:
         is_kept = resolved.variation.keeps("adversaries", each.place)
         if is_kept and (why := _of_agents(scenario, each, tables)):
@@ -74,14 +72,20 @@ def _of_fault(replicate: Replicate, first: Injection) -> str:
     return "it left its validators as they were"
 
 
-def _of_validators(scenario: Scenario, timed: TimedAttack) -> Iterator[tuple[str, str]]:
+def _of_validators(
+    replicate: Replicate, timed: TimedAttack, tables: Tables
+) -> Iterator[tuple[str, str]]:
     """Yield an attack by validators if it had no effect, or those of its rules that had none."""
     attack = timed.attack
+    why = _why_unfelt(replicate, timed, tables)
     if isinstance(attack, MessageRules):
         for name in idle_rules(timed.place, attack, attack.effective):
             yield name, "it never dropped, delayed or copied anything"
     elif not timed.impact.has_effect and not getattr(attack, "has_acted", False):
-        yield f"adversaries.{timed.place} ({scenario.adversaries[timed.place].kind})", _UNCHANGED
+        why = why or _UNCHANGED
+    if why:
+        kind = replicate.scenario.adversaries[timed.place].kind
+        yield f"adversaries.{timed.place} ({kind})", why
 
 
 def _why_unfelt(replicate: Replicate, timed: TimedAttack, tables: Tables) -> str:

@@ -64,7 +64,7 @@ class TokenBuckets:
         return queries.group_by("second", region=region).agg(pl.sum("lookups"))
 
     def _of_gateways(self, rate_nhz: int) -> pl.LazyFrame:
-        """Give each gateway the share of its region's registrations that it has of the requests."""
+        """Split a region's registrations among its gateways, in proportion to their requests."""
         regions = dict(enumerate(self.regions))
         region = pl.col("station").replace_strict(regions, return_dtype=pl.String)
         gateways = self.ingress.filter(pl.col("served") > 0).with_columns(region=region)

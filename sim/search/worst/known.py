@@ -136,7 +136,7 @@ class KnownAttacks:
             bisection.bisect(best.attack, offers, 0)
 
     def _set_price_to_beat(self) -> None:
-        """Tell the later steps below which stake an attack on the small network is of interest."""
+        """Set the stake that later steps must beat on the small network."""
         strategy = self._strategy
         on_small = self.cheapest_on(strategy.small)
         if on_small is not None and self.best is not None:
@@ -179,5 +179,5 @@ class KnownAttacks:
 
 
 def _kind(trial: KnownTrial) -> tuple[str, str, bool]:
-    """Return what tells the attack of a trial from others, whatever its stake and network."""
+    """Return a key that identifies a trial's attack, whatever its stake and network."""
     return trial.attack.name, trial.bisection.goal.judged_as, trial.bisection.is_open

@@ -43,6 +43,18 @@ def _first_example(nothing: None) -> None:
     """Run one example: Hypothesis makes its random source then, and warns if that comes later."""
 
 
+@pytest.fixture
+def monkeypatch(monkeypatch):
+    """Also undo a patch in the modules that were first imported during it, and so copied it."""
+    known = set(sys.modules)
+    yield monkeypatch
+    imported = [vars(sys.modules[name]) for name in set(sys.modules) - known if name[:4] == "sim."]
+    for target, name, original in reversed(monkeypatch._setattr):
+        for names in imported:
+            if name in names and names[name] is getattr(target, name, None):
+                names[name] = original
+
+
 _OBJECTS_PER_COLLECTION = 50_000
 """With Python's 700, a test that builds many objects spends most of its time collecting."""
 

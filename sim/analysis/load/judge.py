@@ -11,15 +11,14 @@ from dataclasses import replace
 from functools import cached_property, partial
 
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.analysis.load.caches import is_filling_caches
+from sim.analysis.load.bursts import other_bursts, overspent, refilling
+from sim.analysis.load.caches import are_cold, is_busy_directory, warming_levels
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement, worst_of
-from sim.analysis.load.key_services import beyond_quotas
 from sim.analysis.load.requests import LostRequests, out_of_reach
 from sim.analysis.load.service_levels import missed_levels
 from sim.analysis.load.trend import CALM, FEW_WAITING, GROWTH, QUEUE_GROWTH, ROOMY, growth
 from sim.analysis.results import results_of
 from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
-from sim.engine.judging.token_buckets import BUCKETS
 from sim.engine.validators.servers import LEADER
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded, Run
@@ -34,8 +33,6 @@ LONG_S = 60
 """In a period of this length, the estimate of a trend decides without its confidence interval."""
 _FULL_S = 15
 """A resource that is full for this long is not full by chance, however much a backlog varies."""
-_REFILLING = 0.5
-"""A token bucket that uses less of its rate than this is saving again, whatever chance adds."""
 _OF_COLD_CACHES = ("backlog", "failures", "queue", "full")
 """The findings that a directory can cause while it fills the caches."""
 
@@ -51,12 +48,12 @@ def judge_load(
     return _LoadJudge(limits, margin).judgement(checks)
 
 
-def judge_study(run: Run, scenario: Scenario) -> LoadJudgement:
+def judge_study(run: Run, scenario: Scenario, checks: Sequence[Check] = ()) -> LoadJudgement:
     """Return the gravest judgement of a stored study's replicates, each after its warm-up."""
     results = (stored.result for stored in results_of(run).by_place.values())
     points = scenario.points()
     limits = (RunLimits.of(run, points[each.point].scenario, each) for each in results)
-    return worst_of([judge_load(each) for each in limits] or [LoadJudgement()])
+    return worst_of([judge_load(each, checks=checks) for each in limits] or [LoadJudgement()])
 
 
 def is_full(load: ClassLoad, margin: float = LEAST_MARGIN) -> bool:
@@ -76,6 +73,7 @@ class _LoadJudge:
         self._account = account = limits.account
         self._first = account.first if limits.first is None else limits.first
         self._seconds = account.ended_ns // SECOND_NS
+        self._middle_ns = (self._first * SECOND_NS + account.ended_ns) // 2
         self._is_long = self._seconds - self._first >= LONG_S
         self._closed = closed_loop_kinds(account.scenario)
         self._findings: list[LoadFinding] = []
@@ -109,8 +107,8 @@ class _LoadJudge:
             self._findings += self._growing_queues()
         self._judge_full_resources()
         self._doubt_cold_caches()
-        self._doubts += beyond_quotas(self._account, self._first)
-        self._findings += missed_levels(self._account, self._first, checks)
+        self._doubts += other_bursts(self._account, self._first)
+        self._judge_levels(checks)
         self._doubts.sort(key=lambda each: each.reason == "short")
         found = tuple(self._findings), tuple(self._doubts)
         return LoadJudgement(*found, self._limits.limit, tuple(refusals))
@@ -220,9 +218,11 @@ class _LoadJudge:
     def _judge_full_resources(self) -> None:
         """Count a resource without the margin, however slowly its queue grows.
 
-        A closed loop or a flood may keep a resource busy while the honest users are served.
+        A closed loop or a flood may keep a resource busy while the honest users are served. That
+        is known only once the token buckets have spent what they started with.
         """
         if self._closed or self._is_flooded:
+            self._doubts += overspent(self._account, self._first)
             return
         if full := next(iter(self._full), None):
             # In a run that is too short for a trend, the busiest of many may be full by chance.
@@ -235,24 +235,26 @@ class _LoadJudge:
     def _full(self) -> list[ClassLoad]:
         """The resources without the margin, the busiest first."""
         margin = max(self._margin, LEAST_MARGIN)
-        full = (load for load in self._limits.loads if is_full(load, margin))
-        return [load for load in full if not self._is_refilling(load)]
-
-    def _is_refilling(self, load: ClassLoad) -> bool:
-        """Return whether a token bucket has paid for a burst that is over by the last third."""
-        if load.station not in BUCKETS:
-            return False
-        late = self._first + 2 * (self._seconds - self._first) // 3
-        uses = (use for use in self._account.uses(late) if use.station == load.station)
-        return all(use.used_ppm < _REFILLING * PPM for use in uses)
+        full = [load for load in self._limits.loads if is_full(load, margin)]
+        paid = refilling(self._account, self._first) if full else set()
+        return [load for load in full if load.station not in paid]
 
     def _doubt_cold_caches(self) -> None:
         """Turn findings into doubts if they may pass once the gateways' caches have filled."""
         signs = [each for each in self._findings if each.reason in _OF_COLD_CACHES]
         if not signs:
             return
-        loads = self._limits.loads
-        cold = [load for load in loads if is_filling_caches(self._account, load, self._first)]
-        if cold and all(load in cold for load in self._full):
+        is_busy = any(map(is_busy_directory, self._limits.loads))
+        is_alone = all(map(is_busy_directory, self._full))
+        if is_busy and is_alone and are_cold(self._account, self._middle_ns):
             self._findings = [each for each in self._findings if each not in signs]
             self._doubts[:0] = signs
+
+    def _judge_levels(self, checks: Sequence[Check]) -> None:
+        """Measure the service levels. Those that cold caches may spoil skip the first half."""
+        account = self._account
+        warming = warming_levels(self._limits, checks, self._first)
+        others = [each for each in checks if each not in warming]
+        self._findings += missed_levels(account, self._first, others)
+        if missed := list(missed_levels(account, self._middle_ns // SECOND_NS, warming)):
+            (self._doubts if are_cold(account, self._middle_ns) else self._findings).extend(missed)

@@ -16,6 +16,7 @@ from sim.record.metrics.asked import asked_metric, in_region
 from sim.record.metrics.measures import SharedFigure
 from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables
 from sim.record.metrics.unfinished import CommitWaits, commits_ns
+from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import (
     UTILISATIONS,
     Check,
@@ -61,7 +62,7 @@ def missed_levels(
     account: MachineAccount, first: int, checks: Sequence[Check]
 ) -> Iterator[LoadFinding]:
     """Yield the service levels that a run misses from the second `first` on."""
-    for index, stated in enumerate(checks):
+    for stated in checks:
         if not is_service_level(stated):
             continue
         check = stated
@@ -75,7 +76,13 @@ def missed_levels(
         if line.outcome == "missed":
             subject = traits_of(check.metric).subject
             words = f"{line.expectation}: {line.found}"
-            yield LoadFinding("expectation", subject, detail=words, setting=f"expect.{index}")
+            setting = key_of(stated, account.scenario)
+            yield LoadFinding("expectation", subject, detail=words, setting=setting)
+
+
+def key_of(check: Check, scenario: Scenario) -> str:
+    """Return the key under which a scenario states an expectation, or "" if it does not."""
+    return f"expect.{scenario.expect.index(check)}" if check in scenario.expect else ""
 
 
 def measured_from(account: MachineAccount, first: int, check: MetricCheck) -> int | None:

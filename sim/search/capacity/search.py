@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from sim.analysis.card import title_of
-from sim.analysis.load.caches import is_busy_directory
+from sim.analysis.load.caches import cached_levels, is_busy_directory
 from sim.analysis.load.judge import is_full, judge_study
 from sim.analysis.load.judgement import GROWING, LoadJudgement
 from sim.analysis.load.trend import QUEUE_GROWTH
@@ -479,8 +479,9 @@ class _CapacitySearch:
     ) -> Trial:
         """Repeat a trial for longer while it is unclear whether its load is carried.
 
-        The longer runs decide only this, since the expectations are written for the trial's own
-        length. They also show better how busy a directory is once the gateways' caches have filled.
+        Most expectations are written for the trial's own length, so the longer runs judge only the
+        latencies that depend on the gateways' caches. They also show better how busy a directory is
+        once those have filled.
         """
         while judgement.state == "unclear" and asked.duration_ns < self._longest_ns:
             asked = replace(asked, duration_ns=2 * asked.duration_ns)
@@ -489,7 +490,7 @@ class _CapacitySearch:
             self.work.status(f"{words}, again for {DURATION.format(asked.duration_ns)}")
             if (run := self.work.study(asked, _TRIALS)).state != "complete":
                 break
-            judgement = judge_study(run, asked)
+            judgement = judge_study(run, asked, cached_levels(asked.expect))
             if any(map(is_busy_directory, trial.loads)):
                 longer, _ = trial_of(run, asked, trial.amount, trial.setting, self.work.path)
                 trial = replace(trial, loads=longer.loads)

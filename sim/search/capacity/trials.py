@@ -11,11 +11,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import zip_longest
 from pathlib import Path
 
 import polars as pl
 
 from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.caches import levels_for_the_judge
 from sim.analysis.load.judge import judge_load
 from sim.analysis.load.judgement import LoadJudgement, LoadReason, worst_of
 from sim.analysis.load.trend import CALM
@@ -144,17 +146,20 @@ def trial_of(
     """Summarise `run`, a stored study of the scenario `asked`, as a trial, and judge its load.
 
     The trial's `folder` is the study's path relative to `root`. An overloaded machine fails it at
-    once, because the expectations of such a run say nothing.
+    once, because the expectations of such a run say nothing. A latency that cold caches may have
+    spoiled is left to the judgement.
     """
     results = results_of(run)
     stored = [results.by_place[place] for place in sorted(results.by_place)]
     limits = [RunLimits.of(run, asked, each.result) for each in stored]
-    missed = [
-        f"{words}: {found}"
-        for each in stored
-        for words, outcome, found in each.lines
+    warming = [levels_for_the_judge(own, asked.expect) for own in limits]
+    unmet = [
+        (f"{words}: {found}", check in judged_later)
+        for each, judged_later in zip(stored, warming, strict=True)
+        for check, (words, outcome, found) in zip_longest(asked.expect, each.lines)
         if outcome != "met"
     ]
+    missed = [line for line, _ in unmet]
     whole = run.state == "complete"
     if not whole:
         missed.append(str(run.manifest.get("error", f"the run is {run.state}")))
@@ -184,7 +189,11 @@ def trial_of(
     )
     if not whole or run.verdict == "violated":
         return trial, LoadJudgement()
-    judgement = worst_of([judge_load(own) for own in limits])
+    if unmet and all(is_warming for _, is_warming in unmet):
+        met = tuple(replace(each, verdict="met") for each in trial.runs)
+        trial = replace(trial, verdict="met", missed=(), runs=met)
+    pairs = zip(limits, warming, strict=True)
+    judgement = worst_of([judge_load(own, checks=checks) for own, checks in pairs])
     return (judged(trial, judgement) if judgement.reason == "machine" else trial), judgement
 
 

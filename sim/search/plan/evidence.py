@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import zip_longest
 
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import in_words
+from sim.analysis.load.caches import levels_for_the_judge
 from sim.analysis.load.disturbance import Aftermath, after_loss
 from sim.analysis.load.judge import judge_load
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement
-from sim.analysis.load.service_levels import bounds_damage, measured_from
+from sim.analysis.load.service_levels import bounds_damage, key_of, measured_from
 from sim.engine.judging.machine_use import MachineAccount
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run, StoredResult
@@ -75,8 +77,10 @@ class PointEvidence:
             starts = [self._add_loss(account, stored)]
         else:
             starts = measured_seconds(scenario)
-            self._judgements.append(judge_load(RunLimits(account, starts[0]), margin=MARGIN))
-            self._add_lines(stored)
+            limits = RunLimits(account, starts[0])
+            warming = levels_for_the_judge(limits, scenario.expect)
+            self._judgements.append(judge_load(limits, margin=MARGIN, checks=warming))
+            self._add_lines(stored, warming)
         if self.blank.stage == "rehearsal" and not self.blank.lost and not self.works:
             self.steady = short_runs.steady_resources(account, starts[0])
         self.works.append([work_of(account, start) for start in starts])
@@ -89,10 +93,11 @@ class PointEvidence:
         """The commit latency after a loss is measured without the disturbance."""
         return not self.blank.lost or name != "commit_latency_p99_ns"
 
-    def _add_lines(self, stored: StoredResult) -> None:
-        for index, (words, outcome, found) in enumerate(stored.lines):
-            if outcome != "met":
-                setting = f"expect.{index}" if index < len(self.scenario.expect) else ""
+    def _add_lines(self, stored: StoredResult, judged: Sequence[Check]) -> None:
+        """Take the lines of a run's verdict that are not met, except those of `judged` checks."""
+        for check, (words, outcome, found) in zip_longest(self.scenario.expect, stored.lines):
+            if outcome != "met" and check not in judged:
+                setting = key_of(check, self.whole) if check else ""
                 line = f"{words}: {found}"
                 self._broken.append(LoadFinding("expectation", detail=line, setting=setting))
 

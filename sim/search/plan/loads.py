@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 import polars as pl
 
+from sim.analysis.load.bursts import lasting_uses
 from sim.analysis.utilisation import resource_name
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.token_buckets import ADMISSION, BUDGET
@@ -120,7 +121,7 @@ def memory_needed(scenario: Scenario, share: float) -> int:
 def limits_of(account: MachineAccount, first: int) -> Iterator[Limit]:
     """Yield how much of its allowance each resource uses, and each machine of its memory."""
     scenario = account.scenario
-    uses = account.uses(first)
+    uses = lasting_uses(account, first)
     requests = sum(use.jobs_per_s for use in uses if use.station == "ingress")
     for use in uses:
         region = account.regions[use.node]

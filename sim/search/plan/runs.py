@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from sim.analysis.load.caches import cached_levels
 from sim.analysis.results import results_of
 from sim.answers.work import Callbacks, Work
 from sim.record.folder.runs import Run, RunError
@@ -68,9 +69,10 @@ def _study(
     if places:
         asked = with_losses(sized, survive, places, stretch)
     elif stretch > 1:
-        # The run of the scenario's own length has judged its expectations.
+        # The run of the scenario's own length has judged the other expectations.
         longer_ns = stretch * sized.duration_ns
-        asked = replace(sized, duration_ns=longer_ns, expect=(Safety(safety="held"),))
+        expect = (Safety(safety="held"), *cached_levels(sized.expect))
+        asked = replace(sized, duration_ns=longer_ns, expect=expect)
     name = f"{stage.split()[0]}-{sized.validators.count}{'-loss' if places else ''}"
     return checked(replace(asked, name=name), label)
 

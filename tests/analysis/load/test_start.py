@@ -10,6 +10,7 @@ from sim.analysis.load.judge import judge_load
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.search.capacity.resources import relief
+from sim.search.plan.loads import limits_of as plan_limits
 from sim.search.plan.loads import scaled_up
 from tests.analysis.load.networks import QUIET, REGIONS, poisson
 
@@ -17,6 +18,7 @@ LIMITS = "agents.directory.registration_limits"
 QUOTA = "agents.admission.per_agent"
 REGISTERING = {"agents.workload": {"registrations": poisson(0.1)}}
 SHARED_LIMIT = REGISTERING | {LIMITS: {"rate": "10 /s"}}
+NO_CACHES = {"agents.directory.cache_slots": 0}
 SLOW_DIRECTORY = {
     "agents.count": 2_000,
     "agents.workload": {"messages": poisson(0.3)},
@@ -88,6 +90,69 @@ def test_a_burst_that_a_bucket_has_paid_for_is_carried():
     limits = limits_of(SHARED_LIMIT | {"agents.count": 20, "faults": [spike]})
     assert limits.loads[0].sustained_ppm == 10**6
     assert judge_load(limits).state == "carried"
+
+
+def test_a_plan_does_not_size_a_bucket_for_a_burst_that_it_has_paid_for():
+    spike = {"kind": "overload_burst", "at": "5 s", "until": "6 s", "factor": 100}
+    account = limits_of(SHARED_LIMIT | {"agents.count": 20, "faults": [spike]}).account
+    (used,) = (each.used for each in plan_limits(account, 5) if each.station == "all registrations")
+    assert used < 0.5
+
+
+SPAM = {"kind": "agent_spam", "agents": {"random": 20}, "rate": "20 /s"}
+FLOOD = {"adversaries": [SPAM], "agents.workload": {"messages": poisson(0.2)}}
+THINKING = {"arrivals": {"kind": "closed_loop", "think": "1 s"}}
+CLOSED_LOOP = {"agents.workload": {"transactions": THINKING}}
+
+
+@pytest.mark.parametrize("load", [FLOOD, CLOSED_LOOP], ids=["flood", "closed"])
+@pytest.mark.parametrize(("rate", "state"), [("12 /s", "unclear"), ("5000 /s", "carried")])
+def test_a_bucket_that_pays_for_a_flood_or_a_closed_loop_leaves_a_doubt(load, rate, state):
+    admission = {"agents.admission": {"rate": rate, "burst": 100_000}}
+    assert judge_load(limits_of(load | admission)).state == state
+
+
+@pytest.mark.parametrize(("quota", "state"), [("1 /s", "unclear"), ("100 /s", "carried")])
+def test_a_throttled_key_service_that_lives_on_its_burst_leaves_a_doubt(quota, state):
+    throttle = {"kind": "kms_throttle", "at": "0 s", "quota": quota, "burst": 1_000}
+    faults = [throttle | {"nodes": {"count": 4}}]
+    assert judge_load(limits_of({"faults": faults})).state == state
+
+
+@pytest.mark.parametrize(("budget", "state"), [({"burst": 1_000}, "unclear"), (None, "carried")])
+def test_retries_that_live_on_their_budget_leave_a_doubt(budget, state):
+    retries = {"timeout": "100 ms", "budget": budget}
+    crash = {"kind": "crash", "at": "0 s", "nodes": {"ids": [0]}}
+    changes = {"validators.count": 7, "agents.retries": retries, "faults": [crash]}
+    changes |= COPIES | {"agents.workload": {"lookups": {"by_id": poisson(1)}}}
+    assert judge_load(limits_of(in_four_regions(changes))).state == state
+
+
+# A query takes 100 ms. A warm gateway has 9 in 10 of the 200 addresses, and a cold one half.
+SLOW_QUERIES = {
+    "agents.directory": {"servers": 64, "service": "100 ms"},
+    "agents.workload": {"messages": poisson(0.4)},
+    "expect": [{"metric": "delivery_latency_p50", "at_most": "50 ms"}],
+}
+
+
+@pytest.mark.parametrize(
+    ("changes", "state"),
+    [({}, "unclear"), ({"duration": "80 s"}, "carried"), (NO_CACHES, "overloaded")],
+    ids=["cold", "warm", "none"],
+)
+def test_a_latency_that_cold_caches_spoil_is_a_doubt(changes, state):
+    limits = limits_of(SLOW_QUERIES | {"duration": "6 s"} | changes)
+    assert judge_load(limits, checks=limits.account.scenario.expect).state == state
+
+
+@pytest.mark.slow
+def test_searches_judge_a_latency_with_warm_caches(tmp_path):
+    scenario = network(SLOW_QUERIES)
+    assert sim.run(scenario, out=tmp_path, progress=False).verdict == "missed"
+    assert sim.capacity(scenario, out=tmp_path, **QUIET).trials[0].held
+    asked = {"survive": "none", "keep_validators": True, "replicates": 1}
+    assert sim.plan(scenario, out=tmp_path, **asked, **QUIET).best is not None
 
 
 @pytest.mark.parametrize(("quota", "state"), [("2 /s", "unclear"), ("100 /s", "carried")])

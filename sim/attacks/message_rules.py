@@ -35,6 +35,7 @@ from sim.attacks.rule_peers import PeerSets, View, has_role
 from sim.attacks.rule_settings import MessageRule
 from sim.protocol.effects import Broadcast, Committed, RequestBlocks, RequestPayload, Send
 from sim.protocol.events import BlocksReceived, Event, MessageReceived, PayloadReady
+from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import BlocksRequest
 from sim.protocol.types import PayloadRef
 from sim.protocol.units import PPM
@@ -106,6 +107,12 @@ def _at_hops(rules: Sequence[MessageRule]) -> list[MessageRule]:
 def _asks_for_new(request: RequestPayload) -> bool:
     """Return whether a request is for transactions to propose, and waits for no batch."""
     return not request.refs and request.own_from is None and request.any_from is None
+
+
+def _only_watches(core: Any) -> bool:
+    """Return whether a validator asks for transactions only to see that its leader orders them."""
+    is_watching = isinstance(core, Replica) and core.has_watched()
+    return is_watching and has_role(core, "follower", (core.epoch, core.view))
 
 
 def _may_let_through(rule: MessageRule) -> bool:
@@ -423,7 +430,7 @@ class MessageRules(RuleAttack):
             return []
         # The mempool may still hold batches of earlier requests, or of abandoned blocks.
         withheld = (*core.pool.take_refs(), *event.refs)
-        if withheld:
+        if withheld and not _only_watches(core):
             self._note_effect(rule)
         if withheld and self.surroundings is not None:
             self.surroundings.give_back(me, withheld)

@@ -47,6 +47,12 @@ METRICS = tuple(map(_metric, csv.DictReader(_TABLE.read_text(encoding="utf-8").s
 
 METRIC: dict[str, Metric] = {metric.name: metric for metric in METRICS}
 NAMES = tuple(METRIC)
+OF_THE_LEDGER = (
+    *("reconciliations", "offences_punished", "stake_slashed", "old_epoch_timeouts"),
+    *("operations_refused", "operations_evicted", "quorum_level", "quorum_rise"),
+    *("members_lost", "proven_weight", "missed_weight"),
+)
+"""The metrics that only the main protocol has."""
 
 RULE_NAME = Text(60, r"[a-z][a-z0-9_]*", "a name of lower-case letters, digits and _")
 Severity: TypeAlias = Literal["info", "warning", "critical"]

@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
+import sim
 from sim.scenario.loading.load import ScenarioErrors, load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.notes.warnings import warnings_of
+from tests.faults.effects import rollout
 
 HEAD = """\
 schema: creto-sim/1
@@ -255,3 +257,13 @@ def test_who_is_gone_for_good_is_warned_of(tmp_path: Path, faults: list[str], go
     path.write_text(text + "".join(f"  - {{{f}}}\n" for f in faults), encoding="utf-8")
     loaded: Scenario = load_scenario(path)
     assert any("down until the end" in warning for warning in warnings_of(loaded)) is gone
+
+
+def test_a_rollout_of_another_protocol_cannot_wait_for_an_alert_on_the_ledger() -> None:
+    abort = {"alerts": ["quorum_raised"], "monitors": ["jail"]}
+    fault = rollout(1, {"kind": "blue_green"}) | {"abort_on": abort}
+    with pytest.raises(ScenarioErrors) as raised:
+        sim.load_scenario(
+            {"validators": {"count": 4}, "protocol": {"kind": "pbft"}, "faults": [fault]}
+        )
+    assert str(raised.value).count("watches only the main protocol") == 2

@@ -27,6 +27,7 @@ from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.analysis.sweep_axes import MOST_METRICS
 from sim.monitor.verdict import tally
 from sim.record.folder.runs import Run, RunError, read_result
+from sim.scenario.notes.warnings import warnings_of
 from sim.scenario.sections.sweep import Sobol
 
 ENDINGS = {
@@ -167,6 +168,7 @@ def result_card(run: Run, verdict: str) -> Card:
         warnings.append((run.state, f"the run {ENDINGS.get(run.state, 'has not ended')}{remedy}"))
     if "error" in run.manifest:
         warnings.append(("error", str(run.manifest["error"])))
+    warnings += [("warning", each) for each in (warnings_of(scenario) if scenario else ())]
     lines = []
     table = None
     if is_single(run):

@@ -21,7 +21,7 @@ _USUAL_LAG = 3
 def victims_sentences(scenario: Scenario, metrics: Metrics) -> list[str]:
     """Return the victims' own figures as sentences without a full stop; none without victims."""
     on_agents = [each for each in scenario.adversaries if not isinstance(each, ValidatorAttack)]
-    whose = "the victims of all attacks together" if len(on_agents) > 1 else "the victims"
+    whose = "the worst-served victims of one attack" if len(on_agents) > 1 else "the victims"
     found = [*_of_requests(metrics, whose), *_of_transactions(metrics)]
     # By default, an attack aims at all other validators, which then need no figures of their own.
     names_validators = any(map(victim_selections, scenario.adversaries))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
+from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
 from sim.attacks.message_rules import MessageRules
@@ -115,10 +116,11 @@ class Victims:
             self._blocks_by[block.proposer] += 1
 
     def request_metrics(self) -> Metrics:
-        """Return the metrics about the requests that are addressed to agents under attack."""
-        outcomes = None if self._agent_model is None else self._agent_model.victim_outcomes()
-        if outcomes is None:
+        """Return the metrics about the requests to the victims of the attack that hurts most."""
+        groups = [] if self._agent_model is None else self._agent_model.victim_outcomes()
+        if not groups:
             return {}
+        outcomes = min(groups, key=lambda each: each.in_time / sum(each) if sum(each) else inf)
         count = sum(outcomes)
         served = Timeliness(count, outcomes.in_time, outcomes.in_time + outcomes.undecided)
         return {"victim_requests": count, "victim_served_in_time_ppm": in_time_ppm([served])}

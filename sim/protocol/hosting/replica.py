@@ -458,6 +458,10 @@ class Replica:
             self._idle_lane.wait_for(first, self._now_ns, self._out)
         return refs
 
+    def has_watched(self) -> bool:
+        """Return whether `waiting` has asked for transactions, which it does not propose."""
+        return self._polls > 0
+
     def waiting(self) -> PayloadRef | None:
         """Return a batch of transactions that this validator holds and that is not final, or None.
 

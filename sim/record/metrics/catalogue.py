@@ -439,7 +439,8 @@ METRICS: tuple[RunMetric, ...] = (
         victim_requests=(
             "requests addressed to victims",
             "honest messages to the agents that `eclipse` or `agent_spam` aims at, and honest "
-            "lookups of them, except those that fail because an agent is offline or unregistered",
+            "lookups of them, except those that fail because an agent is offline or unregistered; "
+            "of several attacks, the one whose victims are served worst counts",
             None,
         ),
         victim_served_in_time_ppm=(

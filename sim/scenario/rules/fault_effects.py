@@ -8,7 +8,9 @@ from typing import Any
 from sim.faults.effects import FaultEffect, stated_effects
 from sim.faults.rollout import MONITORS_OF_ANY_PROTOCOL, Rollout
 from sim.scenario.rules.rulebook import Finding, each, needs
+from sim.scenario.sections.alerts import rules_in_force
 from sim.scenario.sections.protocols import Creto, ProgramSettings, Protocol
+from sim.settings.alerting import OF_THE_LEDGER
 from sim.settings.errors import Path
 
 _NOT_FROZEN = {
@@ -66,15 +68,20 @@ def _whole_machines_freeze(
         yield from ((path, f"freezes machines, but {reason}") for reason in reasons)
 
 
-@needs("faults", "protocol")
-def _aborting_monitors_watch(faults: Any, protocol: Protocol) -> Iterator[Finding]:
+@needs("faults", "protocol", "alerts")
+def _aborting_monitors_watch(faults: Any, protocol: Protocol, alerts: Any) -> Iterator[Finding]:
     if isinstance(protocol, Creto):
         return
+    blind = {rule.name for rule in rules_in_force(alerts) if rule.metric in OF_THE_LEDGER}
     for path, fault in each("faults", faults, Rollout):
-        for rank, name in enumerate(() if fault.abort_on is None else fault.abort_on.monitors):
-            if name not in MONITORS_OF_ANY_PROTOCOL:
-                yield (
-                    (*path, "abort_on", "monitors", rank),
-                    f"`{name}` watches only the main protocol, so it would never abort this "
-                    "rollout: use `agreement`, or `no_commit_for`",
-                )
+        if (abort := fault.abort_on) is None:
+            continue
+        idle = set(abort.monitors).difference(MONITORS_OF_ANY_PROTOCOL)
+        named = [("alerts", n, name) for n, name in enumerate(abort.alerts) if name in blind]
+        named += [("monitors", n, name) for n, name in enumerate(abort.monitors) if name in idle]
+        for key, rank, name in named:
+            yield (
+                (*path, "abort_on", key, rank),
+                f"`{name}` watches only the main protocol, so it would never abort this "
+                "rollout: use the monitor `agreement`, or `no_commit_for`",
+            )

@@ -58,7 +58,13 @@ from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import UNSURE, affine, draw_population
 from sim.world.agents.room import fitted, slice_adds, with_shared, with_step
 from sim.world.agents.service.setbacks import SetbackJudge
-from sim.world.agents.service.victims import VictimOutcomes, VictimRequests, all_victims, is_flooded
+from sim.world.agents.service.victims import (
+    VictimOutcomes,
+    VictimRequests,
+    asked_for,
+    is_flooded,
+    victim_groups,
+)
 from sim.world.agents.settings import ClosedLoop
 from sim.world.agents.state import (
     CELLS,
@@ -117,12 +123,9 @@ class AgentModel:
         self._keys = keys = draws.keys_of(chance)
         population = draw_population(parameters, network, keys)
         self._judge = SetbackJudge(parameters)
-        self._victims: VictimRequests | None = None
-        sampled = parameters
-        if len(victims := all_victims(parameters, population, chance)):
-            sample_ppm = parameters.sample_ppm
-            self._victims = VictimRequests(victims, self._judge, keys["sample"], sample_ppm)
-            sampled = replace(parameters, sample_ppm=PPM)
+        groups = victim_groups(parameters, population, chance)
+        self._victims = [VictimRequests(victims, self._judge) for victims in groups]
+        sampled = replace(parameters, sample_ppm=PPM) if groups else parameters
         # Build in parallel, since both tasks mostly wait for page faults. The copied context says
         # whether kernels are interpreted.
         with ThreadPoolExecutor(1, "building") as thread:
@@ -355,8 +358,9 @@ class AgentModel:
     def _close_second(self, second: int) -> None:
         if self._meter is not None and second >= 0:
             self._meter.before_reset(self._world)
-        if self._victims is not None and second >= 0:
-            self._victims.count_second(self._world)
+        if second >= 0:
+            for victims in self._victims:
+                victims.count_second(self._world)
         self._ledger.close_second(self._world, second)
 
     def _begin_step(self, step: int) -> None:
@@ -745,9 +749,10 @@ class AgentModel:
         if final:
             self._copies.close_second(present)
         seconds = self._ledger.take(present + final) + self._commits.take()
-        if self._victims is not None:
+        if self._victims:
+            sample = self._keys["sample"], self.parameters.sample_ppm
             for rows in seconds:
-                rows["samples"] = self._victims.asked_for(rows["samples"])
+                rows["samples"] = asked_for(rows["samples"], *sample)
         return drained(seconds + self._copies.take() + self._outages.take(present + final))
 
     def unfinished_copies(self, second: int) -> dict[tuple[int, int], int]:
@@ -786,12 +791,12 @@ class AgentModel:
         judged = self._judge.unfinished(self._world, rows[~of_flood], self._now_ns)
         return dict(zip(SETBACKS, judged, strict=True))
 
-    def victim_outcomes(self) -> VictimOutcomes | None:
-        """Return how the requests to the attacks' victims have fared; None without victims."""
-        if self._victims is None:
-            return None
+    def victim_outcomes(self) -> list[VictimOutcomes]:
+        """Return how the requests to the victims have fared, for each attack that names any."""
+        if not self._victims:
+            return []
         rows, of_flood = self._waiting_rows()
-        return self._victims.outcomes(self._world, rows[~of_flood], self._now_ns)
+        return [each.outcomes(self._world, rows[~of_flood], self._now_ns) for each in self._victims]
 
     def _waiting_rows(self) -> tuple[Any, Any]:
         """Return the row of each waiting request, and whether it belongs to a flood."""

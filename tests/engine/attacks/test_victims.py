@@ -49,6 +49,14 @@ def test_the_answer_on_an_eclipse_says_how_its_one_victim_fared(tmp_path: Path) 
     assert f"Of the {metrics['victim_requests']} requests addressed to the victims, " in flat(run)
 
 
+def test_the_victims_of_a_harmless_attack_do_not_hide_those_of_an_eclipse() -> None:
+    spam = {"kind": "agent_spam", "what": "lookups", "agents": {"ids": [1]}, "rate": "1 /s"}
+    both = looking_up(ECLIPSE, spam | {"to": {"share": "90 %"}})
+    metrics = Probe(from_values(both)).run().metrics
+    assert metrics["victim_served_in_time_ppm"] < 500_000
+    assert metrics["victim_requests"] < metrics["honest_lookups_offered"] / 5
+
+
 def test_a_request_that_is_still_retried_is_neither_served_nor_missed() -> None:
     metrics = Probe(from_values(looking_up(ECLIPSE, retries=5))).run().metrics
     assert isinstance(metrics["victim_served_in_time_ppm"], AtLeast)

@@ -11,7 +11,7 @@ import sim
 from sim.engine.probe import Probe
 from sim.monitor.verdict import Verdict
 from tests.attacks.agent_effects import LOOKUPS, MESSAGES, TRANSACTIONS
-from tests.attacks.observed import Settings, attack, network
+from tests.attacks.observed import ATTACKER, Settings, attack, network
 from tests.engine.worlds import EAST, WEST
 
 OWN = """
@@ -117,6 +117,20 @@ def test_users_attacks_are_judged_too(
     (tmp_path / "own.py").write_text(OWN, encoding="utf-8")
     stated = attack(f"{tmp_path / 'own.py'}:{kind}", settings=settings)
     assert bool(reasons(verdict_of(adversaries=[stated]))) != has_effect
+
+
+@pytest.mark.parametrize(("node", "outcome"), [(0, "not tested"), (ATTACKER, "met")])
+def test_only_the_primary_of_pbft_can_keep_transactions_out_of_blocks(
+    node: int, outcome: str
+) -> None:
+    rules = [{"action": "drop", "message": "transactions"}]
+    stated = attack("message_rules", rules=rules) | {"nodes": {"ids": [node]}}
+    assert verdict_of("pbft", adversaries=[stated]).outcome == outcome
+
+
+def test_the_result_of_a_run_shows_the_warnings_of_its_scenario(tmp_path: Path) -> None:
+    scenario = network("creto", "star", duration="200 ms", title="A\u00a0title")
+    assert "no-break spaces" in " ".join(str(sim.run(scenario, tmp_path, progress=False)).split())
 
 
 def test_identities_that_never_get_a_seat_have_not_tested_their_silence() -> None:

@@ -46,11 +46,18 @@ def victims_of(attack: AttackParameters, place: int, population: Population, cha
     return selection.rows(population.region, population.home, key)
 
 
-def all_victims(parameters: AgentParameters, population: Population, chance: Chance) -> I64:
-    """Return the agents at which any attack aims."""
+def victim_groups(parameters: AgentParameters, population: Population, chance: Chance) -> list[I64]:
+    """Return the agents at which each attack aims, for the attacks that name any."""
     attacks = enumerate(parameters.attacks)
-    named = [victims_of(attack, place, population, chance) for place, attack in attacks]
-    return np.unique(np.concatenate([np.zeros(0, np.int64), *named]))
+    named = (victims_of(attack, place, population, chance) for place, attack in attacks)
+    return [victims for victims in named if len(victims)]
+
+
+def asked_for(samples: I64, sample_key: int, sample_ppm: int) -> I64:
+    """Return those of int64[columns, samples] that the scenario has asked for."""
+    bits = mix_array(sample_key, samples[_IDENT]) >> np.uint64(32)
+    draws_ppm = bits * np.uint64(PPM) >> np.uint64(32)
+    return samples[:, draws_ppm < sample_ppm]
 
 
 def is_flooded(state: AgentModelState, idents: I64) -> NDArray[np.bool_]:
@@ -62,13 +69,11 @@ def is_flooded(state: AgentModelState, idents: I64) -> NDArray[np.bool_]:
 
 
 class VictimRequests:
-    """The outcomes so far. A request is excused by the rules of `SetbackJudge`."""
+    """The outcomes so far for one attack's victims. `SetbackJudge` says what is excused."""
 
-    def __init__(self, victims: I64, judge: SetbackJudge, sample_key: int, sample_ppm: int) -> None:
+    def __init__(self, victims: I64, judge: SetbackJudge) -> None:
         self._victims = victims
         self._judge = judge
-        self._sample_key = sample_key
-        self._sample_ppm = sample_ppm
         self._in_time = 0
         self._missed = 0
 
@@ -92,12 +97,6 @@ class VictimRequests:
             missed=self._missed + _number_of(outcomes, tables.LATE),
             undecided=_number_of(outcomes, tables.RETRYING, tables.WAITING),
         )
-
-    def asked_for(self, samples: I64) -> I64:
-        """Return those of int64[columns, samples] that the scenario has asked for."""
-        bits = mix_array(self._sample_key, samples[_IDENT]) >> np.uint64(32)
-        draws_ppm = bits * np.uint64(PPM) >> np.uint64(32)
-        return samples[:, draws_ppm < self._sample_ppm]
 
     def _addressed(self, requests: Requests) -> Requests:
         return requests[self._are_addressed(requests["kind"], requests["target"])]

@@ -2,9 +2,8 @@
 extends: ../million_agents.yaml
 title: The main scenario on a repaired design
 question: >-
-  Voting weight is stake alone, the quorum stays at 67 %, and members that stop voting stop leading.
-  Do 150 validators still serve a million agents, and convict three that vote twice? Less than a
-  third of the stake still breaks this design, as the scenarios in `findings/` show.
+  Voting weight is stake alone, the quorum stays at 67 %, and leaders that fail lose their turns.
+  Do 150 validators still serve a million agents, and convict three that vote twice?
 
 # Weight for each identity lets an attacker multiply its stake by splitting it.
 weights: {stake: 100 %, reputation: 0 %, uptime: 0 %}
@@ -16,16 +15,21 @@ ledger:
   min_stake: 250000
   max_seats: 500
   # If downtime is punished, faulty leaders could otherwise get a validator jailed in one epoch.
-  # Leaders that capture leader reputation still can, in 20.
   downtime_epochs: 20
-# A dead leader would otherwise cost two views each time that it is drawn. Attackers can abuse this
-# defence to lead nearly every view: see `findings/captured_framing_repaired`.
+  # Absence cannot be proved, and each member in jail would raise the weight of the attackers.
+  max_jailed: 0 %
+# Many seats with the minimum stake would otherwise slow down every proposal by their number.
+network: {sending: by_stake}
 consensus:
+  # A leader can be late by a whole timer without failing, so the timer is short. The interval keeps
+  # the rate of the design as documented, and leaves time for the larger blocks of more seats.
+  timer_base: 750 ms
+  min_block_interval: 120 ms
+  # A faulty leader would otherwise cost two views each time that it is drawn.
   leader_reputation: {}
-  # The last leader of an epoch could otherwise choose the seed of the next. It can still choose
-  # the weights, and with them the leaders: see `findings/moved_weights_repaired`.
+  # The last leader of an epoch could otherwise choose the seed and the weights of the next draws.
   leader_seed: vrf
-  # Honest validators that were jailed would otherwise leave their weight to the attacker for good.
+  # With a higher `max_jailed`, jailed members would otherwise leave their weight to others for good.
   ask_to_return: true
   # Every seat has a place for its late vote, so that none can be crowded out and look absent.
   max_block_attendance: 500

@@ -1,74 +1,93 @@
-"""Leader reputation: a member that has not voted lately gives its turn as leader to one that has.
+"""Leader reputation: a member whose scheduled turn has failed loses its next turns to substitutes.
 
-As in DiemBFT v4 and Carousel (Cohen et al., arXiv:2110.00960), the committed chain says who is
-active. Active members keep their own turns, so validators whose final blocks differ still agree on
-most leaders. Safety never depends on who leads.
+A failed turn is a view that the chain has skipped. Nothing else counts, so no content of a block
+affects who leads. Aptos also goes by failed proposals (consensus/src/liveness/leader_reputation.rs
+in aptos-labs/aptos-core). As in HammerHead (Tsimos et al., arXiv:2309.12713), only the turns of bad
+leaders are given away, and those hold at most a third of the weight.
+
+Validators whose final blocks differ can thus disagree only about turns that have been given away.
+That may cost a view, so a substitute is never blamed. Safety never depends on who leads.
 """
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple, TypeAlias
 
-from sim.protocol.pacemaker import VIEWS_BEHIND, drawn_by_weight
-from sim.protocol.types import Block, EpochParameters, ValidatorId, digest
+from sim.protocol.pacemaker import draw_table, leader, members, substitute
+from sim.protocol.types import Block, EpochParameters, ValidatorId
 
-LAG_VIEWS: Final = 4
-"""A block affects the leaders from this many views after its own. It is normally final after two,
-and votes are sent to the leader of the next view, so all validators know it in time."""
+TURNS_PER_BLOCK: Final = 20
+"""A failed leader loses about this many of its turns for each of `leader_reputation.blocks`. The
+default makes that 100, and Aptos leaves an inactive validator a hundredth of its chance to lead."""
 STALE_VIEWS: Final = 16
 """After this many views without a commit, the scheduled leaders take over until the next one.
 Validators whose final blocks differ might otherwise never agree on enough leaders to commit."""
-_DRAWS: Final = 64
-"""Number of draws of a substitute. If none is active, the scheduled leader keeps its turn."""
 
 
-class Voters(NamedTuple):
-    """The validators whose votes a block holds, as a bitmap, and the first view they count for."""
+class Suspension(NamedTuple):
+    """A member that does not lead, and the turn from which it does again; see `turn_of`."""
 
-    from_view: int
-    bitmap: int
-
-
-Presence: TypeAlias = tuple[Voters, ...]
-"""The voters of the latest blocks, oldest first. It is empty without leader reputation."""
+    validator: ValidatorId
+    until: int
 
 
-def initial(validators: int, window: int) -> Presence:
-    """Return the presence at genesis, when every validator counts as active."""
-    return (Voters(0, (1 << validators) - 1),) * window
+Suspensions: TypeAlias = tuple[Suspension, ...]
+"""At most one for each member, oldest first. There are none without leader reputation."""
 
 
-def after(presence: Presence, block: Block, validators: int, window: int) -> Presence:
-    """Return the presence after `block`. An epoch's first block holds no votes, and is left out."""
-    if not presence or block.justify.signers <= 0:
-        return presence
-    bitmap = block.justify.signers & (1 << validators) - 1
-    for vote in block.attendance:
-        # A leader could keep a dead validator active by repeating one of its old votes.
-        recent = vote.epoch == block.epoch and vote.view >= block.view - VIEWS_BEHIND
-        if recent and 0 <= vote.voter < validators:
-            bitmap |= 1 << vote.voter
-    # The leaders of the last few views must remain known, because votes for them may arrive late.
-    kept = window + LAG_VIEWS + VIEWS_BEHIND
-    return (*presence, Voters(block.view + LAG_VIEWS, bitmap))[-kept:]
+def turn_of(epoch: EpochParameters, view: int) -> int:
+    """Return the number of a view, counted across epochs."""
+    return epoch.root_height + view
 
 
-def in_next_epoch(presence: Presence, window: int) -> Presence:
-    """Return the presence at the start of an epoch, in which views are numbered anew."""
-    return tuple([Voters(0, each.bitmap) for each in presence[-window:]])
+def after(
+    suspensions: Suspensions, block: Block, epoch: EpochParameters, schedule: str, blocks: int
+) -> Suspensions:
+    """Return the suspensions after a block that has skipped the views since its parent."""
+    turn = turn_of(epoch, block.view)
+    table = draw_table(epoch)
+    for view in range(block.justify.view + 1, block.view)[-STALE_VIEWS:]:
+        who = leader(epoch, view, schedule)
+        if suspended(suspensions, epoch, view) >> who & 1:
+            # Its substitute has failed.
+            continue
+        views_per_turn = len(members(epoch))
+        if schedule == "weighted" and table.weights[who]:
+            # A member with less weight is away for longer, so splitting a stake gains nothing.
+            views_per_turn = table.total // table.weights[who]
+        others = [each for each in suspensions if each.validator != who]
+        suspensions = (*others, Suspension(who, turn + TURNS_PER_BLOCK * blocks * views_per_turn))
+    return tuple([each for each in suspensions if each.until > turn])
+
+
+def suspended(suspensions: Suspensions, epoch: EpochParameters, view: int) -> int:
+    """Return a bitmap of the members that do not lead in a view.
+
+    The others remain a quorum, which bounds what anybody gains as a substitute. The members whose
+    suspensions are oldest make room.
+    """
+    table = draw_table(epoch)
+    spare = table.total * epoch.join // epoch.weights.total
+    turn = turn_of(epoch, view)
+    bitmap = 0
+    for who, until in reversed(suspensions):
+        if until > turn and table.weights[who] <= spare:
+            spare -= table.weights[who]
+            bitmap |= 1 << who
+    return bitmap
 
 
 def elected(
-    scheduled: ValidatorId, view: int, epoch: EpochParameters, presence: Presence, window: int
+    scheduled: ValidatorId,
+    view: int,
+    epoch: EpochParameters,
+    suspensions: Suspensions,
+    final_view: int,
 ) -> ValidatorId:
-    """Return `scheduled` if one of the last `window` blocks has its vote, or else a substitute."""
-    latest = [each for each in presence if each.from_view <= view][-window:]
-    if not latest or view >= latest[-1].from_view + STALE_VIEWS:
+    """Return `scheduled` or its substitute, given the last final block's suspensions and view."""
+    if view > final_view + STALE_VIEWS:
         return scheduled
-    active = 0
-    for each in latest:
-        active |= each.bitmap
-    return active_or_substitute(scheduled, view, epoch, active)
+    return active_or_substitute(scheduled, view, epoch, ~suspended(suspensions, epoch, view))
 
 
 def active_or_substitute(
@@ -77,8 +96,5 @@ def active_or_substitute(
     """Return `scheduled` if the bitmap `active` has it, or else one that it has, by weight."""
     if active >> scheduled & 1:
         return scheduled
-    for attempt in range(_DRAWS):
-        who = drawn_by_weight(epoch, digest("substitute", epoch.beacon, view, attempt))
-        if active >> who & 1:
-            return who
-    return scheduled
+    who = substitute(epoch, view, active)
+    return scheduled if who is None else who

@@ -41,7 +41,7 @@ from sim.protocol.ledger_state import (
 )
 from sim.protocol.membership import approach, seated
 from sim.protocol.multi_signature import members
-from sim.protocol.pacemaker import vrf_output
+from sim.protocol.pacemaker import shared_seed
 from sim.protocol.reputation_tracker import Activity
 from sim.protocol.stake_manager import StakeState
 from sim.protocol.types import (
@@ -66,6 +66,7 @@ _EPOCHS_REMEMBERED = 4
 """Number of recent epochs that keep their caches of leaders, certificates and validation
 results."""
 _COMMITS_KEPT = 1024
+_ELECTIONS_KEPT = 64
 
 
 class NextEpoch(NamedTuple):
@@ -117,6 +118,8 @@ class Ledger:
         before = self._states[block.parent]
         if block.epoch == before.epoch and not before.is_tail:
             state = _step(before, block, self.parameters)
+            if self.parameters.leader_window and block.view > before.view + 1:
+                state = self._blame_leaders(state, block)
             if state.blocks == self.parameters.epoch_blocks:
                 self._note_attendance(state, block.id)
                 state = _close(state, block.id, self.parameters)
@@ -126,6 +129,15 @@ class Ledger:
         self._states[block.id] = state
         self._by_height.setdefault(state.height, []).append(block.id)
         return state
+
+    def _blame_leaders(self, state: LedgerState, block: Block) -> LedgerState:
+        """Suspend the leaders of the views that a block has skipped."""
+        known = self._epochs.get(state.root) or self._epoch_of(state)
+        rules = self.parameters
+        suspensions = leader_reputation.after(
+            state.suspensions, block, known.parameters, rules.leader, rules.leader_window
+        )
+        return replace(state, suspensions=suspensions)
 
     def _note_attendance(self, state: LedgerState, root: BlockId) -> None:
         signals = _signals(state)
@@ -204,9 +216,18 @@ class Ledger:
         self, scheduled: ValidatorId, view: int, epoch: EpochParameters, final_id: BlockId
     ) -> ValidatorId:
         """Return who leads a view in place of `scheduled`, by the chain that ends at `final_id`."""
-        presence = self._states[final_id].presence
-        window = self.parameters.leader_window
-        return leader_reputation.elected(scheduled, view, epoch, presence, window)
+        state = self._states[final_id]
+        if not state.suspensions:
+            return scheduled
+        # All validators ask for the same few views, so they share the answers.
+        known: dict[tuple[int, int, BlockId], ValidatorId] = epoch.memo.setdefault("elected", {})
+        key = (scheduled, view, final_id)
+        if key not in known:
+            if len(known) >= _ELECTIONS_KEPT:
+                known.clear()
+            turns = (state.suspensions, state.view)
+            known[key] = leader_reputation.elected(scheduled, view, epoch, *turns)
+        return known[key]
 
     def is_root(self, block_id: BlockId) -> bool:
         """Return whether the block closes its epoch and so is the root of the next, as genesis
@@ -226,9 +247,16 @@ class Ledger:
 
     def beacon(self, root: Block) -> bytes:
         """Return the seed of the leaders of the epoch that starts at `root`."""
-        if self.parameters.seed_by_vrf and root.height:
-            return vrf_output(self.genesis_block.id, root.proposer, root.epoch, root.view)
-        return root.id
+        return self._seed(root.id, root.epoch)
+
+    def _seed(self, root: BlockId, closed_epoch: int) -> bytes:
+        if self.parameters.seed_by_vrf and closed_epoch:
+            return shared_seed(self.genesis_block.id, closed_epoch)
+        return root
+
+    def _epoch_of(self, state: LedgerState) -> NextEpoch:
+        """Return the parameters of the epoch to which the next block after a state belongs."""
+        return _pin(state, self._seed(state.root, state.epoch - 1))
 
     def next_epoch(self, root: Block) -> NextEpoch:
         """Return the parameters of the epoch that starts at `root`, and any change of level.
@@ -240,7 +268,7 @@ class Ledger:
             state = self._states[root.id]
             if state.root != root.id:
                 raise ValueError(f"block at height {root.height} closes no epoch")
-            found = self._epochs[root.id] = _pin(state, self.beacon(root))
+            found = self._epochs[root.id] = self._epoch_of(state)
             if len(self._epochs) > _EPOCHS_KEPT:
                 del self._epochs[next(iter(self._epochs))]
             if len(self._epochs) > _EPOCHS_REMEMBERED:
@@ -292,8 +320,7 @@ def _genesis_state(
     books = LedgerAccounts(
         weights, LevelState(level), level, "initial", False, stake, scores, uptimes, zeros, ()
     )
-    presence = leader_reputation.initial(n, parameters.leader_window)
-    return LedgerState(0, 1, block.id, 0, 0, 0, books, zeros, 0, _blank(n), presence)
+    return LedgerState(0, 1, block.id, 0, 0, 0, books, zeros, 0, _blank(n))
 
 
 def _blank(n: int) -> EpochTally:
@@ -332,9 +359,6 @@ def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> Led
         next_tx=next_tx,
         transactions=state.transactions + count,
         tally=EpochTally(expected, attended, proposals, offences, timeouts, recent),
-        presence=leader_reputation.after(
-            state.presence, block, len(next_tx), parameters.leader_window
-        ),
     )
 
 
@@ -459,7 +483,7 @@ def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> L
     absences = _absences(state, terms.min_signed_ppm)
     for who, epochs in absences:
         if epochs >= terms.downtime_epochs:
-            stake = stakes.slash(stake, who, "downtime", state.epoch, state.epoch, terms)
+            stake = stakes.punish_downtime(stake, who, state.epoch, terms)
             offences.append(("downtime", who))
     stake = stakes.end_epoch(stake, state.epoch, terms)
     activities = _activities(state, offences, parameters)
@@ -491,6 +515,7 @@ def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> L
         nonces=books.nonces,
         punished=tuple(key for key in books.punished if key[2] >= oldest),
         absences=tuple([each for each in absences if each[1] < terms.downtime_epochs]),
+        draw_weights=books.weights if parameters.seed_by_vrf else None,
     )
     return replace(
         state,
@@ -501,7 +526,6 @@ def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> L
         blocks=0,
         books=books,
         tally=_blank(len(weights)),
-        presence=leader_reputation.in_next_epoch(state.presence, parameters.leader_window),
     )
 
 
@@ -582,7 +606,8 @@ def _pin(state: LedgerState, beacon: bytes) -> NextEpoch:
     table = books.weights
     quorum = quorum_weight(table.total, new)
     join = table.total - quorum
-    pinned = EpochParameters(state.epoch, root, state.root_height, table, new, quorum, join, beacon)
+    place = (state.epoch, root, state.root_height)
+    pinned = EpochParameters(*place, table, new, quorum, join, beacon, books.draw_weights)
     change = LevelChanged(state.epoch, old, new, books.level_reason) if new != old else None
     return NextEpoch(pinned, change)
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, TypeAlias
 
 from sim.protocol.adaptive_quorum import LevelState, QuorumParameters
-from sim.protocol.leader_reputation import Presence
+from sim.protocol.leader_reputation import Suspensions
 from sim.protocol.pacemaker import LATE_VOTE_LEADERS
 from sim.protocol.reputation_tracker import ReputationParameters, ReputationState
 from sim.protocol.stake_manager import StakeParameters, StakeState, supply
@@ -31,9 +31,10 @@ class LedgerParameters:
       qualify, the previous members stay.
     - `max_seats` limits the number of members, and `max_join_ppm` the weight that validators may
       gain in one epoch (`membership.py`). None means no limit.
-    - `leader_window` is the number of blocks in which a leader must have voted
+    - `leader` is the schedule of leaders, and `leader_window` the `blocks` of leader reputation
       (`leader_reputation.py`). With 0, every member leads.
-    - `seed_by_vrf` says whether `vrf_output` seeds an epoch's leaders, instead of a block's id.
+    - `seed_by_vrf` says whether `shared_seed` seeds an epoch's leaders, instead of a block's id.
+      They are then drawn by the previous epoch's weights, which are older than the seed.
     """
 
     stake: StakeParameters
@@ -43,6 +44,7 @@ class LedgerParameters:
     least_members: int = 4
     max_seats: int | None = None
     max_join_ppm: int | None = None
+    leader: str = "weighted"
     leader_window: int = 0
     seed_by_vrf: bool = False
     weights: WeightParameters = field(default_factory=WeightParameters)
@@ -98,6 +100,8 @@ class LedgerAccounts:
     """Keys of punished offences that are recent enough to be submitted again."""
     absences: tuple[tuple[int, int], ...] = ()
     """The members that have signed too little lately, each with its run of such epochs."""
+    draw_weights: WeightTable | None = None
+    """The previous epoch's weights, under `seed_by_vrf`."""
     _digests: list[bytes] = field(default_factory=list, init=False, compare=False, repr=False)
 
     def digest(self) -> bytes:
@@ -116,6 +120,7 @@ class LedgerAccounts:
                 tuple(self.reputation),
                 (self.uptimes, self.nonces, self.punished),
                 *self.absences,
+                *(self.draw_weights or ()),
             )
             self._digests.append(whole)
         return self._digests[0]
@@ -152,7 +157,7 @@ class LedgerState:
     """For each gateway, the transaction number that must come next, so that each commits once."""
     transactions: int
     tally: EpochTally
-    presence: Presence = ()
+    suspensions: Suspensions = ()
 
     @property
     def weights(self) -> WeightTable:
@@ -183,4 +188,4 @@ class LedgerState:
         place = (self.height, self.epoch, self.root, self.root_height, self.view, self.blocks)
         tally = (*self.tally[:-1], tuple(map(tuple, self.tally.recent)))
         payload = (self.next_tx, self.transactions)
-        return digest("state", place, self.books.digest(), *payload, tally, *self.presence)
+        return digest("state", place, self.books.digest(), *payload, tally, *self.suspensions)

@@ -102,6 +102,10 @@ class VoteCollector:
         self.certificate = self._certify(block)
         return Accepted(self.certificate)
 
+    def votes_for(self, block: bytes) -> list[Vote]:
+        """Return all votes for `block` so far, late or not."""
+        return [vote for vote in self._first.values() if vote.block == block]
+
     def weight(self, block: bytes) -> int:
         """Return the weight counted for `block`. It stops growing once there is a certificate."""
         return self._tally.get(block, 0)

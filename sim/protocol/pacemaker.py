@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 from sim.protocol.effects import SetTimer, ViewChanged
 from sim.protocol.multi_signature import AcceptedTimeout, RejectedVote, TimeoutCollector
 from sim.protocol.state_sync.messages import StateSyncParameters
-from sim.protocol.types import EpochParameters, Timeout, ValidatorId, digest
+from sim.protocol.types import EpochParameters, Timeout, ValidatorId, WeightTable, digest
 from sim.protocol.units import PPM, SECOND_NS
 
 VIEWS_AHEAD: Final = 64
@@ -25,6 +25,9 @@ LATE_VOTE_LEADERS: Final = 3
 """The default number of upcoming leaders that receive a late vote and may credit it."""
 LONGEST_TIMER: Final = 4
 """The default maximum of the view timer, as a multiple of its base value."""
+ALL_MEMBERS: Final = -1
+"""Stands for a validator in `vrf_output`, if a quorum of the members computes it together."""
+_SUBSTITUTE_DRAWS: Final = 64
 _VIEWS_KEPT = 1024
 _ORDERS_KEPT = 16
 _ROTATIONS_PER_ORDER = 2
@@ -45,7 +48,7 @@ class ConsensusParameters:
     leader: str = "weighted"
     """The leader schedule: weighted, round_robin or shuffled."""
     leader_window: int = 0
-    """For protocols written as `Rules`, the `blocks` of leader reputation, or 0 without it."""
+    """The `blocks` of leader reputation, or 0 without it."""
     late_vote_leaders: int = LATE_VOTE_LEADERS
     """Number of upcoming leaders to which late votes are forwarded."""
     min_block_interval_ns: int = 0
@@ -105,15 +108,50 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
       second rotation. A commit needs three consecutive leaders that are up, and a fixed order might
       never have them.
     - shuffled: members take turns in one random order for the entire epoch, with that risk.
+
+    The members and their weights are those of `draw_table`. One that has left since is replaced.
     """
+    who = _drawn_leader(parameters, view, kind)
+    if parameters.weights.weights[who]:
+        return who
+    other = substitute(parameters, view, -1)
+    present = members(parameters)
+    return present[view % len(present)] if other is None else other
+
+
+def _drawn_leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
+    if kind == "weighted":
+        draw = digest("leader", parameters.beacon, parameters.epoch, view)
+        return drawn_by_weight(parameters, draw)
     if kind == "shuffled":
         order = _order(parameters, 1)
         return order[view % len(order)]
-    if kind == "round_robin":
-        number, place = divmod(view, _ROTATIONS_PER_ORDER * len(members(parameters)))
-        order = _order(parameters, number)
-        return order[place % len(order)]
-    return drawn_by_weight(parameters, digest("leader", parameters.beacon, parameters.epoch, view))
+    number, place = divmod(view, _ROTATIONS_PER_ORDER * len(_in_the_draw(parameters)))
+    order = _order(parameters, number)
+    return order[place % len(order)]
+
+
+def draw_table(parameters: EpochParameters) -> WeightTable:
+    """Return the weights by which an epoch's leaders are drawn."""
+    return parameters.draw_weights or parameters.weights
+
+
+def _in_the_draw(parameters: EpochParameters) -> tuple[ValidatorId, ...]:
+    if parameters.draw_weights is None:
+        return members(parameters)
+    return tuple([who for who, weight in enumerate(parameters.draw_weights.weights) if weight])
+
+
+def substitute(parameters: EpochParameters, view: int, active: int) -> ValidatorId | None:
+    """Draw a member of the bitmap `active` by weight, or return None if the draws find none.
+
+    Each view has one sequence of draws. A validator that drops out can therefore only lose turns.
+    """
+    for attempt in range(_SUBSTITUTE_DRAWS):
+        who = drawn_by_weight(parameters, digest("substitute", parameters.beacon, view, attempt))
+        if active >> who & 1 and parameters.weights.weights[who]:
+            return who
+    return None
 
 
 def vrf_output(genesis: bytes, who: ValidatorId, epoch: int, view: int) -> bytes:
@@ -121,12 +159,23 @@ def vrf_output(genesis: bytes, who: ValidatorId, epoch: int, view: int) -> bytes
     return digest("vrf", genesis, who, epoch, view)
 
 
+def shared_seed(genesis: bytes, epoch: int) -> bytes:
+    """Stand in for the members' threshold VRF, whose output in `epoch` seeds the next epoch.
+
+    Their votes carry its shares. No quorum can vary the output, and no attackers short of a quorum
+    know it before the epoch has begun. Aptos makes its randomness so (Das et al., "Distributed
+    Randomness using Weighted VUFs", IACR ePrint 2024/198).
+    """
+    return vrf_output(genesis, ALL_MEMBERS, epoch, 0)
+
+
 def drawn_by_weight(parameters: EpochParameters, draw: bytes) -> ValidatorId:
-    """Return the member that the random bytes `draw` select, in proportion to its weight."""
+    """Return the validator that the random bytes `draw` select, in proportion to `draw_table`."""
+    table = draw_table(parameters)
     sums: tuple[int, ...] | None = parameters.memo.get("cumulative")
     if sums is None:
-        sums = parameters.memo["cumulative"] = tuple(accumulate(parameters.weights.weights))
-    point = (int.from_bytes(draw[:16], "big") * parameters.weights.total) >> 128
+        sums = parameters.memo["cumulative"] = tuple(accumulate(table.weights))
+    point = (int.from_bytes(draw[:16], "big") * table.total) >> 128
     return bisect_right(sums, point)
 
 
@@ -140,7 +189,7 @@ def _order(parameters: EpochParameters, number: int) -> tuple[ValidatorId, ...]:
         return orders[number]
     if len(orders) >= _ORDERS_KEPT:
         orders.clear()
-    everyone = members(parameters)
+    everyone = _in_the_draw(parameters)
     beacon = parameters.beacon
     if number:
         order = tuple(sorted(everyone, key=lambda who: digest("order", beacon, number, who)))

@@ -37,6 +37,7 @@ class StakeParameters:
       tens of epochs.
     - `min_signed_ppm` is 0, which disables the downtime penalty. The Cosmos SDK default is 500,000.
       A validator is punished once it has signed less in `downtime_epochs` consecutive epochs.
+      `max_jailed_ppm` limits the stake that this may take out of the vote, and None does not.
 
     With `jail_epochs` 0, only a tombstone jails. `max_stake` limits the bonded stake of one
     validator, and None means no limit.
@@ -51,6 +52,7 @@ class StakeParameters:
     downtime_ppm: int = 10_000
     min_signed_ppm: int = 0
     downtime_epochs: int = 1
+    max_jailed_ppm: int | None = None
     correlation_multiplier: int = 3
     correlation_epochs: int = 4
     jail_epochs: int = 2
@@ -239,6 +241,35 @@ def slash(
         else:
             others.append(known)
     return state._replace(jailed_until=jailed, convictions=(*others, conviction))
+
+
+def punish_downtime(
+    state: StakeState, validator: ValidatorId, epoch: int, parameters: StakeParameters
+) -> StakeState:
+    """Slash and jail an absent member. Beyond `max_jailed_ppm`, it only pays, and keeps its seat.
+
+    Absence cannot be proved, so the member may be honest. Every member that is removed raises the
+    weight of the attackers that made it look absent.
+    """
+    if _has_room_in_jail(state, validator, parameters):
+        return slash(state, validator, "downtime", epoch, epoch, parameters)
+    bonded = state.bonded[validator]
+    fine = min(bonded * parameters.downtime_ppm // PPM, max(0, bonded - parameters.min_stake))
+    kept = _set(state.bonded, validator, bonded - fine)
+    return state._replace(bonded=kept, burned=state.burned + fine)
+
+
+def _has_room_in_jail(
+    state: StakeState, validator: ValidatorId, parameters: StakeParameters
+) -> bool:
+    if parameters.max_jailed_ppm is None:
+        return True
+    # The state does not say why a validator is in jail. Only a tombstone can rule out downtime.
+    longest = NEVER if "downtime" in parameters.tombstone else NEVER - 1
+    pairs = zip(state.bonded, state.jailed_until, strict=True)
+    jailed = sum([stake for stake, until in pairs if 0 < until <= longest])
+    total = jailed + sum(eligible(state, parameters))
+    return (jailed + state.bonded[validator]) * PPM <= parameters.max_jailed_ppm * total
 
 
 def end_epoch(state: StakeState, epoch: int, parameters: StakeParameters) -> StakeState:

@@ -344,6 +344,8 @@ class EpochParameters:
     """The weight of timeouts above which other validators join in: W - quorum."""
     beacon: bytes
     """The seed of the leader schedule; see `Ledger.beacon`."""
+    draw_weights: WeightTable | None = None
+    """The previous epoch's weights, if the leaders are drawn by those."""
     memo: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
     """A cache of leaders and validation results. They are pure, so validators can share it."""
 

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from sim.protocol.chain import Chain
 from sim.protocol.duties import catching_up, pools
+from sim.protocol.duties.backup import BACKUP_TIMER, Backup
 from sim.protocol.duties.certificates import Certificates
 from sim.protocol.duties.epochs import Epochs
 from sim.protocol.duties.fetching import FETCH_TIMER, SOURCE_TIMER, Fetching
@@ -81,6 +82,8 @@ class Validator:
         self.parameters = parameters
         self.ledger = ledger
         self.now_ns = 0
+        self.has_reputation = ledger.parameters.leader_window > 0
+        """Whether failed leaders lose turns. That needs the duty `backup`."""
         self._reset_to_genesis()
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
@@ -190,6 +193,8 @@ class Validator:
             # The timer is of the current view. Timers of earlier views are ignored.
             if purpose == "propose":
                 self.leading.maybe_propose(self, out)
+            elif purpose == BACKUP_TIMER:
+                self.backup.on_timer(self, out)
             elif purpose == "view" and (self.state_sync.is_busy or self.sync.is_far_behind(self)):
                 # The view has long ended. Peers in later epochs would answer a timeout with a
                 # proof, and these would take the link from the download.
@@ -238,6 +243,7 @@ class Validator:
         self.pacemaker = Pacemaker(self.parameters, epoch)
         self.voting = Voting()
         self.leading = Leading()
+        self.backup = Backup()
         self.timeouts = Timeouts()
         self.certificates = Certificates()
 
@@ -323,7 +329,7 @@ class Validator:
 
     def elected(self, scheduled: ValidatorId, view: int) -> ValidatorId:
         """Return the scheduled leader, or its substitute if leader reputation skips it."""
-        if not self.ledger.parameters.leader_window:
+        if not self.has_reputation:
             return scheduled
         return self.ledger.elected(scheduled, view, self.chain.epoch, self.chain.tree.final.id)
 
@@ -359,6 +365,8 @@ class Validator:
                 self.set_view_timer(out)
             if self.elected(known.leader, view) == self.me:
                 self.leading.maybe_propose(self, out)
+            if self.has_reputation:
+                self.backup.on_entered(self, out, by_qc=certified)
             # The timeouts of this view may have arrived before the certificate that leads into it.
             self.timeouts.maybe_join(self, out)
 

@@ -17,7 +17,8 @@ from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.analysis.load.requests import FEW_LOST
 from sim.analysis.load.trend import FEW_WAITING
 from sim.engine.judging.machine_use import MachineAccount
-from sim.protocol.leader_reputation import LAG_VIEWS
+
+LAG_VIEWS = 4
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.outcomes import GROUPS, Outcomes, few

@@ -36,6 +36,7 @@ def ledger_parameters(scenario: Scenario) -> LedgerParameters:
         uptime_gain_ppm=ledger.uptime_gain_ppm,
         max_seats=ledger.max_seats,
         max_join_ppm=ledger.max_join_ppm,
+        leader=scenario.consensus.leader,
         leader_window=0 if reputation is None else reputation.blocks,
         seed_by_vrf=scenario.consensus.leader_seed == "vrf",
         weights=_filled(WeightParameters, scenario.weights),

@@ -2,6 +2,7 @@
 
 - `voting`: a proposal, its parent and its transactions.
 - `leading`: the votes of a quorum, and the right to propose.
+- `backup`: a certificate that the next leader should have shown, under leader reputation.
 - `timeouts`: the end of a view that has failed.
 - `certificates`: what follows from a quorum certificate.
 - `epochs`: the proof that an epoch has ended.

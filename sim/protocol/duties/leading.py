@@ -26,7 +26,7 @@ from sim.protocol.multi_signature import (
 )
 from sim.protocol.pacemaker import VIEWS_AHEAD, VIEWS_BEHIND
 from sim.protocol.proposing import assemble
-from sim.protocol.types import TC, ValidatorId
+from sim.protocol.types import QC, TC, BlockId, ValidatorId, Vote
 
 if TYPE_CHECKING:
     from sim.protocol.validator import Validator
@@ -37,6 +37,10 @@ class Leading:
 
     def __init__(self) -> None:
         self.collectors: dict[int, VoteCollector] = {}
+        self._own: dict[int, BlockId] = {}
+        """Under leader reputation, the recent blocks of this validator, whose votes it keeps."""
+        self._in_reserve: dict[BlockId, QC] = {}
+        """The QCs of those blocks that nobody has needed yet; see `backup`."""
         self.request_id: int | None = None
         """The outstanding request for the transactions of a proposal."""
 
@@ -54,7 +58,7 @@ class Leading:
             reason = None
             if not core.view - VIEWS_BEHIND <= vote.view <= core.view + VIEWS_AHEAD:
                 reason = "wrong_view"
-            elif core.leader(vote.view + 1) != core.me:
+            elif core.leader(vote.view + 1) != core.me and vote.view not in self._own:
                 reason = "not_the_collector"
             if reason is not None:
                 out.append(Rejected(sender, "vote", reason))
@@ -64,13 +68,14 @@ class Leading:
         result = collector.add(vote, True)
         if type(result) is Accepted:
             qc = result.certificate
-            if qc is not None:
+            if qc is not None and vote.view in self._own and core.leader(vote.view + 1) != core.me:
+                self._in_reserve[qc.block] = qc
+            elif qc is not None:
                 # This vote completes the quorum. Processing the QC normally moves this validator
                 # into the next view, whose proposal then shows the QC to the others.
-                out.append(Certified(qc, bitmap_weight(qc.signers, core.chain.epoch.weights)))
-                core.certificates.receive(core, sender, qc, out, formed=True)
+                _announce(core, sender, qc, out)
         elif type(result) is Conflict:
-            # Votes go only to the collector, so no other validator has seen this offence.
+            # Votes are not broadcast, so the other validators have not seen this offence.
             accuse(core, double_vote(result.first, result.second), out, tell=True)
         elif type(result) is RejectedVote and result.reason != "late":
             # The vote is a duplicate, or its voter is not a member. A vote that merely arrives
@@ -86,6 +91,12 @@ class Leading:
             if evidence is not None:
                 accuse(core, evidence, out, tell=True)
 
+    def release(self, core: Validator, block: BlockId, out: list[Effect]) -> None:
+        """Act on the QC of an own block, which a voter has not got from the next leader."""
+        qc = self._in_reserve.pop(block, None)
+        if qc is not None and core.chain.certificate(block) is None:
+            _announce(core, core.me, qc, out)
+
     def forward_late_votes(self, core: Validator, view: int, out: list[Effect]) -> None:
         """Forward votes that missed their certificate to the next leaders; drop old collectors.
 
@@ -93,13 +104,17 @@ class Leading:
         """
         for old in [each for each in self.collectors if each <= view - 2]:
             collector = self.collectors[old]
-            if collector.late:
+            late = collector.late
+            if old in self._own:
+                late = _uncredited(core, collector.votes_for(self._own[old]))
+                self._in_reserve.pop(self._own.pop(old), None)
+            if late:
                 # These votes missed the QC, and earn attendance only if a block includes them. They
                 # go to the leaders of several views, since one may fail or omit them.
-                message = LateVotes(tuple(collector.late))
-                collector.late.clear()
+                message = LateVotes(tuple(late))
                 coming = range(view + 1, view + 1 + core.parameters.late_vote_leaders)
                 out.extend([Send(to, message) for to in dict.fromkeys(map(core.leader, coming))])
+            collector.late.clear()
             if old < view - VIEWS_BEHIND:
                 # `on_vote` opens no collector for so old a view, so its later votes are rejected.
                 del self.collectors[old]
@@ -131,11 +146,30 @@ class Leading:
             return
         block = assemble(core.chain, core.pool, core.parameters, me=core.me, view=core.view, tc=tc)
         core.safety.propose(core.view)
+        if core.has_reputation:
+            self._own[block.view] = block.id
+            self.collectors.setdefault(block.view, VoteCollector(core.chain.epoch, block.view))
         message = Proposal(block)
         # The write precedes the proposal. Otherwise a restart could lead to a second proposal in
         # this view, which is an offence.
         core.persist(out)
         out += (Send(core.me, message), Broadcast(message))
+
+
+def _announce(core: Validator, sender: ValidatorId, qc: QC, out: list[Effect]) -> None:
+    """Report a QC that this validator has formed, and process it."""
+    out.append(Certified(qc, bitmap_weight(qc.signers, core.chain.epoch.weights)))
+    core.certificates.receive(core, sender, qc, out, formed=True)
+
+
+def _uncredited(core: Validator, votes: list[Vote]) -> list[Vote]:
+    """Return those votes for a recent block that the highest certified chain does not hold.
+
+    The next leader may have left any of them out, to make their voters look absent.
+    """
+    high = core.chain.high_qc
+    credited = {each.block: each.voters for each in core.ledger.state(high.block).recent}
+    return [vote for vote in votes if not credited.get(vote.block, -1) >> vote.voter & 1]
 
 
 def _is_turn(core: Validator) -> bool:

@@ -48,8 +48,14 @@ class Voting:
         if block.epoch != core.epoch:
             core.epochs.on_other_epoch(core, sender, message, block.epoch, out)
             return
-        # Ignore a duplicate, and a block that fails the checks that need no certificate.
-        if block.id in tree or not self._check(core, sender, block, out):
+        if block.id in tree:
+            return
+        if core.has_reputation and _may_change_the_leader(core, block):
+            core.certificates.receive(core, sender, block.justify, out)
+            if block.epoch != core.epoch or core.halted:
+                return
+        # Ignore a block that fails the checks that need no certificate.
+        if not self._check(core, sender, block, out):
             return
         verified = core.chain.gate.block(block)
         if isinstance(verified, Refused):
@@ -85,9 +91,7 @@ class Voting:
         view = block.view
         reason = None
         if view < 1 or block.proposer != core.leader(view):
-            # Only a view's leader may propose, and view 0 has none. The block's QC is not looked
-            # at, so it makes no claim. With leader reputation, a validator that lags may thus
-            # reject a block whose QC would have changed its choice of the leader.
+            # Only a view's leader may propose, and view 0 has none.
             reason = "not_the_leader"
         elif core.view - VIEWS_BEHIND <= view <= core.view + VIEWS_AHEAD:
             # Remember the first proposal of each nearby view. The window bounds the memory that a
@@ -191,6 +195,12 @@ class Voting:
         self._awaiting.clear()
 
 
+def _may_change_the_leader(core: Validator, block: Block) -> bool:
+    """Return whether a block's proposer may lead after all, once its QC has committed more."""
+    is_news = block.justify.view > core.chain.high_qc.view
+    return is_news and block.view > 0 and block.proposer != core.leader(block.view)
+
+
 def _insert(core: Validator, block: VerifiedBlock, out: list[Effect]) -> str | None:
     """Store a proposed block if its content is valid, or else return the reason."""
     chain = core.chain
@@ -210,4 +220,10 @@ def _vote(core: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
     # The write precedes the vote. Otherwise a restart could lead to a second vote in this view,
     # which is an offence.
     core.persist(out)
-    out.append(Send(core.leader(block.view + 1), VoteMessage(vote)))
+    message = VoteMessage(vote)
+    collector = core.leader(block.view + 1)
+    out.append(Send(collector, message))
+    if core.has_reputation:
+        if block.proposer != collector:
+            out.append(Send(block.proposer, message))
+        core.backup.voted = block

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from sim.protocol.adaptive_quorum import EpochSignals, LevelState
 from sim.protocol.hosting.blocks import StoreState
-from sim.protocol.leader_reputation import Voters
+from sim.protocol.leader_reputation import Suspension
 from sim.protocol.ledger_state import Credit, EpochTally, LedgerAccounts, LedgerState
 from sim.protocol.reputation_tracker import ReputationState
 from sim.protocol.stake_manager import Conviction, StakeState, Unbonding
@@ -31,9 +31,9 @@ CLASSES: Final[Mapping[str, Any]] = {
     "signals": EpochSignals,
     "stake": StakeState,
     "store": StoreState,
+    "suspension": Suspension,
     "tally": EpochTally,
     "unbonding": Unbonding,
-    "voters": Voters,
     "weights": WeightTable,
 }
 TAGS: Final[Mapping[Any, str]] = {kind: tag for tag, kind in CLASSES.items()}

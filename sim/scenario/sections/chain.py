@@ -105,13 +105,13 @@ class NetworkSettings:
 
 @settings
 class LeaderReputation:
-    """Members that have not voted lately are skipped as leaders, as in DiemBFT and Carousel. The
-    baselines skip those whose turn has failed, and the DAGs those without recent blocks."""
+    """A leader whose turn has failed loses its next turns, as in Aptos and HammerHead. The DAGs
+    skip those without recent blocks."""
 
     blocks: Annotated[int, Count(1, 1_000)] = 5
-    """A member keeps its turn if one of this many latest committed blocks holds a vote of it. With
-    fewer blocks, dead leaders are skipped sooner, but so are slow ones. In a DAG protocol, it needs
-    a final block in one of this many rounds. The other baselines have no use for this key."""
+    """How long a failure is remembered. In the main protocol, the leader loses about 20 times this
+    many of its own turns. In a DAG protocol, a leader needs a final block in one of this many
+    rounds. The other baselines have no use for this key."""
 
 
 @settings
@@ -161,12 +161,14 @@ class Consensus:
     a leader stays until it fails, as in PBFT. The main protocol does not support it. Default: any
     validator may lead first."""
     leader_reputation: LeaderReputation | None = None
-    """Give the turns of members that have stopped voting to others. `{}` selects the defaults.
+    """Give the next turns of a leader that has failed to others. In the main protocol, votes then
+    also go to a block's proposer, so that a failed turn costs one view. `{}` selects the defaults.
     Default: every member leads, as we read the status document."""
     leader_seed: Literal["block", "vrf"] | None = None
     """What seeds the leaders of an epoch. `block` is the id of the previous epoch's last block,
-    which its proposer can grind. `vrf` is that proposer's output of a verifiable random function
-    for its view, which it cannot vary. Default: `block`."""
+    which its proposer can grind. `vrf` is the output of the members' threshold verifiable random
+    function, which nobody can vary. The leaders are then drawn by the previous epoch's weights,
+    which are older than that seed. Default: `block`."""
     stable_from_ns: Annotated[int, duration("0 s", "365 d")] | None = None
     """Time from which the network is stable: all faults have ended, honest validators have caught
     up, and a message takes at most a sixteenth of `timer_base`. Attacks may go on. The invariant
@@ -430,6 +432,10 @@ class LedgerSettings:
     """Number of consecutive epochs below `min_signed` after which a validator is punished. In a
     single short epoch, faulty leaders can deny an honest validator most of its credits. Default:
     1."""
+    max_jailed_ppm: Annotated[int, share()] | None = None
+    """Largest share of the stake that downtime may put in jail. Further absent members only pay the
+    penalty, and keep their seats. Faulty leaders can make honest members look absent, and gain
+    weight from each that is jailed. Default: no limit."""
     tombstone: tuple[Offence, ...] = ("double_vote", "double_proposal")
     """Offences after which a validator is jailed forever (Cosmos SDK v0.53: double signing)."""
     uptime_gain_ppm: Annotated[int, share("0.01 %", "100 %")] = 250_000

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import defaultdict
 from math import ceil
 
-from sim.protocol.leader_reputation import LAG_VIEWS
+LAG_VIEWS = 4
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s

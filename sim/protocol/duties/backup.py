@@ -1,0 +1,84 @@
+"""Keep a faulty leader from spoiling the turn of the leader before it, or of the one after it.
+
+Leader reputation blames the leader of a skipped view, so no other leader may be able to cause that.
+As in MonadBFT (Jalalzai et al., arXiv:2502.20692), a vote goes to the block's proposer as well as to
+the next leader, and a QC is passed on to the leader that needs it. A QC of ML-DSA signatures is too
+large to be sent twice in every view, so here it is sent only after a wait:
+
+- A voter that sees no progress asks the proposer for its QC. The next leader therefore cannot make
+  the chain abandon the block.
+- A validator that has entered a view through a QC, but gets no proposal, sends that QC to the view's
+  leader. The last leader therefore cannot start the others' timers behind that leader's back.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from sim.protocol.effects import Effect, Send, SetTimer
+from sim.protocol.gate import closing_certificate
+from sim.protocol.messages import CertificateRequest, CertificateResponse
+from sim.protocol.types import Block, CertificateRef
+
+if TYPE_CHECKING:
+    from sim.protocol.validator import Validator
+
+BACKUP_TIMER: Final = "backup"
+"""The purpose of the timer after which a validator makes up for a leader's silence."""
+WAITS_PER_TIMER: Final = 3
+"""A view's timer is divided into so many waits. Each should be longer than a calm view."""
+_SHORT_WAITS_PER_TIMER: Final = 12
+"""The wait before a QC is passed on. It only keeps a validator that is catching up from sending
+one for every view that it passes."""
+
+
+class Backup:
+    """What a validator has done in its latest views to get the next certificate."""
+
+    def __init__(self) -> None:
+        self.voted: Block | None = None
+        """The block for which it has last voted."""
+        self._informed_view = 0
+
+    def on_entered(self, core: Validator, out: list[Effect], *, by_qc: bool) -> None:
+        """Start the first wait of a view."""
+        if by_qc and core.view not in core.voting.proposals:
+            _set_timer(core, _part_ns(core, _SHORT_WAITS_PER_TIMER), out)
+        else:
+            interval_ns = core.parameters.min_block_interval_ns
+            _set_timer(core, interval_ns + _part_ns(core, WAITS_PER_TIMER), out)
+
+    def on_timer(self, core: Validator, out: list[Effect]) -> None:
+        """Ask for the view's QC, or else make sure that its leader knows of the view."""
+        block = self.voted
+        if block is not None and block.view == core.view:
+            request = CertificateRequest(CertificateRef(block.epoch, block.view, block.id))
+            out.append(Send(block.proposer, request))
+        elif core.view not in core.voting.proposals and self._informed_view != core.view:
+            self._informed_view = core.view
+            _inform_leader(core, out)
+        last = core.safety.last_timeout
+        if last is None or last.view < core.view:
+            _set_timer(core, _part_ns(core, WAITS_PER_TIMER), out)
+
+
+def _part_ns(core: Validator, parts: int) -> int:
+    """Return a part of the view's timer, without the minimum interval between blocks."""
+    return (core.pacemaker.delay_ns() - core.parameters.min_block_interval_ns) // parts + 1
+
+
+def _set_timer(core: Validator, wait_ns: int, out: list[Effect]) -> None:
+    out.append(SetTimer((core.epoch, core.view, BACKUP_TIMER), wait_ns))
+
+
+def _inform_leader(core: Validator, out: list[Effect]) -> None:
+    """Send the view's leader the QC that has ended the last view, or the last epoch."""
+    chain = core.chain
+    leader = core.leader(core.view)
+    proof = chain.proofs.get(core.epoch - 1)
+    if leader == core.me or chain.high_qc.view != core.view - 1:
+        return
+    if chain.high_qc.view:
+        out.append(Send(leader, CertificateResponse(chain.high_qc)))
+    elif proof is not None:
+        out.append(Send(leader, CertificateResponse(closing_certificate(proof))))

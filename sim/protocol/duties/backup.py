@@ -1,13 +1,13 @@
 """Keep a faulty leader from spoiling the turn of the leader before it, or of the one after it.
 
 Leader reputation blames the leader of a skipped view, so no other leader may be able to cause that.
-As in MonadBFT (Jalalzai et al., arXiv:2502.20692), a vote goes to the block's proposer as well as to
-the next leader, and a QC is passed on to the leader that needs it. A QC of ML-DSA signatures is too
-large to be sent twice in every view, so here it is sent only after a wait:
+As in MonadBFT (Jalalzai et al., arXiv:2502.20692), a vote goes to the block's proposer as well as
+to the next leader, and a QC is passed on to the leader that needs it. A QC of ML-DSA signatures is
+too large to be sent twice in every view, so here it is sent only after a wait:
 
 - A voter that sees no progress asks the proposer for its QC. The next leader therefore cannot make
   the chain abandon the block.
-- A validator that has entered a view through a QC, but gets no proposal, sends that QC to the view's
+- A validator that has entered a view through a QC, but has no proposal, sends that QC to the view's
   leader. The last leader therefore cannot start the others' timers behind that leader's back.
 """
 

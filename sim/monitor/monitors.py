@@ -17,6 +17,7 @@ from sim.monitor import (
     pinned,
     progress,
     punishment,
+    quality,
     safety,
     votes,
     waits,
@@ -42,7 +43,10 @@ from sim.protocol.messages import Message
 from sim.protocol.types import Block
 from sim.protocol.words import Word
 
-MODULES = (safety, accountability, votes, progress, pinned, branches, punishment, peers, waits, own)
+MODULES = (
+    *(safety, accountability, votes, progress, pinned, branches, punishment, peers),
+    *(waits, quality, own),
+)
 """Every monitor in these modules is active in the runs to which it applies."""
 
 

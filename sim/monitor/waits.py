@@ -14,7 +14,7 @@ from sim.protocol.types import Block, BlockId, EpochParameters
 TIMERS_PER_VIEW: Final = 3
 """A view ends within this many of the longest view timers."""
 LEADERS_PER_COMMIT: Final = 3
-"""This many consecutive honest leaders commit a block."""
+"""This many consecutive honest leaders commit a block, with or without leader reputation."""
 
 
 class BoundedWaits(Monitor):

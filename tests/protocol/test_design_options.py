@@ -1,4 +1,4 @@
-"""The options that repair the design: a fixed quorum, leader reputation, and membership limits."""
+"""The options that repair the design: a fixed quorum, and limits on membership and on jail."""
 
 from __future__ import annotations
 
@@ -9,14 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sim.protocol.adaptive_quorum import EpochSignals, LevelState, QuorumParameters, next_level
-from sim.protocol.effects import Accused, ViewChanged
-from sim.protocol.leader_reputation import LAG_VIEWS, STALE_VIEWS
 from sim.protocol.ledger import GenesisAccount
 from sim.protocol.membership import approach, seated
-from sim.protocol.types import Operation, Vote
+from sim.protocol.types import Operation
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters, capped_table
-from tests.protocol.harness import MS, Network, rules, settings
 from tests.protocol.test_ledger import RULES, SEVEN, Chain, L
 
 UNCAPPED = replace(RULES, weights=WeightParameters(cap_ppm=PPM))
@@ -28,67 +25,6 @@ def test_a_fixed_quorum_ignores_every_signal(level):
     for signals in [EpochSignals(50, 100, 90, 10, 50)] * 3 + [EpochSignals(0, 100, 0, 10, 0)] * 9:
         state, _ = next_level(state, signals, fixed)
         assert state.level == level
-
-
-def failed_views(window: int, schedule: str) -> tuple[Network, list[int]]:
-    """Run ten validators, two of them down; return the heights at which views timed out."""
-    ledger = rules(leader_window=window, epoch_blocks=40)
-    network = Network(10, ledger=ledger, parameters=settings(leader=schedule), private_ledgers=True)
-    network.start()
-    network.crash(8)
-    network.crash(9)
-    heights, seen = [], 0
-    while len(network.chains[0]) < 100:
-        network.run(network.now_ns + 200 * MS)
-        new, seen = network.log[seen:], len(network.log)
-        heights += [
-            len(network.chains[0])
-            for _, who, effect in new
-            if who == 0 and isinstance(effect, ViewChanged) and effect.reason == "timeout"
-        ]
-    return network, heights
-
-
-@pytest.mark.parametrize("schedule", ["weighted", "round_robin", "shuffled"])
-def test_dead_leaders_cost_no_view_once_the_window_has_passed(schedule):
-    network, heights = failed_views(5, schedule)
-    assert max(heights, default=0) <= 5 + LAG_VIEWS
-    assert not any(isinstance(effect, Accused) for _, _, effect in network.log)
-
-
-def test_without_reputation_dead_leaders_cost_views_for_ever():
-    assert max(failed_views(0, "weighted")[1]) > 80
-
-
-def leaders(chain: Chain, ahead: int = LAG_VIEWS) -> list[int]:
-    """Return who leads a coming view in place of each of the seven validators."""
-    epoch = chain.ledger.next_epoch(chain.ledger.genesis_block).parameters
-    view = chain.tip.view + ahead
-    return [chain.ledger.elected(who, view, epoch, chain.tip.id) for who in range(7)]
-
-
-def test_a_validator_leads_again_after_one_vote_and_the_others_keep_their_turns():
-    chain = Chain(replace(RULES, leader_window=2, epoch_blocks=100))
-    scheduled = list(range(7))
-    chain.grow(2, signers=0b0111111)
-    assert leaders(chain) == scheduled
-    chain.grow(1, signers=0b0111111)
-    *others, substitute = leaders(chain)
-    assert others == scheduled[:6]
-    assert substitute in others
-    assert leaders(chain, LAG_VIEWS + STALE_VIEWS - 1) != scheduled
-    assert leaders(chain, LAG_VIEWS + STALE_VIEWS) == scheduled
-    late = Vote(1, chain.view, chain.tip.id, 6)
-    chain.grow(1, signers=0b0111111, attendance=(late,))
-    assert leaders(chain) == scheduled
-
-
-def test_an_old_vote_does_not_keep_a_dead_validator_active():
-    chain = Chain(replace(RULES, leader_window=2, epoch_blocks=100))
-    chain.grow(1)
-    old = Vote(1, chain.view, chain.tip.id, 6)
-    chain.grow(20, signers=0b0111111, attendance=(old,))
-    assert 6 not in leaders(chain)
 
 
 def test_seats_go_to_the_largest_stakes_and_members_win_ties():
@@ -135,3 +71,24 @@ def test_no_set_of_validators_gains_more_than_the_limit(pairs, percent):
     ]
     assert sum(gain for gain in gains if gain > 0) <= percent / 100 + 1e-7
     assert [weight > 0 for weight in table.weights] == [each > 0 for each in wanted]
+
+
+def absent_for_an_epoch(absent: int, most_ppm: int | None, min_stake: int = 100):
+    """Return the books of seven validators after an epoch without the votes of the first few."""
+    terms = {"min_signed_ppm": 500_000, "max_jailed_ppm": most_ppm, "min_stake": min_stake}
+    chain = Chain(replace(UNCAPPED, stake=replace(RULES.stake, **terms)))
+    return chain.grow(L, signers=0b1111111 >> absent << absent).books
+
+
+@pytest.mark.parametrize(("most_ppm", "jailed"), [(None, 2), (290_000, 2), (280_000, 1), (0, 0)])
+def test_downtime_jails_only_a_bounded_share_and_fines_the_others(most_ppm, jailed):
+    books = absent_for_an_epoch(2, most_ppm)
+    assert books.weights.weights.count(0) == jailed
+    assert books.stake.bonded[:3] == (990, 990, 1_000)
+    assert books.stake.burned == 20
+
+
+def test_a_fine_does_not_cost_a_seat_either():
+    books = absent_for_an_epoch(1, 0, min_stake=996)
+    assert books.stake.bonded[0] == 996
+    assert books.weights.weights[0] > 0

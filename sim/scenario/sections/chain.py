@@ -172,7 +172,8 @@ class Consensus:
     stable_from_ns: Annotated[int, duration("0 s", "365 d")] | None = None
     """Time from which the network is stable: all faults have ended, honest validators have caught
     up, and a message takes at most a sixteenth of `timer_base`. Attacks may go on. The invariant
-    `bounded_waits` then checks the bounds of the argument for liveness. Default: not checked."""
+    `bounded_waits` then checks the bounds of the argument for liveness. Under `leader_reputation`,
+    `chain_quality` checks the honest leaders' share of the blocks. Default: not checked."""
     ask_to_return: bool | None = None
     """Whether a jailed validator submits `unjail` by itself once it has served its term. Default:
     it stays in jail until `operations` has such an entry for it."""

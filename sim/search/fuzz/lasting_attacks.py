@@ -2,7 +2,7 @@
 
 They have the defences of the repaired design, and meet the assumptions of
 `sim/docs/model/liveness.md`: the network becomes stable, and the timer is just long enough for its
-delays. The monitor `bounded_waits` then checks the argument's bounds.
+delays. The monitors `bounded_waits` and `chain_quality` then check the argument's claims.
 """
 
 from __future__ import annotations

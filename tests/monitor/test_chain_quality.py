@@ -1,0 +1,91 @@
+"""Honest leaders keep their turns under attack, and the monitor fires if a defence is missing."""
+
+import pytest
+
+import sim
+from sim.engine.probe import Probe
+from sim.protocol import pacemaker
+from sim.protocol.duties import backup
+from sim.protocol.duties.leading import Leading
+
+OWN = """
+from sim.attacks.base import ValidatorAttack, message_of
+from sim.protocol.effects import Broadcast, Send
+from sim.protocol.messages import CertificateResponse, Proposal, VoteMessage
+
+
+class HiddenCertificate(ValidatorAttack):
+    \"""Get a QC that the next leader cannot form, and show it to everybody but that leader.\"""
+
+    def prepare(self):
+        self.shown = set()
+
+    def change(self, me, effect, now_ns):
+        core, message = self.coalition.cores[me], message_of(effect)
+        if isinstance(effect, Broadcast) and isinstance(message, Proposal):
+            coming = core.leader(message.block.view + 1)
+            others = [who for who in range(4) if who not in (me, coming)]
+            yield from (Send(who, message) for who in others)
+        elif isinstance(message, VoteMessage) and core.leader(message.vote.view) == me:
+            yield from [effect] if effect.to == me else []
+        elif message is None or isinstance(message, Proposal | VoteMessage):
+            yield effect
+
+    def edit(self, me, effects, now_ns):
+        core = self.coalition.cores[me]
+        shown = []
+        for view, collector in core.leading.collectors.items():
+            if collector.certificate and core.leader(view) == me and view not in self.shown:
+                self.shown.add(view)
+                others = [who for who in range(4) if who not in (me, core.leader(view + 1))]
+                shown += [Send(who, CertificateResponse(collector.certificate)) for who in others]
+        return [*super().edit(me, effects, now_ns), *shown]
+"""
+MUTE = {
+    "kind": "message_rules",
+    "spare": "nobody",
+    "rules": [
+        {"action": "drop", "message": "votes", "from": {"share": "100 %"}},
+        {"action": "drop", "message": "proposals"},
+    ],
+}
+LATE_BY_NOTHING = {"kind": "message_rules", "rules": [{"action": "pass"}]}
+
+
+def breach(attack):
+    """Run four validators with one attacker, and return the reason of a breach, or None."""
+    consensus = {"timer_base": "160 ms", "stable_from": "0 s", "epoch_blocks": 20}
+    consensus |= {"leader_reputation": {"blocks": 1}, "leader_seed": "vrf"}
+    scenario = {
+        "duration": "3 s",
+        "validators": {"count": 4},
+        "network": {"delays": {"kind": "constant", "delay": "10 ms"}},
+        "signatures": {"kind": "ed25519"},
+        "quorum": {"adaptive": False},
+        "consensus": consensus,
+        "adversaries": [attack | {"nodes": {"ids": [3]}}],
+    }
+    violations = Probe(sim.load_scenario(scenario)).run().tables("violations")
+    proofs = violations.filter(monitor="chain_quality").collect()["proof"]
+    return proofs[0] if len(proofs) else None
+
+
+def test_a_mute_leader_spoils_the_turn_before_its_own_only_without_the_backup(monkeypatch):
+    assert breach(MUTE) is None
+    monkeypatch.setattr(Leading, "release", lambda *_: None)
+    assert "skipped the turn of an honest leader" in breach(MUTE)
+
+
+def test_a_hidden_qc_spoils_the_next_turn_only_if_nobody_passes_it_on(tmp_path, monkeypatch):
+    (tmp_path / "own.py").write_text(OWN, encoding="utf-8")
+    attack = {"kind": f"{tmp_path / 'own.py'}:HiddenCertificate"}
+    assert breach(attack) is None
+    monkeypatch.setattr(backup, "_inform_leader", lambda *_: None)
+    assert "skipped the turn of an honest leader" in breach(attack)
+
+
+@pytest.mark.parametrize("is_captured", [False, True])
+def test_attackers_that_are_drawn_far_too_often_are_noticed(is_captured, monkeypatch):
+    if is_captured:
+        monkeypatch.setattr(pacemaker, "drawn_by_weight", lambda *_: 3)
+    assert ("more blocks than their weight" in (breach(LATE_BY_NOTHING) or "")) == is_captured

@@ -1,0 +1,111 @@
+"""A member loses turns only by failing in its own, and the draw has no input that a block sets."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from sim.protocol.effects import Accused, ViewChanged
+from sim.protocol.leader_reputation import STALE_VIEWS, TURNS_PER_BLOCK, Suspension, suspended
+from sim.protocol.pacemaker import leader
+from sim.protocol.types import Operation
+from tests.protocol.harness import MS, Network, rules, settings
+from tests.protocol.test_design_options import UNCAPPED
+from tests.protocol.test_ledger import Chain, L
+
+SCHEDULES = ["weighted", "round_robin", "shuffled"]
+
+
+def failed_views(blocks: int, schedule: str) -> int:
+    """Run ten validators, two of them down, for 100 blocks. Return how many views timed out."""
+    ledger = rules(leader_window=blocks, leader=schedule, epoch_blocks=1_000)
+    network = Network(10, ledger=ledger, parameters=settings(leader=schedule), private_ledgers=True)
+    network.start()
+    network.crash(8)
+    network.crash(9)
+    while len(network.chains[0]) < 100:
+        network.run(network.now_ns + 200 * MS)
+    assert not any(isinstance(effect, Accused) for _, _, effect in network.log)
+    entered = [each for _, who, each in network.log if who == 0 and isinstance(each, ViewChanged)]
+    return sum(each.reason == "timeout" for each in entered)
+
+
+@pytest.mark.parametrize("schedule", SCHEDULES)
+def test_a_dead_leader_costs_about_one_view(schedule):
+    assert 2 <= failed_views(5, schedule) <= 4
+
+
+def test_without_reputation_dead_leaders_cost_views_for_ever():
+    assert failed_views(0, "weighted") > 30
+
+
+def first_epoch(chain: Chain):
+    return chain.ledger.next_epoch(chain.ledger.genesis_block).parameters
+
+
+def replaced(chain: Chain, ahead: int = 1) -> list[int]:
+    """Return the validators whose turn in a coming view would go to a substitute."""
+    view = chain.tip.view + ahead
+    elected = chain.ledger.elected
+    return [who for who in range(7) if elected(who, view, first_epoch(chain), chain.tip.id) != who]
+
+
+def long_epoch() -> Chain:
+    return Chain(replace(UNCAPPED, leader_window=1, epoch_blocks=1_000))
+
+
+def skip_a_view(chain: Chain) -> int:
+    """Add a block after a failed view, and return the validator that was scheduled for that."""
+    failed = chain.tip.view + 1
+    chain.add(chain.block(skip=1))
+    return leader(first_epoch(chain), failed, "weighted")
+
+
+def test_missing_votes_cost_no_turn():
+    chain = long_epoch()
+    chain.grow(30, signers=0b0011111)
+    assert replaced(chain) == []
+
+
+def test_a_failed_leader_is_away_for_its_turns_unless_the_chain_stalls():
+    chain = long_epoch()
+    chain.grow(2)
+    who = skip_a_view(chain)
+    assert replaced(chain) == replaced(chain, STALE_VIEWS) == [who]
+    assert replaced(chain, STALE_VIEWS + 1) == []
+    chain.grow(7 * TURNS_PER_BLOCK - 2)
+    assert replaced(chain) == [who]
+    chain.grow(1)
+    assert replaced(chain) == []
+
+
+def test_nobody_is_blamed_for_the_turn_of_a_suspended_member():
+    chain = long_epoch()
+    who = skip_a_view(chain)
+    before = chain.ledger.state(chain.tip.id).suspensions
+    while leader(first_epoch(chain), chain.tip.view + 1, "weighted") != who:
+        chain.grow(1)
+    skip_a_view(chain)
+    assert chain.ledger.state(chain.tip.id).suspensions == before
+
+
+def test_the_oldest_suspensions_give_way_so_that_a_quorum_leads():
+    everybody = tuple(Suspension(who, 100) for who in range(7))
+    assert suspended(everybody, first_epoch(long_epoch()), 1) == 0b1100000
+
+
+@pytest.mark.parametrize("schedule", SCHEDULES)
+def test_under_a_vrf_a_member_that_leaves_changes_only_its_own_turns(schedule):
+    def next_leaders(*operations: Operation) -> list[int]:
+        chain = Chain(replace(UNCAPPED, seed_by_vrf=True))
+        chain.grow(L - 1)
+        chain.add(chain.block(operations=operations))
+        epoch = chain.ledger.next_epoch(chain.tip).parameters
+        return [leader(epoch, view, schedule) for view in range(1, 60)]
+
+    plain = next_leaders()
+    assert next_leaders(Operation("unbond", 0, 500, 0)) == plain
+    without = next_leaders(Operation("unbond", 0, 1_000, 0))
+    assert {before for before, now in zip(plain, without, strict=True) if before != now} == {0}
+    assert 0 not in without

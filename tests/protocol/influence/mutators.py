@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from itertools import pairwise
 from random import Random
 from typing import Any
 
@@ -30,7 +31,12 @@ def fail_a_turn(plan: Plan, game: Game, chance: Random) -> Plan:
 
 def abandon_blocks(plan: Plan, game: Game, chance: Random) -> Plan:
     """Extend an older block than the last. The voting rule decides whether that is legal."""
-    view = _own_view(game, chance)
+    after_own_blocks = [
+        block.view
+        for parent, block in pairwise(game.baseline_outcome.chosen)
+        if parent.proposer in game.roles.coalition and block.proposer in game.roles.coalition
+    ]
+    view = chance.choice([*after_own_blocks, _own_view(game, chance), _own_view(game, chance)])
     abandoned = dict(plan.abandoned)
     if abandoned.pop(view, None) is None:
         abandoned[view] = chance.choice((1, 1, 2))

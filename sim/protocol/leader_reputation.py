@@ -46,9 +46,10 @@ def after(
     """Return the suspensions after a block that has skipped the views since its parent."""
     turn = turn_of(epoch, block.view)
     table = draw_table(epoch)
+    before = suspensions
     for view in range(block.justify.view + 1, block.view)[-STALE_VIEWS:]:
         who = leader(epoch, view, schedule)
-        if suspended(suspensions, epoch, view) >> who & 1:
+        if suspended(before, epoch, view) >> who & 1:
             # Its substitute has failed.
             continue
         views_per_turn = len(members(epoch))
@@ -67,11 +68,13 @@ def suspended(suspensions: Suspensions, epoch: EpochParameters, view: int) -> in
     suspensions are oldest make room.
     """
     table = draw_table(epoch)
-    spare = table.total * epoch.join // epoch.weights.total
+    present = epoch.weights.weights
+    gone = sum([weight for who, weight in enumerate(table.weights) if not present[who]])
+    spare = table.total * epoch.join // epoch.weights.total - gone
     turn = turn_of(epoch, view)
     bitmap = 0
     for who, until in reversed(suspensions):
-        if until > turn and table.weights[who] <= spare:
+        if until > turn and present[who] and table.weights[who] <= spare:
             spare -= table.weights[who]
             bitmap |= 1 << who
     return bitmap

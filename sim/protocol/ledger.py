@@ -174,7 +174,7 @@ class Ledger:
         followed by a reason of `check_evidence`.
 
         Content that merely has no effect is allowed, such as repeated attendance or evidence and
-        stale operations. A leader with an outdated mempool therefore does not lose its view.
+        stale operations. Under leader reputation, `proposing.refusal` is stricter.
         """
         before = self._states.get(block.parent)
         if before is None:

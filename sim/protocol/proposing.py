@@ -9,11 +9,12 @@ from typing import Any
 
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Dropped, Effect, Rejected
-from sim.protocol.evidence import has_room
+from sim.protocol.evidence import OUTLINE_BYTES, has_room
 from sim.protocol.mempool import Mempool
+from sim.protocol.messages import outline_size_bytes
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.stake_manager import stake_at_risk
-from sim.protocol.types import TC, Block, Evidence, Operation, ValidatorId, Vote
+from sim.protocol.types import QC, TC, Block, BlockId, Evidence, Operation, ValidatorId, Vote
 
 _VERDICTS_KEPT = 64
 """Number of cached validation results. Each keeps its block in memory."""
@@ -65,8 +66,8 @@ def assemble(
 def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str | None:
     """Return why a block's content is invalid, or None if it is valid.
 
-    The reason is too_large or one of `Ledger.check_content`. The result is cached in the epoch's
-    parameters, so validators that share a ledger check each block object only once.
+    The reason is too_large, padded or one of `Ledger.check_content`. The result is cached in the
+    epoch's parameters, so validators that share a ledger check each block object only once.
     """
     memo: dict[bytes, tuple[Any, ...]] | None = chain.epoch.memo.get("contents")
     if memo is None:
@@ -77,6 +78,8 @@ def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str 
     reason = chain.ledger.check_content(block)
     if reason is None and _too_large(block, chain, parameters):
         reason = "too_large"
+    if reason is None and chain.ledger.parameters.leader_window and _is_padded(block, chain):
+        reason = "padded"
     if len(memo) > _VERDICTS_KEPT:
         memo.clear()
     memo[block.id] = (block, parameters, reason)
@@ -99,6 +102,51 @@ def _too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> b
         or len(block.evidence) > parameters.max_block_evidence
         or len(block.attendance) > parameters.max_block_attendance
     )
+
+
+def _is_padded(block: Block, chain: Chain) -> bool:
+    """Return whether a block has large parts that no honest leader would add.
+
+    The next leader may have to fetch the block and pass it on within its own view. Under leader
+    reputation, it would be blamed if that took too long.
+    """
+    if block.tc is not None and block.justify.view == block.view - 1:
+        return True
+    return _has_idle_votes(block, chain) or _has_idle_evidence(block, chain)
+
+
+def _has_idle_votes(block: Block, chain: Chain) -> bool:
+    """Return whether one of a block's late votes earns no credit."""
+    credited = _credited(chain, block.justify) if block.attendance else {}
+    weights = chain.epoch.weights.weights
+    for vote in block.attendance:
+        is_member = 0 <= vote.voter < len(weights) and weights[vote.voter] > 0
+        voters = credited.get((vote.block, vote.view), -1)
+        if vote.epoch != block.epoch or not is_member or voters >> vote.voter & 1:
+            return True
+        credited[vote.block, vote.view] = voters | 1 << vote.voter
+    return False
+
+
+def _has_idle_evidence(block: Block, chain: Chain) -> bool:
+    """Return whether some of a block's evidence punishes nobody, or quotes too many blocks."""
+    evidence = block.evidence
+    if len({each.key() for each in evidence}) < len(evidence):
+        return True
+    if any(chain.ledger.check_accusation(block.parent, each) for each in evidence):
+        return True
+    # An honest leader adds one more outline while the others leave room, and it may be the largest.
+    sizes = [outline_size_bytes(each.voted) for each in evidence if each.voted is not None]
+    return sum(sizes) - max(sizes, default=0) >= OUTLINE_BYTES
+
+
+def _credited(chain: Chain, justify: QC) -> dict[tuple[BlockId, int], int]:
+    """Return the voters so far of each block and view whose late votes a child may still credit."""
+    recent = chain.ledger.state(justify.block).tally.recent
+    credited = {(credit.block, credit.view): credit.voters for credit in recent}
+    if recent:
+        credited[justify.block, justify.view] = justify.signers
+    return credited
 
 
 def make_room(chain: Chain, pool: Mempool, operation: Operation, out: list[Effect]) -> None:
@@ -183,8 +231,7 @@ def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
     if not pool.votes or not recent:
         return ()
     # A vote that names a block with another view would earn no credit, and only fill the block.
-    credited = {(credit.block, credit.view): credit.voters for credit in recent}
-    credited[parent.id, parent.view] = chain.high_qc.signers
+    credited = _credited(chain, chain.high_qc)
     oldest = recent[0].view
     weights = chain.epoch.weights.weights
     ranked = []

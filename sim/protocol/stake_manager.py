@@ -6,7 +6,7 @@ indexed by validator. The ledger decides which validators are guilty.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from sim.protocol.types import Operation, ValidatorId
@@ -251,25 +251,26 @@ def punish_downtime(
     Absence cannot be proved, so the member may be honest. Every member that is removed raises the
     weight of the attackers that made it look absent.
     """
-    if _has_room_in_jail(state, validator, parameters):
+    if parameters.max_jailed_ppm is None:
         return slash(state, validator, "downtime", epoch, epoch, parameters)
+    has_room = _jailed_ppm(state, validator, parameters) <= parameters.max_jailed_ppm
+    # A stake below the minimum would lose its seat without counting towards the limit.
     bonded = state.bonded[validator]
     fine = min(bonded * parameters.downtime_ppm // PPM, max(0, bonded - parameters.min_stake))
     kept = _set(state.bonded, validator, bonded - fine)
-    return state._replace(bonded=kept, burned=state.burned + fine)
+    state = state._replace(bonded=kept, burned=state.burned + fine)
+    only_jail = replace(parameters, downtime_ppm=0)
+    return slash(state, validator, "downtime", epoch, epoch, only_jail) if has_room else state
 
 
-def _has_room_in_jail(
-    state: StakeState, validator: ValidatorId, parameters: StakeParameters
-) -> bool:
-    if parameters.max_jailed_ppm is None:
-        return True
+def _jailed_ppm(state: StakeState, validator: ValidatorId, parameters: StakeParameters) -> int:
+    """Return the share of the stake that would be in jail with one more validator, rounded up."""
     # The state does not say why a validator is in jail. Only a tombstone can rule out downtime.
     longest = NEVER if "downtime" in parameters.tombstone else NEVER - 1
     pairs = zip(state.bonded, state.jailed_until, strict=True)
     jailed = sum([stake for stake, until in pairs if 0 < until <= longest])
     total = jailed + sum(eligible(state, parameters))
-    return (jailed + state.bonded[validator]) * PPM <= parameters.max_jailed_ppm * total
+    return -(-(jailed + state.bonded[validator]) * PPM // max(1, total))
 
 
 def end_epoch(state: StakeState, epoch: int, parameters: StakeParameters) -> StakeState:

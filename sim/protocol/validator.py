@@ -366,7 +366,7 @@ class Validator:
             if self.elected(known.leader, view) == self.me:
                 self.leading.maybe_propose(self, out)
             if self.has_reputation:
-                self.backup.on_entered(self, out, by_qc=certified)
+                self.backup.on_entered(self, out, by_qc=reason != "timeout")
             # The timeouts of this view may have arrived before the certificate that leads into it.
             self.timeouts.maybe_join(self, out)
 

@@ -8,11 +8,13 @@ import pytest
 
 from sim.protocol.effects import Accused, ViewChanged
 from sim.protocol.leader_reputation import STALE_VIEWS, TURNS_PER_BLOCK, Suspension, suspended
+from sim.protocol.multi_signature import members
 from sim.protocol.pacemaker import leader
-from sim.protocol.types import Operation
+from sim.protocol.proposing import refusal
+from sim.protocol.types import TC, Block, Operation, Vote
 from tests.protocol.harness import MS, Network, rules, settings
 from tests.protocol.test_design_options import UNCAPPED
-from tests.protocol.test_ledger import Chain, L
+from tests.protocol.test_ledger import Chain, L, accuse
 
 SCHEDULES = ["weighted", "round_robin", "shuffled"]
 
@@ -109,3 +111,24 @@ def test_under_a_vrf_a_member_that_leaves_changes_only_its_own_turns(schedule):
     without = next_leaders(Operation("unbond", 0, 1_000, 0))
     assert {before for before, now in zip(plain, without, strict=True) if before != now} == {0}
     assert 0 not in without
+
+
+@pytest.mark.parametrize("padding", [None, "vote twice", "vote in the QC", "old evidence", "tc"])
+def test_a_padded_block_gets_no_vote(padding):
+    network = Network(4, ledger=rules(leader_window=5, epoch_blocks=1_000))
+    network.start()
+    network.run(200 * MS)
+    core = network.validators[0]
+    qc = core.chain.high_qc
+    (missing,) = set(range(4)).difference(members(qc.signers))
+    late = Vote(1, qc.view, qc.block, missing)
+    content = {
+        None: {"attendance": (late,), "evidence": (accuse(1),)},
+        "vote twice": {"attendance": (late, late)},
+        "vote in the QC": {"attendance": (late._replace(voter=(missing + 1) % 4),)},
+        "old evidence": {"evidence": (accuse(1, epoch=9),)},
+        "tc": {"tc": TC(1, 1, ())},
+    }[padding]
+    height = core.chain.tree.get(qc.block).height + 1
+    block = Block(1, qc.view + 1, height, 0, qc.block, qc, **content)
+    assert refusal(block, core.chain, core.parameters) == (padding and "padded")

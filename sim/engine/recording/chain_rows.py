@@ -632,7 +632,10 @@ class ChainRows:
                 validator=validator,
                 burned=burned,
             )
-        for evidence in block.evidence:
+        judged = {each.key(): each for each in block.evidence}
+        for evidence in judged.values():
+            if ledger.check_accusation(block.parent, evidence) is not None:
+                continue  # It is too old, or its offence was punished before.
             burned = lost.pop(evidence.offender, 0)
             self._evidence(evidence, block.proposer, now_ns, "punished", block.height, burned)
         for operation in block.operations:

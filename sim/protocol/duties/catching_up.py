@@ -32,7 +32,7 @@ def on_certificate_request(
     core: Validator, sender: ValidatorId, ref: CertificateRef, out: list[Effect]
 ) -> None:
     """Send the requested certificate, or a higher one, which serves the requester as well."""
-    core.leading.release(core, ref.block, out)
+    core.leading.release(core, sender, ref.block, out)
     qc = core.chain.certificate(ref.block) or core.chain.high_qc
     tc = core.timeouts.last_tc
     if qc.epoch != ref.epoch:

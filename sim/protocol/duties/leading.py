@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from sim.protocol.duties.claims import weight_of
 from sim.protocol.duties.pools import accuse
 from sim.protocol.effects import (
     Broadcast,
@@ -16,7 +17,7 @@ from sim.protocol.effects import (
 )
 from sim.protocol.events import PayloadReady
 from sim.protocol.evidence import double_vote, tc_rule
-from sim.protocol.messages import LateVotes, Proposal, VoteMessage
+from sim.protocol.messages import CertificateResponse, LateVotes, Proposal, VoteMessage
 from sim.protocol.multi_signature import (
     Accepted,
     Conflict,
@@ -41,6 +42,8 @@ class Leading:
         """Under leader reputation, the recent blocks of this validator, whose votes it keeps."""
         self._in_reserve: dict[BlockId, QC] = {}
         """The QCs of those blocks that nobody has needed yet; see `backup`."""
+        self._askers: dict[BlockId, dict[ValidatorId, None]] = {}
+        """For each of those blocks, the voters that have asked for its QC before there was one."""
         self.request_id: int | None = None
         """The outstanding request for the transactions of a proposal."""
 
@@ -69,7 +72,7 @@ class Leading:
         if type(result) is Accepted:
             qc = result.certificate
             if qc is not None and vote.view in self._own and core.leader(vote.view + 1) != core.me:
-                self._in_reserve[qc.block] = qc
+                self._reserve(core, qc, out)
             elif qc is not None:
                 # This vote completes the quorum. Processing the QC normally moves this validator
                 # into the next view, whose proposal then shows the QC to the others.
@@ -91,11 +94,28 @@ class Leading:
             if evidence is not None:
                 accuse(core, evidence, out, tell=True)
 
-    def release(self, core: Validator, block: BlockId, out: list[Effect]) -> None:
+    def _reserve(self, core: Validator, qc: QC, out: list[Effect]) -> None:
+        """Keep the QC of an own block, and send it to those who have asked for it already."""
+        askers = self._askers.pop(qc.block, {})
+        if not askers:
+            self._in_reserve[qc.block] = qc
+            return
+        message = CertificateResponse(qc)
+        out.extend([Send(asker, message) for asker in askers if asker != core.me])
+        if core.chain.certificate(qc.block) is None:
+            _announce(core, core.me, qc, out)
+
+    def release(
+        self, core: Validator, asker: ValidatorId, block: BlockId, out: list[Effect]
+    ) -> None:
         """Act on the QC of an own block, which a voter has not got from the next leader."""
         qc = self._in_reserve.pop(block, None)
-        if qc is not None and core.chain.certificate(block) is None:
+        if core.chain.certificate(block) is not None:
+            return
+        if qc is not None:
             _announce(core, core.me, qc, out)
+        elif block in self._askers and weight_of(core, asker):
+            self._askers[block][asker] = None
 
     def forward_late_votes(self, core: Validator, view: int, out: list[Effect]) -> None:
         """Forward votes that missed their certificate to the next leaders; drop old collectors.
@@ -107,7 +127,9 @@ class Leading:
             late = collector.late
             if old in self._own:
                 late = _uncredited(core, collector.votes_for(self._own[old]))
-                self._in_reserve.pop(self._own.pop(old), None)
+                block = self._own.pop(old)
+                self._in_reserve.pop(block, None)
+                self._askers.pop(block, None)
             if late:
                 # These votes missed the QC, and earn attendance only if a block includes them. They
                 # go to the leaders of several views, since one may fail or omit them.
@@ -148,6 +170,7 @@ class Leading:
         core.safety.propose(core.view)
         if core.has_reputation:
             self._own[block.view] = block.id
+            self._askers[block.id] = {}
             self.collectors.setdefault(block.view, VoteCollector(core.chain.epoch, block.view))
         message = Proposal(block)
         # The write precedes the proposal. Otherwise a restart could lead to a second proposal in

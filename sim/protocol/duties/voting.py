@@ -35,7 +35,7 @@ class Voting:
         """The proposal that waits for each missing parent."""
         self.invalid_blocks: dict[BlockId, Block] = {}
         self.latest = b""
-        """The last block that was stored."""
+        """The last block that was stored from its proposal."""
         self.latest_ns = 0
         """The time at which that block was stored."""
         self._awaiting: dict[int, VerifiedBlock] = {}
@@ -83,6 +83,8 @@ class Voting:
             # but its certificates are valid and have been processed all the same.
             out.append(Rejected(sender, "proposal", reason))
             return
+        self.latest = block.id
+        self.latest_ns = core.now_ns
         self._maybe_vote(core, verified, out)
         self.on_stored(core, sender, verified, out)
 
@@ -139,8 +141,6 @@ class Voting:
         self, core: Validator, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]
     ) -> None:
         """Process the certificate and the proposal that were waiting for `block`."""
-        self.latest = block.id
-        self.latest_ns = core.now_ns
         first = self.proposals.get(block.view, block)
         signed = first.signature and block.signature
         if signed and first.id != block.id and first.proposer == block.proposer:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections import deque
 from math import log
 from typing import Final
 
 from sim.monitor.base import Monitor, MonitorContext
 from sim.protocol.effects import Committed, ViewChanged
-from sim.protocol.leader_reputation import Suspensions, suspended
+from sim.protocol.leader_reputation import STALE_VIEWS, Suspensions, suspended
 from sim.protocol.pacemaker import draw_table, leader
 from sim.protocol.types import Block, EpochParameters
 
@@ -30,6 +31,8 @@ class ChainQuality(Monitor):
         super().__init__(context)
         self._unstable = (0, 0)
         """The last epoch and view that may have begun before the network was stable."""
+        self._recent: deque[Suspensions] = deque(maxlen=STALE_VIEWS)
+        """The suspensions after the latest blocks. A validator may have gone by any of them."""
         self._evidence = 0.0
         """The log-likelihood ratio for a larger share of the attackers, since it was last 0."""
 
@@ -54,10 +57,11 @@ class ChainQuality(Monitor):
         if sum([weight for who, weight in weights if self._is_honest(who)]) < epoch.quorum:
             return
         suspensions = ledger.state(block.parent).suspensions
+        self._recent.append(suspensions)
         rules = ledger.parameters
         for view in range(block.justify.view + 1, block.view):
             who = leader(epoch, view, rules.leader)
-            was_due = who not in dict(suspensions)
+            was_due = not any(suspended(each, epoch, view) >> who & 1 for each in self._recent)
             if was_due and self._is_honest(who) and (block.epoch, view) > self._unstable:
                 why = "the chain skipped the turn of an honest leader"
                 self._fire(who, now_ns, self._since_ns, why=why, epoch=block.epoch, view=view)

@@ -81,6 +81,8 @@ def test_a_hidden_qc_spoils_the_next_turn_only_if_nobody_passes_it_on(tmp_path, 
     attack = {"kind": f"{tmp_path / 'own.py'}:HiddenCertificate"}
     assert breach(attack) is None
     monkeypatch.setattr(backup, "_inform_leader", lambda *_: None)
+    assert breach(attack) is None
+    monkeypatch.setattr(backup, "_spread_block", lambda *_: None)
     assert "skipped the turn of an honest leader" in breach(attack)
 
 

@@ -9,6 +9,8 @@ too large to be sent twice in every view, so here it is sent only after a wait:
   the chain abandon the block.
 - A validator that has entered a view through a QC, but has no proposal, sends that QC to the view's
   leader. The last leader therefore cannot start the others' timers behind that leader's back.
+- It also sends the certified block to a few members that have not signed the QC. The last leader
+  may have kept its block from them, and the view would be spent on fetching it.
 """
 
 from __future__ import annotations
@@ -17,8 +19,9 @@ from typing import TYPE_CHECKING, Final
 
 from sim.protocol.effects import Effect, Send, SetTimer
 from sim.protocol.gate import closing_certificate
-from sim.protocol.messages import CertificateRequest, CertificateResponse
-from sim.protocol.types import Block, CertificateRef
+from sim.protocol.messages import BlocksResponse, CertificateRequest, CertificateResponse
+from sim.protocol.pacemaker import members
+from sim.protocol.types import Block, CertificateRef, digest
 
 if TYPE_CHECKING:
     from sim.protocol.validator import Validator
@@ -30,6 +33,8 @@ WAITS_PER_TIMER: Final = 3
 _SHORT_WAITS_PER_TIMER: Final = 12
 """The wait before a QC is passed on. It only keeps a validator that is catching up from sending
 one for every view that it passes."""
+_COPIES: Final = 4
+"""The mean number of signers that send a certified block to one member that may lack it."""
 
 
 class Backup:
@@ -57,6 +62,7 @@ class Backup:
         elif core.view not in core.voting.proposals and self._informed_view != core.view:
             self._informed_view = core.view
             _inform_leader(core, out)
+            _spread_block(core, out)
         last = core.safety.last_timeout
         if last is None or last.view < core.view:
             _set_timer(core, _part_ns(core, WAITS_PER_TIMER), out)
@@ -82,3 +88,23 @@ def _inform_leader(core: Validator, out: list[Effect]) -> None:
         out.append(Send(leader, CertificateResponse(chain.high_qc)))
     elif proof is not None:
         out.append(Send(leader, CertificateResponse(closing_certificate(proof))))
+
+
+def _spread_block(core: Validator, out: list[Effect]) -> None:
+    """Send the last view's block and its QC to some of the members that have not signed that QC.
+
+    Each signer takes a part in proportion to its weight. A digest of the local clock stands for its
+    private random numbers.
+    """
+    epoch = core.chain.epoch
+    qc = core.chain.high_qc
+    block = core.chain.tree.get(qc.block)
+    if block is None or qc.view != core.view - 1 or not qc.signers >> core.me & 1:
+        return
+    message = BlocksResponse((block,), certificate=qc)
+    share = _COPIES * epoch.weights.weights[core.me]
+    for who in members(epoch):
+        if not qc.signers >> who & 1:
+            draw = int.from_bytes(digest("spread", core.me, core.now_ns, who))
+            if draw % epoch.quorum < share:
+                out.append(Send(who, message))

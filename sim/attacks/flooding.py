@@ -156,11 +156,16 @@ class TimeoutSpam(ValidatorAttack):
     """Number of views between the view of the vote and the view of the timeout. With 1 or more, an
     attacker can be convicted."""
 
+    def prepare(self) -> None:
+        self._last_votes: dict[int, Vote] = {}
+
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
         yield effect
         vote = own_vote(effect, me)
-        if vote is None or not isinstance(effect, Send):
+        # Under leader reputation, the same vote is sent to two validators.
+        if vote is None or not isinstance(effect, Send) or vote == self._last_votes.get(me):
             return
+        self._last_votes[me] = vote
         high = self.coalition.cores[me].chain.high_qc
         view = vote.view + self.ahead
         if high.epoch == vote.epoch and high.view < view:

@@ -81,8 +81,8 @@ class ForgeCertificate(ValidatorAttack):
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         out = with_blocks(effects, me, lambda block: self._rewritten(me, block))
         chain = self.coalition.cores[me].chain
-        for effect in effects:
-            vote = own_vote(effect, me)
+        # Under leader reputation, the same vote is sent to two validators.
+        for vote in dict.fromkeys(own_vote(effect, me) for effect in effects):
             if vote is not None and chain.epoch.epoch == vote.epoch:
                 ended = self._timed_out(me, vote.view, chain.high_qc)
                 out.append(Broadcast(TimeoutCertificateMessage(ended)))

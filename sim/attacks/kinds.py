@@ -27,6 +27,7 @@ from sim.settings.fields import ByKind
 Attack: TypeAlias = Annotated[
     silence.Silent
     | silence.Withhold
+    | silence.MuteLeader
     | silence.SelectiveSend
     | silence.BadChunks
     | leading.Equivocate

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Annotated, Any, Literal, cast
+from typing import TYPE_CHECKING, Annotated, Any, Literal, cast
 
 from sim.attacks.any_word import twin_of
 from sim.attacks.base import Delayed, Edited, ValidatorAttack, message_of, with_blocks
 from sim.protocol.baselines import hotstuff
-from sim.protocol.effects import Broadcast, Send, TimeoutCertified, ViewChanged
-from sim.protocol.messages import Proposal, proposed_block
+from sim.protocol.effects import Broadcast, Committed, Send, TimeoutCertified, ViewChanged
+from sim.protocol.events import Event, MessageReceived
+from sim.protocol.messages import Proposal, VoteMessage, proposed_block
 from sim.protocol.pacemaker import delay_ns, leader
 from sim.protocol.types import QC, Block, EpochParameters, Operation
 from sim.protocol.words import Word
 from sim.settings.fields import Count, duration, share
 from sim.world.chance import mix
+
+if TYPE_CHECKING:
+    from sim.protocol.validator import Validator
 
 _LEAST_MARGIN = 32
 """The safety margin of a late proposal is at least the view timer divided by this number."""
@@ -64,6 +68,48 @@ class Equivocate(ValidatorAttack):
         return out
 
 
+class CautiousDelay:
+    """Delays proposals under leader reputation, where the attackers must not lose a view.
+
+    A leader that ignores the votes enters its view just after the others, who send it the
+    certificate. Its own timer then tells it their deadline.
+    """
+
+    def __init__(self) -> None:
+        self._margin_ns = 0
+        self._entered_ns: dict[int, int] = {}
+        self._undecided: list[tuple[int, int]] = []
+        """The epoch and view of each delayed block that the committed chain has not yet passed."""
+
+    def ignores(self, event: Event) -> bool:
+        """Return whether an event is a vote for a block that no attacker has proposed."""
+        if not isinstance(event, MessageReceived) or not isinstance(event.message, VoteMessage):
+            return False
+        vote = event.message.vote
+        return (vote.epoch, vote.view) not in self._undecided
+
+    def changed(self, core: Validator, effect: Edited, now_ns: int) -> Edited:
+        """Return an effect of an attacker, delayed if it sends a proposal to the others."""
+        if isinstance(effect, ViewChanged):
+            self._entered_ns[core.me] = now_ns
+        elif isinstance(effect, Committed):
+            self._learn(effect)
+        elif isinstance(effect, Broadcast) and (block := proposed_block(effect.message)):
+            self._undecided.append((block.epoch, block.view))
+            self._margin_ns = self._margin_ns or delay_ns(core.parameters, 0) // _FIRST_MARGIN
+            deadline_ns = self._entered_ns.get(core.me, now_ns) + core.pacemaker.delay_ns()
+            return Delayed(effect, max(0, deadline_ns - self._margin_ns - now_ns))
+        return effect
+
+    def _learn(self, committed: Committed) -> None:
+        """Widen the margin by a quarter if the chain has skipped a delayed block."""
+        reached = committed.epoch, committed.view
+        # The blocks after an epoch's last one are never committed, and count against nobody.
+        if any(each[0] == committed.epoch and each < reached for each in self._undecided):
+            self._margin_ns += self._margin_ns // 4
+        self._undecided = [each for each in self._undecided if each > reached]
+
+
 @dataclass(kw_only=True)
 class DelayProposals(ValidatorAttack):
     """Attacking leaders propose late, just before the other validators' timers expire.
@@ -72,6 +118,11 @@ class DelayProposals(ValidatorAttack):
     others' deadline from the time at which they themselves entered the view, and propose a safety
     margin before it. The margin doubles when such a view times out, and shrinks by an eighth when
     it succeeds. This makes the chain about as slow as it can be without timeouts.
+
+    With `consensus.leader_reputation`, the others can enter a view without its leader, and then
+    start new timers. Without `amount`, the attackers therefore first ignore the votes for an honest
+    block until that has happened. A failed turn would cost them the next ones, so their margin
+    never shrinks.
 
     The attack raises latency only in the views that attackers lead. It never affects safety, and no
     attacker is convicted, because everything that they sign is valid.
@@ -87,8 +138,17 @@ class DelayProposals(ValidatorAttack):
         self._margin_ns = 0
         self._entered_ns: dict[int, int] = {}
         self._held: tuple[int, int] | None = None
+        self._cautious = CautiousDelay()
+
+    def _is_cautious(self, me: int) -> bool:
+        return self.amount_ns is None and self.coalition.cores[me].has_reputation
+
+    def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
+        return [] if self._is_cautious(me) and self._cautious.ignores(event) else None
 
     def change(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
+        if self._is_cautious(me):
+            return [self._cautious.changed(self.coalition.cores[me], effect, now_ns)]
         if isinstance(effect, TimeoutCertified):
             self._learn((effect.tc.epoch, effect.tc.view), lost=True)
         elif isinstance(effect, ViewChanged):
@@ -123,13 +183,13 @@ class DelayProposals(ValidatorAttack):
 class StakeGrinding(ValidatorAttack):
     """An attacker that proposes an epoch's last block grinds its id to lead more of the next epoch.
 
-    The id of that block seeds the next leader schedule. By adding an operation that has no effect,
-    the attacker can produce as many ids as it likes. It scores each id by the number of views that
-    attackers would lead. The closing view counts as much as all others together, because its leader
-    can grind again. The attackers thus get the best of `tries` schedules, at the cost of one
-    operation in a block, and are not convicted. Under `round_robin` they can choose the offset of
-    the rotation; under `weighted` the id affects every view. With `consensus.leader_seed: vrf` the
-    attack gains nothing.
+    By default, the id of that block seeds the next leader schedule. By adding an operation that has
+    no effect, the attacker can produce as many ids as it likes. It scores each id by the number of
+    views that attackers would lead. The closing view counts as much as all others together, because
+    its leader can grind again. The attackers thus get the best of `tries` schedules, at the cost of
+    one operation in a block, and are not convicted. Under `round_robin` they can choose the offset
+    of the rotation; under `weighted` the id affects every view. With `consensus.leader_seed: vrf`,
+    no block affects the seed, and the attack gains nothing.
     """
 
     kind: Literal["stake_grinding"]

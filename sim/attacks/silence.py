@@ -1,6 +1,6 @@
 """Attacks in which validators withhold their messages from some or all other validators.
 
-All but `bad_chunks` are presets of the attack `message_rules`.
+All but `bad_chunks` state what they send as rules of the attack `message_rules`.
 """
 
 from __future__ import annotations
@@ -10,10 +10,11 @@ from dataclasses import dataclass
 from typing import Annotated, Literal
 
 from sim.attacks.base import EVERYTHING, Edited, ValidatorAttack, Withheld, message_of
-from sim.attacks.message_kinds import CONSENSUS
+from sim.attacks.message_kinds import CONSENSUS, subject_of
 from sim.attacks.message_rules import RuleAttack, Spared
 from sim.attacks.rule_settings import DrawnPeers, MessageRule
 from sim.protocol.effects import RequestBlocks
+from sim.protocol.events import Event, MessageReceived
 from sim.settings.errors import Finding
 from sim.settings.fields import share
 from sim.settings.selection import End
@@ -88,6 +89,31 @@ class Withhold(RuleAttack):
     def withholds_for_good(self, me: int) -> Withheld:
         from_all = len(self._victims | {me}) == self.coalition.identities
         return "votes" if from_all and "votes" in self.what else None
+
+
+@dataclass(kw_only=True)
+class MuteLeader(RuleAttack):
+    """Attackers vote as everybody does, but as leaders they count no votes and propose nothing.
+
+    Each of their turns costs two views: their own, and the one before, whose votes they discard.
+    With `consensus.leader_reputation`, the main protocol saves the earlier view, and the attacker
+    loses its next turns. No attacker is convicted or looks absent, and safety is never affected.
+    The attack applies to the main protocol and to HotStuff, where the next leader collects the
+    votes.
+    """
+
+    kind: Literal["mute_leader"]
+    decides = ("proposals",)
+
+    def spared(self) -> Spared:
+        return "nobody"
+
+    def stated_rules(self) -> list[MessageRule]:
+        return [MessageRule(action="drop", message="proposals")]
+
+    def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
+        is_vote = isinstance(event, MessageReceived) and subject_of(event.message) == "votes"
+        return [] if is_vote else None
 
 
 @dataclass(kw_only=True)

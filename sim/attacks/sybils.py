@@ -16,8 +16,9 @@ from sim.settings.selection import REGION_NAME, ROLLOUT_NAME, Ids, Named, Runnin
 class Sybils:
     """Identities of the attacker's own, among which it divides a share of the stake equally.
 
-    They register when the run starts, and are members from the second epoch on. Attacks that state
-    the same values control the same identities.
+    They register when the run starts, and are members from the second epoch on. Those with less
+    than `ledger.min_stake` get no seat, and attack at once. Attacks that state the same values
+    control the same identities.
     """
 
     identities: Some

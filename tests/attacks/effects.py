@@ -140,6 +140,13 @@ CASES: dict[str, Case] = {
         lambda a, c: c == 0 and a >= 3,
         world={"quorum": NO_LEVELS},
     ),
+    "mute_leader": Case(
+        [owned("mute_leader", 3)],
+        lambda ran: ran.metric("timeouts") / blocks(ran),
+        lambda a, c: a > 1.8 * c > 0,
+        control=[owned("withhold", 3, what=["proposals"])],
+        world={"consensus": {"epoch_blocks": 1000, "timer_base": "100 ms"}, "duration": "3 s"},
+    ),
     "selective_send": Case(
         [owned("selective_send", 5, 6, reach="40 %")],
         lambda ran: ran.metric("timeouts"),
@@ -375,6 +382,7 @@ def one_of_each() -> Settings:
             owned("censor", 8, gateways=some, validators=some, refuse_votes=True),
             owned("invalid_signature_flood", 9, every="100 ms", signatures=2, victims=some),
             owned("timeout_spam", 17, repeats=2, ahead=1),
+            owned("mute_leader", 17),
             owned("attendance_theft", 18, victims=some),
             owned("evidence_suppression", 19, protected=some),
             owned("sleeper", 20, then="equivocate", until_reputation="90 %", until_height=5),

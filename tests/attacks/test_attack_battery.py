@@ -13,7 +13,7 @@ import pytest
 import sim
 from sim.protocol.messages import proposed_block
 from sim.protocol.words import Word
-from sim.scenario.rules.protocol import ON_WORDS
+from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS, ON_WORDS
 from tests.attacks.effects import CASES
 from tests.attacks.observed import (
     ATTACKER,
@@ -87,6 +87,11 @@ def leaves_out_the_victim(run: ObservedRun) -> bool:
     return gateways(run.heard("proposal")) == gateways(run.said("proposal")) - {0} != set()
 
 
+def votes_but_never_leads(run: ObservedRun) -> bool:
+    counted = run.heard("votes", is_sent=False)
+    return bool(run.heard("votes")) and not counted and not run.heard("proposals")
+
+
 def extends_older_blocks(run: ObservedRun) -> bool:
     honest = {each.message.view: each.message.value.height for each in run.said("proposals")}
     return any(e.message.value.height < honest[e.message.view] for e in run.heard("proposals"))
@@ -105,7 +110,9 @@ ON_ANY: dict[str, Claim] = {
     "any_message": Claim({"every": "20 ms"}, makes_up_messages),
 }
 FLOOD = {"every": "20 ms", "victims": {"ids": [0]}}
+MUTE = Claim({}, votes_but_never_leads)
 ON_MAIN: dict[str, Claim] = {
+    "mute_leader": MUTE,
     "censor": Claim({"gateways": {"ids": [0]}}, leaves_out_the_victim),
     "invalid_signature_flood": Claim(FLOOD, is_outnumbered("vote")),
     "peer_flood": Claim(FLOOD | {"what": "requests"}, is_outnumbered("blocks_request")),
@@ -114,7 +121,7 @@ ON_MAIN: dict[str, Claim] = {
     "sleeper": Claim({"then": "silent", "until_height": 3}, is_unheard("consensus", 400 * MS)),
     "adaptive_corruption": Claim({"budget": 1}, is_unheard("proposal")),
 }
-ON_HOTSTUFF = {"forking": Claim({}, extends_older_blocks)}
+ON_HOTSTUFF = {"forking": Claim({}, extends_older_blocks), "mute_leader": MUTE}
 RELAYING = ("tree", "mesh", "coded", "gossip")
 WITH_A_HISTORY = sorted(
     set(CASES) - {*ON_ANY, *ON_MAIN, *ON_HOTSTUFF, "message_rules", "bad_chunks"}
@@ -153,6 +160,11 @@ def test_all_other_attacks_are_refused_for_a_baseline(protocol: str) -> None:
 )
 def test_a_sample_of_attacks_does_what_it_says(kind: str, protocol: str, broadcast: str) -> None:
     check_attack(protocol, broadcast, kind)
+
+
+@pytest.mark.parametrize("protocol", NEXT_LEADER_COLLECTS)
+def test_a_mute_leader_votes_but_never_leads(protocol: str) -> None:
+    check_attack(protocol, "star", "mute_leader")
 
 
 @pytest.mark.slow

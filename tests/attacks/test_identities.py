@@ -11,6 +11,7 @@ import pytest
 import sim
 from sim.engine.attacks.twins_sides import balanced
 from sim.engine.probe import Probe
+from sim.scenario.notes.warnings import warnings_of
 from sim.settings.quantities import AtLeast
 
 WEST, EAST = "aws:us-gov-west-1", "aws:us-gov-east-1"
@@ -83,7 +84,8 @@ def test_a_stored_run_with_newcomers_has_utilisations(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("nodes", "message"),
     [
-        ({**SIX, "identities": 8}, "97,222 stake units, below the minimum stake of 100,000"),
+        ({"stake": "0.0001 %", "identities": 9}, "no stake unit: give them more stake"),
+        ({"stake": "1 %", "identities": 4, "seated": True}, "needs at least 4 members"),
         ({**SIX, "identities": 7, "seated": True}, "7 of 7 seats would leave no honest"),
         ({**SIX, "regions": [EAST]}, f"there are no validators in `{EAST}`"),
         ({**SIX, "regions": [WEST], "seated": True}, "run where the validators"),
@@ -92,6 +94,37 @@ def test_a_stored_run_with_newcomers_has_utilisations(tmp_path: Path) -> None:
 )
 def test_identities_that_cannot_join_are_refused(nodes: dict[str, Any], message: str) -> None:
     assert message in refusal({"kind": "silent", "nodes": nodes})
+
+
+@pytest.mark.parametrize("seated", [False, True])
+def test_identities_below_the_minimum_stake_get_no_seat_and_a_warning(seated: bool) -> None:
+    nodes = {"stake": "2 %", "identities": 2, "seated": seated}
+    scenario = network({"kind": "silent", "nodes": nodes}, duration="1 s")
+    (warning,) = (each for each in warnings_of(scenario) if each.startswith("adversaries"))
+    assert "2 of 2 identities get no seat" in warning
+    assert warning.endswith("this stake pays for 1")
+    probe = Probe(scenario).run()
+    assert probe.metrics["epochs"] > 1
+    assert probe.metrics["attacker_weight_ppm"] == 0
+    if not seated:
+        assert "held less than `ledger.min_stake`" in str(probe.verdict)
+
+
+def test_identities_without_a_seat_flood_a_design_that_tells_them_nothing() -> None:
+    """Release fcdf6e9e seated such identities, since this design had a lower minimum stake."""
+    flood = {"kind": "invalid_signature_flood", "every": "6 ms", "victims": {"ids": [3]}}
+    changes = {
+        "duration": "1 s",
+        "agents": None,
+        "operations": [],
+        "validators.count": 7,
+        "validators.placement": [WEST, "az:usgovvirginia"],
+        "adversaries": [flood | {"nodes": {"stake": "4 %", "identities": 3}}],
+        "expect": [{"metric": "victim_blocks_behind", "at_most": 2}],
+    }
+    probe = Probe(sim.load_scenario("designs/repaired", changes)).run()
+    assert probe.verdict.outcome == "met"
+    assert "shut_out" in probe.tables("rejections").collect()["reason"]
 
 
 def test_a_protocol_with_fixed_members_takes_only_seated_identities() -> None:

@@ -56,7 +56,9 @@ def _with_identities(scenario: Scenario, groups: list[Sybils], chance: Chance) -
     def renamed(attack: Any) -> Any:
         if not isinstance(group := getattr(attack, "nodes", None), Sybils):
             return attack
-        when = attack.when or (None if group.seated else _ONCE_SEATED)
+        # Identities that can get no seat have nothing to wait for, and may never hear of an epoch.
+        awaits_seats = not group.seated and min(amounts[group]) >= scenario.ledger.min_stake
+        when = attack.when or (_ONCE_SEATED if awaits_seats else None)
         return replace(attack, nodes=numbered[group], when=when)
 
     validators = with_newcomers(scenario.validators, scenario.adversaries)

@@ -91,8 +91,8 @@ def _of_validators(
 def _why_unfelt(replicate: Replicate, timed: TimedAttack, tables: Tables) -> str:
     """Return why nobody could feel an attack, whatever its validators did, or an empty string."""
     attack = timed.attack
-    if _lacked_seats(replicate, timed, tables):
-        return "the first epoch never ended, so its identities had no vote"
+    if why := _why_without_seats(replicate, timed, tables):
+        return why
     if isinstance(attack, Twins) and attack.sides and not all(attack.sides_at(timed.start_ns)):
         return "one of its sides had no honest validator"
     if attack.signs_twice and _was_cut_off(replicate, timed):
@@ -111,14 +111,22 @@ def _was_cut_off(replicate: Replicate, timed: TimedAttack) -> bool:
     return bool(links) and all(paths.is_blocked(source, to, from_ns) for source, to in links)
 
 
-def _lacked_seats(replicate: Replicate, timed: TimedAttack, tables: Tables) -> bool:
-    """Return whether an attack that works through its votes had only identities without a seat."""
+def _why_without_seats(replicate: Replicate, timed: TimedAttack, tables: Tables) -> str:
+    """Return why no identity of an attack that works through votes had one, or an empty string."""
     attack = timed.attack
     # Without a seat, identities can still flood others, or fail to relay for them.
     if not isinstance(attack.nodes, Newcomers) or replicate.transport.floods is not None:
-        return False
-    is_by_votes = attack.signs_twice or attack.withholds_for_good(attack.nodes.ids[0]) is not None
-    return is_by_votes and few(tables("epochs").select("epoch")).n_unique() == 1
+        return ""
+    identities = attack.nodes.ids
+    if not attack.signs_twice and attack.withholds_for_good(identities[0]) is None:
+        return ""
+    scenario = replicate.scenario
+    stakes = [each.amount for each in scenario.operations if each.validator in identities]
+    if max(stakes) < scenario.ledger.min_stake:
+        return "its identities held less than `ledger.min_stake`, so they had no vote"
+    if few(tables("epochs").select("epoch")).n_unique() == 1:
+        return "the first epoch never ended, so its identities had no vote"
+    return ""
 
 
 def _of_agents(scenario: Scenario, timed: TimedAgentAttack, tables: Tables) -> str:

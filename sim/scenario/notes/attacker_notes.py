@@ -114,6 +114,7 @@ def _of_identities(scenario: Scenario, attacks: dict[str, ValidatorAttack]) -> I
         key = next(key for key, attack in attacks.items() if attack.nodes == group)
         texts = list(_of_stake(scenario, group, stakes, numbers[group]))
         if isinstance(scenario.protocol, Creto):
+            texts += _of_minimum(scenario, stakes, numbers[group])
             texts += _of_weight(scenario, group, stakes, numbers[group])
         yield from (f"{key}.nodes: {text}" for text in texts)
     yield from _of_seats(scenario, groups)
@@ -176,6 +177,18 @@ def _of_stake(scenario: Scenario, group: Sybils, stakes: list[int], own: range) 
         yield (
             f"`operations` add stake, which lowers the identities' share from {stated} to "
             f"{_percent(diluted_ppm)}"
+        )
+
+
+def _of_minimum(scenario: Scenario, stakes: list[int], own: range) -> Iterator[str]:
+    least = scenario.ledger.min_stake
+    if small := [stakes[who] for who in own if stakes[who] < least]:
+        affordable = sum(stakes[who] for who in own) // least
+        remedy = f"this stake pays for {affordable:,}" if affordable else "give them more stake"
+        yield (
+            f"{len(small):,} of {len(own):,} identities get no seat, and attack without a vote: "
+            f"each holds {max(small):,} stake units or fewer, and `ledger.min_stake` is "
+            f"{least:,}; {remedy}"
         )
 
 

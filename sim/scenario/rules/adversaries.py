@@ -23,8 +23,9 @@ from sim.scenario.coalitions import overlap_in_time, simultaneous_twins
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, named
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
+from sim.scenario.rules.validators import LEAST_VALIDATORS
 from sim.scenario.sections.chain import Consensus, LedgerSettings, Validators
-from sim.scenario.sybils import groups_of, stakes_of
+from sim.scenario.sybils import groups_of, seats_taken, stakes_of
 from sim.settings import selection
 from sim.settings.errors import Path
 from sim.settings.fields import to_plain
@@ -280,14 +281,24 @@ def _identities_can_join(
     if found or not paths:
         return
     least = ledger.min_stake if protocol.kind == "creto" else 1
-    for group, amounts in stakes_of(list(paths), genesis_stakes(validators)).items():
-        if min(amounts) < least:
-            enough = sum(amounts) // least
+    genesis = genesis_stakes(validators)
+    taken = seats_taken(genesis, seats)
+    stakes = stakes_of(list(paths), genesis)
+    at_start = [stake for who, stake in enumerate(genesis) if who not in taken]
+    at_start += [stake for group in paths if group.seated for stake in stakes[group]]
+    voters = sum(stake >= least for stake in at_start)
+    for group, amounts in stakes.items():
+        if not min(amounts):
             yield (
                 (*paths[group], "identities"),
-                f"an identity would hold {min(amounts):,} stake units, below the minimum stake of "
-                f"{least:,}: give them more stake"
-                f"{f', or use at most {enough:,}' if enough else ''}",
+                "an identity would hold no stake unit: give them more stake, or use at most "
+                f"{sum(amounts):,}",
+            )
+        elif group.seated and min(amounts) < least and voters < LEAST_VALIDATORS:
+            yield (
+                (*paths[group], "identities"),
+                f"identities below the minimum stake of {least:,} have no vote, and consensus "
+                f"needs at least {LEAST_VALIDATORS} members: give them more stake",
             )
         elif ledger.max_stake and max(amounts) > ledger.max_stake:
             yield (

@@ -87,6 +87,8 @@ ON_WORDS = (
     "withhold",
 )
 """Attacks by validators that work on every protocol, and have no rules to state."""
+NEXT_LEADER_COLLECTS = ("creto", "hotstuff")
+"""The protocols in which a vote goes to the next leader, so that `mute_leader` has a meaning."""
 _ON_ANY = tuple(sorted((*ON_WORDS, "message_rules")))
 
 
@@ -208,7 +210,14 @@ def _foes(protocol: Protocol, adversaries: Any) -> Iterator[Finding]:
             continue
         shipped = isinstance(adversary, ValidatorAttack) and not isinstance(adversary, OwnAttack)
         is_available = kind in (*_ON_ANY, "forking", "bad_chunks") or protocol.kind == "program"
-        if shipped and not is_available:
+        if kind == "mute_leader" and protocol.kind != "program":
+            if protocol.kind not in NEXT_LEADER_COLLECTS:
+                message = (
+                    f"not available for `{protocol.kind}`, in which the next leader is not known "
+                    "to collect the votes: use `withhold` with `what: [proposals]`"
+                )
+                yield (*path, "kind"), message
+        elif shipped and not is_available:
             yield (
                 (*path, "kind"),
                 f"not available for `{protocol.kind}`, which supports: {', '.join(_ON_ANY)}",

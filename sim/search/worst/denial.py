@@ -1,8 +1,8 @@
 """The attacks on the agents' service that the goal `deny` tries, in the order of their price.
 
-Agents are free, so their attacks come first. Validators then act through faults of their own links
-and machines, which strike their votes and proposals too. They hold seats from the start, since
-newcomers serve no agents. The traffic in a price leaves out retries, and assumes that the
+Agents are free, so their attacks come first. Validators then act mostly through faults of their own
+links and machines, which strike their votes and proposals too. They hold seats from the start,
+since newcomers serve no agents. The traffic in a price leaves out retries, and assumes that the
 attacker's agents are online.
 """
 
@@ -17,6 +17,7 @@ from sim.engine.genesis import stakes
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.rules.agents import dht_nodes
+from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS
 from sim.settings.quantities import DURATION, SIZE
 from sim.settings.selection import up_to_share
 from sim.world.agents.directory_settings import AgentNodes, OneHop
@@ -110,6 +111,9 @@ def _by_validators(scenario: Scenario, seed: int, flood: dict[str, Any]) -> Iter
         stake_ppm=dealt[least] * PPM // sum(dealt),
     )
     moves: dict[str, dict[str, Any]] = {"pass no traffic on": {"faults": (drop,)}}
+    if scenario.protocol.kind in NEXT_LEADER_COLLECTS:
+        mute = {"kind": "mute_leader", "nodes": own}
+        moves["count no votes and propose nothing as leaders"] = {"adversaries": (mute,)}
     if agents.transaction_relays or agents.transaction_fanout:
         moves["relay no batches"] = {"adversaries": ({"kind": "withhold_batches", "relays": own},)}
     else:

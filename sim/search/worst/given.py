@@ -18,10 +18,11 @@ from sim.engine.genesis import census_of
 from sim.protocol.units import PPM
 from sim.scenario.geography import peers_of
 from sim.scenario.model import Scenario, validate
+from sim.search.worst.halting import halting_gap_ns
 from sim.search.worst.networks import left_out, stated
 from sim.search.worst.slowdowns.networks import tolerated_ppm
 from sim.search.worst.strategy import Strategy
-from sim.search.worst.trial import PATIENCE, AttackOutcome, Job
+from sim.search.worst.trial import AttackOutcome, Job
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
 from sim.settings.selection import RunningVersion
@@ -130,7 +131,7 @@ class GivenAttacks:
             scenario=scenario, goal=goal, blocks=1 << 62, epoch_blocks=length, until_ns=until_ns
         )
         if goal == "halt":
-            patience_ns = PATIENCE * scenario.consensus.longest_timer_ns
+            patience_ns = halting_gap_ns(scenario)
             return replace(job, scenario=replace(scenario, duration_ns=until_ns + patience_ns))
         if goal == "slow":
             calm = replace(job, scenario=replace(scenario, adversaries=()), goal="calm")

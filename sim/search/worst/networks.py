@@ -76,6 +76,11 @@ class CalmNetwork:
         join_ppm = self.calm.ledger.max_join_ppm
         return -(-PPM // 2 // join_ppm) if join_ppm else 0
 
+    @property
+    def epochs_to_lead(self) -> int:
+        """The epochs in which a newcomer votes before it can be drawn as a leader."""
+        return int(newcomers_lead_late(self.calm))
+
     def identities(self, plan: Plan, stake_ppm: int) -> int:
         """Return how many identities a plan makes of a stake; 0 if it cannot pay for one."""
         genesis = genesis_stakes(self.calm.validators)
@@ -144,6 +149,11 @@ class AttackedNetwork:
         honest = honest_stake(genesis, sum(each.identities for each in groups if each.seated))
         held = own / (own + honest)
         return held if held > stated + _NOTABLE_STAKE else stated
+
+
+def newcomers_lead_late(design: Scenario) -> bool:
+    """Return whether leaders are drawn by the weights of the previous epoch."""
+    return design.consensus.leader_seed == "vrf"
 
 
 def findings_text(findings: Iterable[Finding]) -> str:

@@ -162,7 +162,8 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> AttackSp
     is_main = scenario.protocol.kind == "creto"
     moves = _shipped_moves(scenario, request)
     if not is_main:
-        usable = (*ON_WORDS, *(["forking"] if scenario.protocol.kind == "hotstuff" else []))
+        on_hotstuff = ["forking", "mute_leader"] if scenario.protocol.kind == "hotstuff" else []
+        usable = (*ON_WORDS, *on_hotstuff)
         moves = {kind: variants for kind, variants in moves.items() if kind in usable}
         moves["delay_proposals"] = [each for each in moves["delay_proposals"] if each]
     else:
@@ -211,6 +212,7 @@ def _shipped_moves(scenario: Scenario, request: WorstRequest) -> dict[str, Varia
     moves: dict[str, Variants] = {
         "silent": [{}],
         "withhold": [{"what": what, **aim} for what in parts for aim in aims],
+        "mute_leader": [{}],
         "selective_send": [{"reach": reach} for reach in ("20 %", "50 %", "80 %")],
         "equivocate": [{"twin_share": share} for share in ("20 %", "50 %")],
         "double_vote": [{}],

@@ -83,7 +83,7 @@ def epochs_followed(network: CalmNetwork) -> int:
         epochs = 4 + quorum_parameters(calm).window_epochs
     if calm.ledger.min_signed_ppm:
         epochs += (calm.ledger.downtime_epochs or 1) - 1
-    return epochs + network.epochs_to_join
+    return epochs + network.epochs_to_join + network.epochs_to_lead
 
 
 def optimiser(seed: int) -> Any:

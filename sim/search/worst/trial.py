@@ -36,14 +36,11 @@ from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import OperationSettings
+from sim.search.worst.halting import HALTING_VIEWS, counts_as_halt, halting_gap_ns
 from sim.settings.quantities import DURATION, SHARE, AtLeast
 
-PATIENCE = 20
-"""A wait of this many times `consensus.timer_max` counts as lasting for good."""
 _STALL = 10
 """After this many times `consensus.timer_max` without a commit, other goals are out of reach."""
-_VIEWS = 60
-"""So many views without a commit count as a stall too. Some attacks make views race."""
 PUNISHED = ("victims_jailed", "victim_stake_slashed")
 """The metrics that show a victim to be punished. Not every ledger has a jail."""
 FOUND_PPM = 250_000
@@ -113,10 +110,10 @@ class _AttackRun:
         }
         """The attacks of the attacker's own identities, without validators that it may corrupt."""
         self._timer_ns = scenario.consensus.longest_timer_ns
-        self._patience_ns = PATIENCE * self._timer_ns
+        self._patience_ns = halting_gap_ns(scenario)
         self._longest_gap_ns = 0
         self._checked_ns = 0
-        self._has_halted = False
+        self._is_final = False
         self._views_ns: list[int] = []
         """When each view ended with a certificate of either kind."""
         self.replicate.rows.on_row["certificates"].append(
@@ -124,7 +121,7 @@ class _AttackRun:
         )
 
     def go(self, is_over: Callable[[], object]) -> None:
-        """Simulate until `is_over()`, or until the chain has halted. Raises OutOfTime."""
+        """Simulate until `is_over()`, or until no quorum can ever sign. Raises OutOfTime."""
 
         def ends(replicate: Replicate) -> bool:
             if time.time() > self.job.deadline_s:
@@ -133,8 +130,8 @@ class _AttackRun:
             timer_ns = replicate.scenario.consensus.timer_base_ns
             if min(self._gap_ns, replicate.now_ns - self._checked_ns) >= timer_ns:
                 self._checked_ns = replicate.now_ns
-                self._has_halted = standing(replicate).halted_since_ns is not None
-            return self._has_halted or bool(is_over())
+                self._is_final = standing(replicate).halted_since_ns is not None
+            return self._is_final or bool(is_over())
 
         self._probe.run(ends, every_ns=max(10**6, self._timer_ns // 32 // 10**6 * 10**6))
 
@@ -142,10 +139,11 @@ class _AttackRun:
     def _gap_ns(self) -> int:
         return self.replicate.now_ns - self._chain.last_commit_ns
 
-    def has_stalled(self, timers: int) -> bool:
-        """Return whether nothing was committed for some timers, or in many views."""
+    def has_halted(self) -> bool:
+        """Return whether the wait since the last commit counts as a halt."""
         views = len(self._views_ns) - bisect_right(self._views_ns, self._chain.last_commit_ns)
-        return self._gap_ns >= timers * self._timer_ns or views >= _VIEWS
+        scenario = self.replicate.scenario
+        return counts_as_halt(scenario, is_final=self._is_final, gap_ns=self._gap_ns, views=views)
 
     def has_outlasted(self) -> bool:
         """Return whether the chain has its blocks, or still commits after ample time or views.
@@ -165,7 +163,7 @@ class _AttackRun:
         """Return whether the chain has outlasted the attack, or stands still."""
         if self.job.until_ns:
             return self.replicate.now_ns >= self.job.until_ns
-        return self.has_outlasted() or self.has_stalled(_STALL)
+        return self.has_outlasted() or self.has_halted() or self._gap_ns >= _STALL * self._timer_ns
 
     def _nearest(self, limit: Callable[[float], float], validators: list[int]) -> float:
         """Return how near the weight of some validators came to a limit that the quorum sets."""
@@ -181,10 +179,10 @@ class _AttackRun:
 
     def halt(self) -> tuple[float, Any]:
         """Half the damage is the weight that could block a quorum, and half is what was done."""
-        self.go(lambda: self.has_outlasted() or self.has_stalled(PATIENCE))
-        if self._has_halted:
+        self.go(lambda: self.has_outlasted() or self.has_halted())
+        if self._is_final:
             return 1.0, [{"metric": "halted_since", "at_least": "0 s"}]
-        if self.has_stalled(PATIENCE):
+        if self.has_halted():
             wait = DURATION.format(self._gap_ns // 10**6 * 10**6)
             return 1.0, [{"metric": "longest_commit_gap", "at_least": wait}]
         signing_ppm, quorum_ppm, _ = standing(self.replicate)
@@ -219,7 +217,7 @@ class _AttackRun:
 
     def _may_fork_late(self) -> bool:
         """Return whether one side has raced ahead while the other may yet commit a rival block."""
-        if self._has_halted or self._nearest(lambda q: 2 * q - 1, self._signing_twice()) < 1:
+        if self._is_final or self._nearest(lambda q: 2 * q - 1, self._signing_twice()) < 1:
             return False
         if self.replicate.ledger is None:
             return True  # The side without the leader has to change its view first.
@@ -253,10 +251,10 @@ class _AttackRun:
 
         def has_waited() -> bool:
             views = len(self._views_ns) - bisect_right(self._views_ns, at_ns)
-            return replicate.now_ns >= at_ns + self._patience_ns or views >= _VIEWS
+            return replicate.now_ns >= at_ns + self._patience_ns or views >= HALTING_VIEWS
 
         self.go(lambda: is_applied() or has_waited())
-        if self._has_halted or replicate.now_ns - self._views_ns[-1] > _STALL * self._timer_ns:
+        if self._is_final or replicate.now_ns - self._views_ns[-1] > _STALL * self._timer_ns:
             return self.blocking() / 2, None
         if is_applied():
             return (
@@ -312,7 +310,7 @@ class _AttackRun:
             level=epochs[-1].level,
             burned=lost,
             jailed=jailed,
-            has_halted=self._has_halted or self.has_stalled(PATIENCE),
+            has_halted=self.has_halted(),
             bits_per_s=sent_bits_per_s(replicate, attackers),
             proof=expect and {"duration": duration, **more, "expect": expect},
         )

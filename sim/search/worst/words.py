@@ -8,6 +8,7 @@ from typing import Any
 _ACTION_TEXTS = {
     "silent": "sends nothing",
     "withhold": "withholds its {what}",
+    "mute_leader": "counts no votes and proposes nothing whenever it leads",
     "selective_send": "sends its messages to only {reach} of the honest validators",
     "equivocate": "proposes two different blocks whenever it leads",
     "double_vote": "votes twice in a view",

@@ -142,6 +142,11 @@ class Market:
         }
         return max(weights, key=lambda k: (weights[k], -abs(k - _PLAIN_SPLIT)), default=0)
 
+    def most_identities(self, stake: float) -> int:
+        """Return the largest number of identities that a stake can seat, or 0."""
+        amount = sum(self._stakes) * stake / (1 - stake)
+        return max((count for count, least, *_ in self._entries() if least <= amount), default=0)
+
     def seats(self, stake: float, *, splits_evenly: bool) -> int:
         """Return how many validators an attacker with a stake replaces, or 0 if it has too little.
 

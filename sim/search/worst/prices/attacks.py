@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from sim.engine.validators.protocol_parameters import ledger_parameters, level_by_stability
@@ -12,13 +12,15 @@ from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import liveness_limit_ppm
-from sim.search.worst.networks import declared_fault_model
+from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS
+from sim.search.worst.networks import declared_fault_model, newcomers_lead_late
 from sim.search.worst.plans import VICTIM
 from sim.search.worst.trial import PUNISHED, AttackOutcome
 
 _BELOW_TOP = {"level": {"at_most": 1}}
 _AT_TOP = {"level": {"at_least": 2}}
 _NO_PROPOSALS = {"kind": "withhold", "what": ["proposals"]}
+_MUTE = {"kind": "mute_leader"}
 _VETO = {"kind": "censor", "validators": VICTIM, "refuse_votes": True}
 
 
@@ -37,6 +39,8 @@ class KnownAttack:
     offends_once: bool = False
     """Whether all identities vote twice in one view, and make the moves from the next epoch on.
     Each holds enough stake to remain a member after the penalty."""
+    splits_fully: bool = False
+    """Whether the stake is split among as many identities as it can seat, whatever their weight."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,22 +99,29 @@ def _spares_offenders(design: Scenario) -> bool:
     return adapts(design) and not terms.jails("double_vote") and terms.double_vote_ppm < PPM
 
 
-def _skips_leaders(design: Scenario) -> bool:
-    """Return whether newcomers have to vote before they may lead."""
+def _suspends_leaders(design: Scenario) -> bool:
+    """Return whether a leader of the main protocol loses its next turns if it fails."""
     return design.protocol.kind == "creto" and design.consensus.leader_reputation is not None
 
 
-def _has_readable_messages(design: Scenario) -> bool:
-    return design.protocol.kind != "program"
+def _has_mute_leaders(design: Scenario) -> bool:
+    return design.protocol.kind in NEXT_LEADER_COLLECTS
 
 
+def _can_only_withhold(design: Scenario) -> bool:
+    """Return whether withheld proposals are the most that a leader can do to its turn."""
+    return not _has_mute_leaders(design) and design.protocol.kind != "program"
+
+
+_MUTE_LEADERS = KnownAttack("count no votes and propose nothing", (_MUTE,), _has_mute_leaders)
 _QUIET_HALTS = (
     KnownAttack("fall silent", ({"kind": "silent"},)),
     KnownAttack(
-        "withhold proposals until the quorum is 82 %, then fall silent",
-        ({**_NO_PROPOSALS, "when": _BELOW_TOP}, {"kind": "silent", "when": _AT_TOP}),
+        "count no votes and propose nothing until the quorum is 82 %, then fall silent",
+        ({**_MUTE, "when": _BELOW_TOP}, {"kind": "silent", "when": _AT_TOP}),
         suits=adapts,
     ),
+    replace(_MUTE_LEADERS, suits=lambda each: _has_mute_leaders(each) and not adapts(each)),
 )
 _PROVOKED_HALT = KnownAttack(
     "a quarter vote twice, and the rest fall silent once the quorum is 82 %",
@@ -141,19 +152,27 @@ _VETOES = (
 _TWINS = {"kind": "twins", "cut": True, "balanced": True}
 _FORKS = (
     KnownAttack(
-        "vote on both sides of a partition", (_TWINS,), lambda each: not _skips_leaders(each)
+        "vote on both sides of a partition", (_TWINS,), lambda each: not newcomers_lead_late(each)
     ),
-    # Newcomers lead only once they have voted. Without them, both sides lose most of their views.
+    # Until the newcomers lead, both sides would lose half of their views.
     KnownAttack(
         "vote honestly for an epoch, and then on both sides of a partition",
         ({**_TWINS, "when": {"epochs": {"from": 3}}},),
-        suits=_skips_leaders,
+        suits=newcomers_lead_late,
         more_epochs=40,
     ),
 )
 _DELAYS = (
+    # Further seats enlarge every block, and a failed turn suspends only one of them.
+    KnownAttack(
+        "ignore the votes, and propose just before the timer ends",
+        ({"kind": "delay_proposals"},),
+        suits=_suspends_leaders,
+        splits_fully=True,
+    ),
     KnownAttack("fall silent", ({"kind": "silent"},)),
-    KnownAttack("withhold proposals", (_NO_PROPOSALS,), suits=_has_readable_messages),
+    _MUTE_LEADERS,
+    KnownAttack("withhold proposals", (_NO_PROPOSALS,), suits=_can_only_withhold),
 )
 _SHUNNING = KnownAttack(
     "send the victim no proposals, votes or timeouts",

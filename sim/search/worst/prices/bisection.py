@@ -158,9 +158,8 @@ class Bisection:
         """Return the run of an attack. For `slow`, the calm network is run first."""
         goal = self.goal.judged_as
         length = self.network.epoch_blocks
-        epochs = max(
-            _FEWEST_EPOCHS.get(goal, 0), epochs_followed(self.network) + attack.more_epochs
-        )
+        fewest = _FEWEST_EPOCHS.get(goal, 0) + self.network.epochs_to_lead
+        epochs = max(fewest, epochs_followed(self.network) + attack.more_epochs)
         calm = replace(self.network.calm, seed=attacked.scenario.seed)
         job = Job(scenario=calm, goal="calm", blocks=epochs * length, epoch_blocks=length)
         if goal == "slow":
@@ -179,6 +178,8 @@ class Bisection:
             least = -(-calm.ledger.min_stake * PPM // (PPM - calm.ledger.slash.double_vote_ppm))
             market = Market(replace(calm, ledger=replace(calm.ledger, min_stake=least)))
             offer = replace(offer, identities=market.identities(offer.stake))
+        if attack.splits_fully and not offer.ids:
+            offer = replace(offer, identities=Market(calm).most_identities(offer.stake))
         if not offer.identities:
             return None
         networks = []
@@ -221,7 +222,7 @@ class Bisection:
                 best = self.bisect(attack, offers, start) or best
             if best is not None:
                 # A further attack matters only if it is cheaper.
-                offers = offers[: offers.index(best.offer)] if best.offer in offers else offers
+                offers = [each for each in offers if each.stake < best.offer.stake]
                 start = len(offers)
         return best
 

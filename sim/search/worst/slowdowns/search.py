@@ -19,6 +19,7 @@ from sim.answers.errors import OutOfTime, Unworkable
 from sim.attacks.message_rules import MessageRules
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
+from sim.search.worst.halting import halting_gap_ns
 from sim.search.worst.slowdowns.bench import SlowdownBench, WaitRuns, piloted
 from sim.search.worst.slowdowns.climb import HARMFUL, VISIBLE, Climb
 from sim.search.worst.slowdowns.finding import Slowdown
@@ -33,7 +34,7 @@ from sim.search.worst.slowdowns.networks import (
 )
 from sim.search.worst.slowdowns.trial import UserWaits
 from sim.search.worst.slowdowns.words import rules_text
-from sim.search.worst.trial import DEADLINES, PATIENCE, SERVED_PPM
+from sim.search.worst.trial import DEADLINES, SERVED_PPM
 from sim.settings.quantities import DURATION
 
 _SEARCH_SEEDS = 3
@@ -328,7 +329,7 @@ class RuleSearch:
         may_wait = self._goal == "halt" and has_phases and bench.network.count <= _LARGE
         if not (has_stalled or may_wait):
             return False
-        patience_ns = PATIENCE * bench.network.calm.consensus.longest_timer_ns
+        patience_ns = halting_gap_ns(bench.network.calm)
         latest_ns = _LATEST_HALT * bench.duration_ns
         begun_ns = bench.duration_ns
         for seed in bench.seeds:

@@ -1,0 +1,27 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/1
+title: A leader that counts no votes
+question: >-
+  One of seven validators votes, but as a leader it counts no votes and proposes nothing. What do
+  its turns cost? Expected: two views each, so that the chain commits less than half of its 80
+  blocks. The attacker loses no stake.
+seed: 1
+duration: 4 s
+
+network: {bandwidth: 1 Gbit/s}
+validators: {count: 7, placement: [aws:us-gov-west-1]}
+
+consensus:
+  timer_base: 200 ms
+  min_block_interval: 50 ms
+  epoch_blocks: 1000
+  leader: round_robin
+
+adversaries:
+  - {kind: mute_leader, nodes: {ids: [3]}}
+
+expect:
+  - safety: held
+  - {metric: blocks_committed, at_most: 39}
+  - {metric: timeouts, at_least: 8}
+  - {metric: attacker_stake_slashed, at_most: 0}

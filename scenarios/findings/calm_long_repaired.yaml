@@ -3,7 +3,7 @@ extends: ../designs/repaired.yaml
 title: No attack and no agents for 150 s, on the repaired design
 question: >-
   How many blocks do the validators commit by themselves? This is the control for
-  `mute_leader_repaired`.
+  `mute_leader_repaired` and `late_leaders_repaired`.
 duration: 150 s
 operations: []
 agents: null
@@ -12,4 +12,4 @@ adversaries: []
 
 expect:
   - safety: held
-  - {metric: blocks_committed, at_least: 700}
+  - {metric: blocks_committed, at_least: 600}

@@ -12,4 +12,4 @@ adversaries: []
 
 expect:
   - safety: held
-  - {metric: blocks_committed, at_least: 96}
+  - {metric: blocks_committed, at_least: 80}

@@ -1,14 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: 25 % of the stake captures leader reputation, on the repaired design
+title: 25 % of the stake leaves others out of its blocks, on the repaired design
 question: >-
-  Two validators leave the coming leaders out of their certificates, and so lead nearly every view.
-  They also leave out validator 0. Is it slashed for downtime, which takes 20 bad epochs in a row?
-  Expected: yes.
-duration: 61 s
-# The attackers need a run of turns to start, which about one epoch in 70 offers. This seed was
-# chosen to shorten the wait.
-seed: 1274
+  Two validators leave the votes of 34 others out of their certificates. Do they gain turns as
+  leaders, and so get one of them slashed for downtime? Expected: no. Only a failed turn costs a
+  leader its next ones.
+# A penalty needs 20 bad epochs in a row.
+duration: 85 s
 operations: []
 # The attack does not concern the agents.
 agents: null
@@ -16,11 +14,13 @@ agents: null
 ledger: {min_signed: 50 %}
 
 adversaries:
-  - kind: captured_reputation.py:CaptureReputation
+  - kind: attendance_theft
     nodes: {stake: 25 %, identities: 2, seated: true}
-    settings: {shunned: 1}
+    victims:
+      ids: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23,
+        24, 25, 26, 27, 28, 29, 30, 31, 32, 33]
 
 expect:
   - safety: held
-  - {metric: stake_slashed, at_least: 1}
-  - {metric: attacker_stake_slashed, at_most: 0}
+  - {metric: epochs, at_least: 21}
+  - {metric: stake_slashed, at_most: 0}

@@ -3,7 +3,7 @@ extends: ../designs/repaired.yaml
 title: 33.1 % of the stake denies transactions by a halt, on the repaired design
 question: >-
   Three identities halt the chain, as in `silence_repaired`. Are half of the transactions late?
-  Expected: yes. `mute_denial_repaired` achieves that with less stake.
+  Expected: yes.
 duration: 16 s
 operations: []
 

@@ -3,7 +3,8 @@ extends: ../designs/repaired.yaml
 title: Six peers flood the leaders, on the repaired design
 question: >-
   Six peers without stake flood the coming leaders. Their votes are valid, because forgers would be
-  shut out. Does the chain slow down? Expected: no. A calm chain commits 38 blocks in this time.
+  shut out. Does the chain slow down? Expected: no. A calm chain commits about 35 blocks in this
+  time.
 duration: 8 s
 operations: []
 # The attack does not concern the agents.
@@ -19,4 +20,4 @@ adversaries:
 
 expect:
   - safety: held
-  - {metric: blocks_committed, at_least: 36}
+  - {metric: blocks_committed, at_least: 32}

@@ -3,9 +3,8 @@ extends: ../designs/repaired.yaml
 title: 32.9 % of the stake shuns a validator, on the repaired design
 question: >-
   Four identities send an honest validator no proposals, and leave its votes uncounted. Is it
-  slashed for downtime, which takes 20 bad epochs in a row? Expected: not within 25 epochs. The
-  attack of `captured_framing_repaired` succeeds, and with less stake.
-duration: 85 s
+  slashed for downtime, which takes 20 bad epochs in a row? Expected: not within 25 epochs.
+duration: 100 s
 operations: []
 # The attack does not concern the agents.
 agents: null

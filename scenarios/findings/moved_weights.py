@@ -1,8 +1,9 @@
-"""Attackers that choose the leaders of the next epoch by changing their own stakes.
+"""Attackers that try to choose the leaders of the next epoch by changing their own stakes.
 
 A leader is drawn as a point on a line, on which each validator has a stretch as long as its stake.
-The proposer of an epoch's last block knows the next seed, and so all the coming points. The stake
-operations in that same block still count, so it can slide the attackers' stretches under them.
+The proposer of an epoch's last block knows the next seed, and so all the coming points. If the
+stake operations in that block counted for the draw, it could slide the attackers' stretches under
+them. With `consensus.leader_seed: vrf` they do not, and this attack checks that.
 """
 
 from dataclasses import replace
@@ -13,9 +14,8 @@ from stake_search import Floats, best_stakes
 from sim.attacks.base import Edited, ValidatorAttack, message_of, with_blocks
 from sim.protocol.events import Event, MessageReceived
 from sim.protocol.messages import Proposal, VoteMessage
-from sim.protocol.pacemaker import vrf_output
+from sim.protocol.pacemaker import shared_seed
 from sim.protocol.types import Block, Operation, digest
-from sim.protocol.units import SECOND_NS
 
 PLANNED_VIEWS = 64
 """The number of views of the next epoch whose leaders the attackers try to choose."""
@@ -25,9 +25,6 @@ DRAW_BYTES = 16
 
 class MoveTheWeights(ValidatorAttack):
     """Unbond stake in an epoch's last block, and then be mute leaders for the next epoch."""
-
-    pause_ns: int
-    """The attackers follow the protocol until they find stakes that promise a pause this long."""
 
     def prepare(self) -> None:
         self.attacked_epoch: int | None = None
@@ -55,7 +52,7 @@ class MoveTheWeights(ValidatorAttack):
             return block
 
         next_epoch = block.epoch + 1
-        seed = vrf_output(ledger.genesis_block.id, block.proposer, block.epoch, block.view)
+        seed = shared_seed(ledger.genesis_block.id, block.epoch)
         bonded = state.books.stake.bonded
         plan = best_stakes(
             points=leader_points(seed, next_epoch),
@@ -63,8 +60,6 @@ class MoveTheWeights(ValidatorAttack):
             attackers=list(self.coalition.members),
             min_stake=ledger.parameters.stake.min_stake,
         )
-        if plan.pause_s * SECOND_NS < self.pause_ns:
-            return block
 
         self.attacked_epoch = next_epoch
         operations = []

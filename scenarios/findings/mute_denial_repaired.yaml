@@ -1,18 +1,17 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: Mute leaders with 20 % of the stake delay transactions, on the repaired design
+title: Mute leaders with 20 % of the stake, on the repaired design
 question: >-
   Two newcomers vote, but as leaders they count no votes and propose nothing. Are half of the
-  transactions late? Expected: yes.
-# The run spans many pauses, since their lengths depend on the draw of the leaders.
+  transactions late? Expected: no, since each loses its turns after it has failed.
 duration: 120 s
 operations: []
 # Fewer agents make the long run affordable. The pauses delay the transactions, and not the load.
 agents: {count: 20000}
 
 adversaries:
-  - {kind: mute_leaders.py:MuteLeader, nodes: {stake: 20 %, identities: 2}}
+  - {kind: mute_leader, nodes: {stake: 20 %, identities: 2}}
 
 expect:
   - safety: held
-  - {metric: transactions_served_in_time, at_most: 50 %}
+  - {metric: transactions_served_in_time, at_least: 90 %}

@@ -10,7 +10,8 @@ operations: []
 agents: null
 
 adversaries:
-  - {kind: mute_leaders.py:MuteThenSilent, nodes: {stake: 3.56 %, identities: 62}}
+  - {kind: mute_leader, nodes: {stake: 3.56 %, identities: 62}, when: {level: {at_most: 1}}}
+  - {kind: silent, nodes: {stake: 3.56 %, identities: 62}, when: {level: {at_least: 2}}}
 
 expect:
   - safety: held

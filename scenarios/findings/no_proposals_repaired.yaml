@@ -3,8 +3,8 @@ extends: ../designs/repaired.yaml
 title: 8 % of the stake never proposes, on the repaired design
 question: >-
   The attacker takes 59 seats, whose votes enlarge the blocks, and withholds their proposals. Is the
-  block rate halved? Expected: yes. `calm_validators_repaired` commits twice as many blocks.
-  `mute_leader_repaired` needs less stake.
+  block rate halved? Expected: no. `calm_validators_repaired` commits fewer than twice as many
+  blocks.
 duration: 20 s
 operations: []
 # The attack does not concern the agents.
@@ -15,4 +15,4 @@ adversaries:
 
 expect:
   - safety: held
-  - {metric: blocks_committed, at_most: 48}
+  - {metric: blocks_committed, at_least: 49}

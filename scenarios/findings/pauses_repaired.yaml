@@ -2,17 +2,16 @@
 extends: ../designs/repaired.yaml
 title: 32.9 % of the stake never proposes, on the repaired design
 question: >-
-  Four identities vote, so they stay leaders, but withhold their proposals. Does the chain halt?
-  Expected: no, but it pauses for a long time. `moved_weights_repaired` stops it for far longer,
-  and with less stake.
+  Four identities vote, but as leaders they count no votes and propose nothing. Does the chain halt?
+  Expected: no. It pauses until they have lost their turns.
 duration: 120 s
 operations: []
 # The attack does not concern the agents.
 agents: null
 
 adversaries:
-  - {kind: withhold, what: [proposals], nodes: {stake: 32.9 %, identities: 4}}
+  - {kind: mute_leader, nodes: {stake: 32.9 %, identities: 4}}
 
 expect:
   - safety: held
-  - {metric: blocks_committed, at_least: 30}
+  - {metric: longest_commit_gap, at_most: 20 s}

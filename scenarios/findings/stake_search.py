@@ -29,18 +29,12 @@ URGENT_VIEWS = 30
 URGENCY = 1.6
 """The factor by which two consecutive honest views among the urgent ones gain value in a round."""
 
-# The view timer of the design, and its rule for a commit.
-TIMER_BASE_S = 2.0
-TIMER_MAX_S = 8.0
-TIMER_GROWTH = 1.5
-LEADERS_FOR_A_COMMIT = 3
-
 
 class Plan(NamedTuple):
     """The stakes of all validators, and the pause that the attackers expect from them."""
 
     stakes: Integers
-    pause_s: float
+    pause_views: int
 
 
 def best_stakes(*, points: Floats, bonded: Integers, attackers: list[int], min_stake: int) -> Plan:
@@ -53,10 +47,10 @@ def best_stakes(*, points: Floats, bonded: Integers, attackers: list[int], min_s
     owned_units = int(sum(bonded[attackers] // UNIT))
     least_units = owned_units * LEAST_KEPT_PERCENT // 100
     most_units = owned_units * MOST_KEPT_PERCENT // 100
-    best = Plan(bonded, pause_s=0.0)
+    best = Plan(bonded, pause_views=0)
     for _ in range(TOTALS_TRIED):
         for plan in search.plans(rng.randrange(least_units, most_units)):
-            if plan.pause_s > best.pause_s:
+            if plan.pause_views > best.pause_views:
                 best = plan
     return best
 
@@ -83,7 +77,7 @@ class StakeSearch:
             stakes = self.most_valuable_stakes(values, total_units)
             leaders = np.searchsorted(np.cumsum(stakes), self.points * stakes.sum(), "right")
             is_attacked = np.isin(leaders, self.attackers)
-            yield Plan(stakes, expected_pause_s(is_attacked))
+            yield Plan(stakes, views_without_commit(is_attacked))
             values[urgent_views(is_attacked)] *= URGENCY
 
     def most_valuable_stakes(self, values: Floats, total_units: int) -> Integers:
@@ -123,25 +117,20 @@ class StakeSearch:
         return choices
 
 
+def honest_pairs(is_attacked: Flags) -> Integers:
+    """Return the first view of each pair of consecutive honest leaders."""
+    is_honest = ~is_attacked
+    return np.flatnonzero(is_honest[:-1] & is_honest[1:])
+
+
 def urgent_views(is_attacked: Flags) -> Integers:
     """Return the early views that belong to a pair of consecutive honest leaders."""
-    is_honest = ~is_attacked
-    firsts = np.flatnonzero(is_honest[:-1] & is_honest[1:])
+    firsts = honest_pairs(is_attacked)
     firsts = firsts[firsts < URGENT_VIEWS]
     return np.union1d(firsts, firsts + 1)
 
 
-def expected_pause_s(is_attacked: Flags) -> float:
-    """Return the time until enough honest leaders follow each other to commit a block."""
-    pause_s = 0.0
-    timer_s = TIMER_BASE_S
-    for view in range(len(is_attacked) - LEADERS_FOR_A_COMMIT + 1):
-        if not is_attacked[view : view + LEADERS_FOR_A_COMMIT].any():
-            break
-        # A view fails if its leader proposes nothing, or if the next one discards its votes.
-        if is_attacked[view] or is_attacked[view + 1]:
-            pause_s += timer_s
-            timer_s = min(TIMER_MAX_S, TIMER_GROWTH * timer_s)
-        else:
-            timer_s = TIMER_BASE_S
-    return pause_s
+def views_without_commit(is_attacked: Flags) -> int:
+    """Return the number of views until two honest leaders follow each other, and so commit."""
+    firsts = honest_pairs(is_attacked)
+    return int(firsts[0]) if len(firsts) else len(is_attacked)

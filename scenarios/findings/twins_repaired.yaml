@@ -3,8 +3,7 @@ extends: ../designs/repaired.yaml
 title: 34.3 % of the stake votes twice, on the repaired design
 question: >-
   The attacker cuts the network in two, and its 4 identities vote on both sides. Do honest
-  validators commit conflicting blocks? Expected: yes. If downtime is punished,
-  `captured_fork_repaired` needs less stake.
+  validators commit conflicting blocks? Expected: yes.
 duration: 73 s
 operations: []
 # The attack does not concern the agents.
@@ -14,7 +13,7 @@ adversaries:
   - kind: twins
     nodes: {stake: 34.3 %, identities: 4}
     balanced: true
-    # Newcomers lead only once they have voted.
+    # Newcomers lead from their second epoch as members.
     when: {epochs: {from: 3}}
 
 expect:

@@ -71,8 +71,8 @@ class Equivocate(ValidatorAttack):
 class CautiousDelay:
     """Delays proposals under leader reputation, where the attackers must not lose a view.
 
-    A leader that ignores the votes enters its view just after the others, who send it the
-    certificate. Its own timer then tells it their deadline.
+    A leader that ignores the votes gets their certificate from the last proposer, as the others do.
+    Its own timer then tells it their deadline.
     """
 
     def __init__(self) -> None:

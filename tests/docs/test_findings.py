@@ -83,6 +83,19 @@ def test_a_tiny_grid_gives_the_notebooks_data(
         assert frame["commit"].unique().to_list() == ["0123abcd"]
 
 
+def test_one_design_is_priced_again_and_the_other_rows_stay(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    stored = pl.read_parquet(DATA / "prices.parquet")
+    rows = stored.filter(table="remedies", design=REPAIRED).drop("table", "design", "commit")
+    answer = rows.with_columns(stake_text=None, left_out=None)
+    monkeypatch.setattr(measure, "price_attacks", lambda *_, **__: answer)
+    monkeypatch.setattr(measure, "commit", lambda: "0123abcd")
+    renewed = measure.with_new_prices(stored, FindingsGrid.shipped(), REPAIRED, print)
+    assert renewed.drop("commit").equals(stored.drop("commit"))
+    assert renewed.filter(commit="0123abcd").height == rows.height
+
+
 def test_an_unknown_part_is_refused() -> None:
     with pytest.raises(SystemExit, match="nonesuch: choose from prices, "):
         main(["nonesuch"])

@@ -37,7 +37,7 @@ def _list() -> int:
     stale = _stale_names()
     for name, each in MEASUREMENTS.items():
         kept = "outdated" if name in outdated() else "current"
-        print(f"{name:<16} {'STALE' if name in stale else kept:<8} {each.cost}")
+        print(f"{name:<18} {'STALE' if name in stale else kept:<8} {each.cost}")
     return 1 if stale else 0
 
 

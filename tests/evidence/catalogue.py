@@ -7,10 +7,20 @@ from tests.evidence import (
     bug_searches,
     deployments,
     findings,
+    leader_rates,
     real_systems,
     speed,
     theory,
 )
 
-_MODULES = (findings, speed, theory, real_systems, bft_smart, deployments, bug_searches)
+_MODULES = (
+    findings,
+    leader_rates,
+    speed,
+    theory,
+    real_systems,
+    bft_smart,
+    deployments,
+    bug_searches,
+)
 MEASUREMENTS = {each.name: each for module in _MODULES for each in module.MEASUREMENTS}

@@ -2,16 +2,18 @@
 
 Each scenario in `scenarios/findings/` extends an unmodified design, and expects that its goal is
 reached, or that its attack fails. A cell holds the attack with the least stake among those that we
-know, and among equals the one with the fewest identities. The attacks come from `sim.worst`, from
-the bisections of `sim.price_attacks`, and from the classes beside the scenarios. One run confirms
-each. The stake is therefore an upper bound, and one that depends on the draw of leaders is rough.
+know, and among equals the one with the fewest identities. One run confirms each. The stake is
+therefore an upper bound, and one that depends on the draw of leaders is rough.
+
+The repaired design changes more often than the other two, so its runs are measured apart.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from functools import partial
+from typing import Any, Literal, TypeAlias
 
 import polars as pl
 
@@ -20,6 +22,7 @@ from sim.engine.genesis import stakes
 from sim.engine.probe import Probe
 from sim.protocol.units import SECOND_NS
 from sim.scenario.loading.library import files_of, shipped
+from sim.search.worst.halting import counts_as_halt
 from sim.search.worst.trial import sent_bits_per_s
 from sim.world.chance import Chance
 from tests.evidence import fingerprints
@@ -42,25 +45,28 @@ _METRICS = (
 
 @dataclass(frozen=True, slots=True)
 class FindingsCell:
-    """A scenario of `scenarios/findings/` whose attack reaches a goal."""
+    """A scenario of `scenarios/findings/`, and what its run says about a goal."""
 
     scenario: str
-    has_chosen_seed: bool = False
-    """Whether a seed other than the design's shortens the attackers' wait for an opportunity."""
-    resumes: bool = False
-    """Whether the chain resumes although the attack goes on. The cell then gives the pause."""
+    claims: Literal["success", "halt", "failure"] = "success"
+    """With `halt`, the cell says if the run is too short to count as one. With `failure`, the
+    scenario has the strongest attack that we know to fail."""
 
 
-Row: TypeAlias = tuple[FindingsCell | None, ...]
-"""One cell for each design, or None where no attack was tried."""
+Row: TypeAlias = tuple[FindingsCell, ...]
+"""One cell for each design."""
 
 
 def _cells(*names: str) -> Row:
     return tuple(FindingsCell(name) for name in names)
 
 
+def _halts(*names: str) -> Row:
+    return tuple(FindingsCell(name, "halt") for name in names)
+
+
 THEIR_FLAWS: dict[str, Row] = {
-    "Halt the chain by not voting": _cells(
+    "Halt the chain by not voting": _halts(
         "mute_then_silent_documented", "silence_coded", "silence_repaired"
     ),
     "Fork it, given a partition": _cells("twins_documented", "twins_coded", "twins_repaired"),
@@ -68,21 +74,14 @@ THEIR_FLAWS: dict[str, Row] = {
 """The goals that are reached through CretoAI's rules."""
 OUR_FLAWS: dict[str, Row] = {
     "Halt it by other means": (
-        *_cells("halting_flood_documented", "halting_flood_coded"),
-        FindingsCell("moved_weights_repaired", has_chosen_seed=True, resumes=True),
+        *_halts("halting_flood_documented", "halting_flood_coded"),
+        FindingsCell("pauses_repaired", "failure"),
     ),
-    "Halve the block rate": _cells("flood_documented", "flood_coded", "mute_leader_repaired"),
-    "Deny half of the transactions": _cells(
-        "flood_documented", "flood_coded", "mute_denial_repaired"
-    ),
+    "Halve the block rate": _cells("flood_documented", "flood_coded", "late_leaders_repaired"),
+    "Deny half of the transactions": _cells("flood_documented", "flood_coded", "denial_repaired"),
     "Get an honest validator slashed": (
         *_cells("framing_documented", "framing_coded"),
-        FindingsCell("captured_framing_repaired", has_chosen_seed=True),
-    ),
-    "Fork it after getting others jailed, given a partition": (
-        None,
-        None,
-        FindingsCell("captured_fork_repaired", has_chosen_seed=True),
+        FindingsCell("framing_repaired", "failure"),
     ),
 }
 """The goals that are reached through the protocol that we assumed."""
@@ -91,19 +90,25 @@ _GROUPS = {
     "Through the protocol that we assumed": OUR_FLAWS,
 }
 _LEAST_SHOWN_GBITS = 0.1
+LONG_RUN = "ten_minutes_repaired"
+"""The one scenario that belongs to the measurement `leader_rates`."""
 
 
-def scenario_names() -> list[str]:
-    """Return the scenarios of the cells, their controls, and the other attacks that we ran."""
-    return [file.stem for file in files_of(shipped() / "findings")]
+def scenario_names(*, is_repaired: bool) -> list[str]:
+    """Return the scenarios of the repaired design, or those of the other two.
+
+    They are those of the cells, their controls, and the other attacks that we ran.
+    """
+    names = [file.stem for file in files_of(shipped() / "findings") if file.stem != LONG_RUN]
+    return [name for name in names if name.endswith("_repaired") == is_repaired]
 
 
-def _rows() -> pl.DataFrame:
-    """Run every scenario of the findings, and return one row for each."""
+def _rows(*, is_repaired: bool) -> pl.DataFrame:
+    """Run the scenarios, and return one row for each."""
     rows = []
-    for name in scenario_names():
-        print(f"findings/{name}", flush=True)
+    for name in scenario_names(is_repaired=is_repaired):
         rows.append(measured(name))
+        print(f"findings/{name}: {rows[-1]['verdict']}", flush=True)
     return pl.DataFrame(rows, infer_schema_length=None)
 
 
@@ -143,27 +148,47 @@ def _attackers_bits_per_s(probe: Probe) -> int:
     return sent + 8 * spam_bytes * SECOND_NS // world.now_ns
 
 
-def _fingerprint() -> str:
-    scenarios = [load_scenario(f"findings/{name}") for name in scenario_names()]
-    settings = [fingerprints.of_settings(scenario) for scenario in scenarios]
-    return fingerprints.of_parts(settings, [*map(fingerprints.of_design, DESIGNS.values())])
+def _fingerprint(*, is_repaired: bool) -> str:
+    names = scenario_names(is_repaired=is_repaired)
+    settings = [fingerprints.of_settings(load_scenario(f"findings/{name}")) for name in names]
+    designs = [each for each in DESIGNS.values() if each.endswith("repaired") == is_repaired]
+    return fingerprints.of_parts(settings, [*map(fingerprints.of_design, designs)])
 
 
-MEASUREMENTS = (Measurement("findings", _rows, _fingerprint, "about 18 CPU-minutes"),)
+def _measurement(name: str, cost: str, *, is_repaired: bool) -> Measurement:
+    rows = partial(_rows, is_repaired=is_repaired)
+    return Measurement(name, rows, partial(_fingerprint, is_repaired=is_repaired), cost)
+
+
+MEASUREMENTS = (
+    _measurement("findings", "about 10 CPU-minutes", is_repaired=False),
+    _measurement("findings_repaired", "about 15 CPU-minutes", is_repaired=True),
+)
 
 
 def stake_text(share: float) -> str:
     return f"{100 * round(share, 4):.{1 if share >= 0.1 else 2}f} %"
 
 
+def has_halted(run: Mapping[str, Any]) -> bool:
+    """Return whether a stored run shows what `sim.worst` calls a halt."""
+    scenario = load_scenario(f"findings/{run['scenario']}")
+    expects_halt = any(getattr(each, "metric", None) == "halted_since" for each in scenario.expect)
+    is_final = expects_halt and run["verdict"] == "met"
+    return counts_as_halt(scenario, is_final=is_final, gap_ns=run["longest_commit_gap_ns"])
+
+
 def _cell_text(cell: FindingsCell, run: Mapping[str, Any]) -> str:
     stake = stake_text(run["stake"]) if run["stake"] else "No stake"
+    if cell.claims == "failure":
+        return f"We know no attack below **{stake}**"
     gbits = run["bits_per_s"] / 1e9
     traffic = f"{gbits:.1f}" if gbits >= _LEAST_SHOWN_GBITS else f"under {_LEAST_SHOWN_GBITS}"
     identities = "1 identity" if run["identities"] == 1 else f"{run['identities']} identities"
     needed = f"**{stake}**, {identities}, {traffic} Gbit/s"
-    if cell.resumes:
-        return f"{needed}; resumes after {run['longest_commit_gap_ns'] / SECOND_NS:.0f} s"
+    if cell.claims == "halt" and not has_halted(run):
+        gap_s = run["longest_commit_gap_ns"] / SECOND_NS
+        return f"{needed}; watched for {gap_s:.0f} s, too short to count as a halt"
     return needed
 
 
@@ -171,9 +196,7 @@ def goals_table(runs: pl.DataFrame, *, names_scenarios: bool) -> str:
     """Return the table of goals by designs in Markdown."""
     by_scenario = {row["scenario"]: row for row in runs.to_dicts()}
 
-    def text(cell: FindingsCell | None) -> str:
-        if cell is None:
-            return "Not tried"
+    def text(cell: FindingsCell) -> str:
         needed = _cell_text(cell, by_scenario[cell.scenario])
         return f"{needed} (`{cell.scenario}`)" if names_scenarios else needed
 

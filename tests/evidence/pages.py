@@ -17,7 +17,8 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from sim.analysis.formatting import time_text
 from sim.docs.entries import code
-from tests.evidence import bug_searches, findings
+from sim.search.worst.halting import HALTING_TIMERS, HALTING_VIEWS
+from tests.evidence import bug_searches, findings, leader_rates
 from tests.evidence.catalogue import MEASUREMENTS
 from tests.evidence.measurement import COMMAND, ROOT, outdated
 
@@ -95,6 +96,9 @@ def _environment() -> Environment:
         "time": time_text,
         "stake": findings.stake_text,
         "goals_table": findings.goals_table,
+        "together_with": lambda frame, other: pl.concat([frame, other], how="vertical_relaxed"),
+        "worst_rates": leader_rates.worst_rates,
     }
+    templates.globals |= {"halting_timers": HALTING_TIMERS, "halting_views": HALTING_VIEWS}
     templates.tests["outdated"] = _is_outdated
     return templates

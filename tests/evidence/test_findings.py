@@ -8,52 +8,97 @@ import polars as pl
 import pytest
 
 import sim
-from tests.evidence import findings
+from sim.search.worst.halting import halting_gap_ns
+from tests.evidence import findings, leader_rates
 from tests.evidence.catalogue import MEASUREMENTS
 from tests.evidence.measurement import ORIGIN
 
-FINDINGS = MEASUREMENTS["findings"]
-FEWER_AGENTS = {"mute_denial_repaired": 20_000}
-"""The cells of which the page says that they have fewer agents than their design."""
+FINDINGS = {False: MEASUREMENTS["findings"], True: MEASUREMENTS["findings_repaired"]}
+"""The measurement of the repaired design, and that of the other two."""
 
 
 def stored(name: str) -> dict[str, Any]:
-    return FINDINGS.stored().drop(ORIGIN).row(by_predicate=pl.col("scenario") == name, named=True)
+    rows = FINDINGS[name.endswith("_repaired")].stored().drop(ORIGIN)
+    return rows.row(by_predicate=pl.col("scenario") == name, named=True)
 
 
-def test_every_scenario_was_met() -> None:
-    expected = [(name, "met") for name in findings.scenario_names()]
-    assert FINDINGS.stored().select("scenario", "verdict").rows() == expected
+@pytest.mark.parametrize("is_repaired", FINDINGS)
+def test_every_scenario_was_met(is_repaired: bool) -> None:
+    expected = [(name, "met") for name in findings.scenario_names(is_repaired=is_repaired)]
+    assert FINDINGS[is_repaired].stored().select("scenario", "verdict").rows() == expected
 
 
 def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
     for row in (findings.THEIR_FLAWS | findings.OUR_FLAWS).values():
         for cell, name in zip(row, findings.DESIGNS.values(), strict=True):
-            if cell is None:
-                continue
             design = sim.load_scenario(name)
             attacked = sim.load_scenario(f"findings/{cell.scenario}")
-            for section in ("network", "consensus", "weights", "quorum", "signatures"):
+            for section in ("seed", "network", "consensus", "weights", "quorum", "signatures"):
                 assert getattr(attacked, section) == getattr(design, section), cell
             assert attacked.set({"ledger.min_signed": None}).ledger == design.ledger, cell
-            if cell.scenario in FEWER_AGENTS:
-                design = design.set({"agents.count": FEWER_AGENTS[cell.scenario]})
             assert attacked.agents in (None, design.agents), cell
-            assert (attacked.seed != design.seed) == cell.has_chosen_seed, cell
 
 
-def test_the_block_rate_is_halved_against_a_calm_run() -> None:
-    for attacked, calm in (
-        ("flood_documented", "calm_documented"),
-        ("no_proposals_repaired", "calm_validators_repaired"),
-        ("mute_leader_repaired", "calm_long_repaired"),
-    ):
-        assert stored(attacked)["seconds"] == stored(calm)["seconds"]
-        assert 2 * stored(attacked)["blocks_committed"] <= stored(calm)["blocks_committed"]
+@pytest.mark.parametrize(
+    ("attacked", "calm", "is_halved"),
+    [
+        ("flood_documented", "calm_documented", True),
+        ("late_leaders_repaired", "calm_long_repaired", True),
+        ("mute_leader_repaired", "calm_long_repaired", False),
+        ("no_proposals_repaired", "calm_validators_repaired", False),
+    ],
+)
+def test_the_block_rate_is_judged_against_a_calm_run(
+    attacked: str, calm: str, is_halved: bool
+) -> None:
+    assert stored(attacked)["seconds"] == stored(calm)["seconds"]
+    blocks = stored(attacked)["blocks_committed"]
+    assert (2 * blocks <= stored(calm)["blocks_committed"]) == is_halved
+
+
+def test_a_stop_counts_as_a_halt_only_if_it_is_final_or_as_long_as_worst_demands() -> None:
+    assert findings.has_halted(stored("silence_coded"))
+    assert not findings.has_halted(stored("silence_coded") | {"verdict": "missed"})
+    flood = stored("halting_flood_coded")
+    gap_ns = halting_gap_ns(sim.load_scenario("designs/as_coded"))
+    assert not findings.has_halted(flood | {"longest_commit_gap_ns": gap_ns - 1})
+    assert findings.has_halted(flood | {"longest_commit_gap_ns": gap_ns})
+
+
+def test_a_tenth_of_the_stake_leaves_half_of_the_block_rate_for_ten_minutes() -> None:
+    full_size = MEASUREMENTS["leader_rates"].stored().filter("is_full_size")
+    calm, late = full_size.sort("stake").to_dicts()
+    assert (late["stake"], late["seconds"], late["verdict"]) == (0.1, 600, "met")
+    assert 2 * late["blocks_per_s"] >= calm["blocks_per_s"]
+
+
+def test_a_calm_copy_is_about_as_fast_as_the_full_network() -> None:
+    calm = MEASUREMENTS["leader_rates"].stored().filter(attack="none")
+    full_size = calm.filter("is_full_size")["blocks_per_s"].item()
+    assert calm["blocks_per_s"].to_list() == pytest.approx([full_size] * calm.height, rel=0.2)
+
+
+def test_each_figure_is_that_of_the_attack_which_is_worse_for_it() -> None:
+    columns = ["attack", "stake", "seed", "blocks_per_s", "in_time", "pauses_per_hour"]
+    runs = [
+        ("none", 0.0, 1, 4.0, 1.0, 0.0),
+        ("mute", 0.1, 1, 3.0, 0.5, 20.0),
+        ("mute", 0.1, 2, 3.0, 0.7, 40.0),
+        ("late", 0.1, 1, 1.0, 0.9, 0.0),
+        ("late", 0.1, 2, 3.0, 0.9, 0.0),
+    ]
+    frame = pl.DataFrame(runs, columns, orient="row").with_columns(design=pl.lit("Repaired"))
+    worst = leader_rates.worst_rates(frame).filter(stake=0.1)
+    assert worst.select("figure", "attack", "mean", "least", "most").rows() == [
+        ("block_rate", "late", 0.5, 0.25, 0.75),
+        ("in_time", "mute", 0.6, 0.5, 0.7),
+        ("pauses_per_hour", "mute", 30.0, 20.0, 40.0),
+    ]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["silence_repaired", "framing_documented", "framing_coded"])
 def test_a_new_run_gives_the_stored_cell(name: str) -> None:
     expected = pytest.approx(stored(name), rel=1e-6)  # One unit of stake changes no printed share.
-    assert findings.measured(name) == expected, f"run {FINDINGS.command}"
+    command = FINDINGS[name.endswith("_repaired")].command
+    assert findings.measured(name) == expected, f"run {command}"

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import product
-from typing import Any, cast
+from typing import Any, TypeAlias, cast
 
 import polars as pl
 
@@ -74,6 +74,7 @@ FULL_SIZE_GOALS = ("halt unslashed", "fork", "slow")
 CODED_SEEDS = 3
 TWINS_WEIGHT = 0.45
 _LONG_EPOCH = 1_000
+GridCell: TypeAlias = tuple[str, str, Scenario, dict[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +103,7 @@ class FindingsGrid:
         remedied = {name: self.main.set(REMEDIES[name]) for name in self.remedies}
         return {READ: self.main, CODED: self.coded, **remedied, REPAIRED: self.repaired}
 
-    def cells(self) -> Iterator[tuple[str, str, Scenario, dict[str, Any]]]:
+    def cells(self) -> Iterator[GridCell]:
         """Yield the table and the name of each row of prices, with the arguments that give it."""
         small = {"small": self.small, "seeds": self.seeds}
         for name, scenario in self.designs().items():
@@ -122,12 +123,27 @@ class FindingsGrid:
 
 def prices(grid: FindingsGrid, say: Callable[[str], None]) -> pl.DataFrame:
     """Price every goal on every design. The runs are kept in `results/`, and are not repeated."""
+    return pl.concat(_priced(cell, say) for cell in grid.cells())
+
+
+def with_new_prices(
+    stored: pl.DataFrame, grid: FindingsGrid, design: str, say: Callable[[str], None]
+) -> pl.DataFrame:
+    """Return stored prices with those of one design on the small network measured again."""
     frames = []
-    for table, name, scenario, arguments in grid.cells():
-        say(f"prices, {table}: {name}")
-        frame = price_attacks(scenario, **arguments).drop("stake_text", "left_out")
-        frames.append(frame.select(pl.lit(table).alias("table"), pl.lit(name).alias("design"), "*"))
-    return pl.concat(frames).with_columns(commit=pl.lit(commit()))
+    for cell in grid.cells():
+        table, name, *_ = cell
+        is_chosen = table == "remedies" and name == design
+        frames.append(_priced(cell, say) if is_chosen else stored.filter(table=table, design=name))
+    return pl.concat(frames)
+
+
+def _priced(cell: GridCell, say: Callable[[str], None]) -> pl.DataFrame:
+    table, name, scenario, arguments = cell
+    say(f"prices, {table}: {name}")
+    frame = price_attacks(scenario, **arguments).drop("stake_text", "left_out")
+    named = frame.select(pl.lit(table).alias("table"), pl.lit(name).alias("design"), "*")
+    return named.with_columns(commit=pl.lit(commit()))
 
 
 def costs(grid: FindingsGrid, say: Callable[[str], None]) -> pl.DataFrame:

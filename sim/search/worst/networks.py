@@ -156,6 +156,11 @@ def newcomers_lead_late(design: Scenario) -> bool:
     return design.consensus.leader_seed == "vrf"
 
 
+def suspends_leaders(design: Scenario) -> bool:
+    """Return whether a leader of the main protocol loses its next turns if it fails."""
+    return design.protocol.kind == "creto" and design.consensus.leader_reputation is not None
+
+
 def findings_text(findings: Iterable[Finding]) -> str:
     """Return the errors in a scenario as one sentence."""
     return "; ".join(f"{'.'.join(map(str, path))}: {text}" for path, text in findings)

@@ -13,7 +13,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.search.worst.known import goals_of
 from sim.search.worst.listed import LISTED
-from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR, left_out
+from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR, left_out, suspends_leaders
 from sim.search.worst.result import Attempt, attackers_text, share_text
 from sim.search.worst.steps import SearchSteps
 from sim.search.worst.strategy import Strategy, epochs_followed
@@ -22,6 +22,10 @@ from sim.search.worst.unstaked import DHT_MOVES
 from sim.search.worst.words import conditions_text, how_it_works, identities_text
 
 Lines = list[tuple[str, str]]
+_SHORT_RUNS = (
+    "A leader that fails loses its next turns. An attack that makes views time out may therefore "
+    "slow the chain only at first. Repeat it with a longer `duration` to see its lasting rate."
+)
 
 
 def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
@@ -29,6 +33,8 @@ def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
     request = steps.request
     lines = [*_known_lines(steps), *_given_lines(steps), *_loaded_lines(steps)]
     lines += steps.rules.scope()
+    if request.goal == "slow" and suspends_leaders(steps.scenario):
+        lines.append(("short runs", _SHORT_RUNS))
     if unstaked := steps.unstaked_attempts():
         label = "other attacks" if request.goal == "deny" else "without stake"
         lines.append((label, _unstaked_text(unstaked)))

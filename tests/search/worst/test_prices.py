@@ -100,3 +100,22 @@ def test_answers_say_that_the_small_network_lacks_the_graph_of_peers(tmp_path: P
     found = sim.worst(design, "halt", stake="5 %", out=tmp_path, **options)
     # `worst` keeps the graph, and with it all validators.
     assert {each.validators for each in found.tried} == {6}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("changes", "attack"),
+    [
+        ({}, "count no votes and propose nothing"),
+        ({"consensus.leader_reputation": {}}, "ignore the votes, and propose just before"),
+    ],
+    ids=["mute", "late"],
+)
+def test_the_cheapest_slowdown_wastes_turns_unless_that_suspends_the_leader(
+    changes: dict[str, Any], attack: str, tmp_path: Path
+) -> None:
+    fixed = {**BY_STAKE, "weights.cap": "100 %", "quorum.adaptive": False}
+    design = equal(4, fixed | {"ledger.min_stake": 200_000} | changes)
+    row = sim.price_attacks(design, "slow", seeds=1, out=tmp_path).row(0, named=True)
+    assert row["attack"].startswith(attack)
+    assert row["stake"] < 0.33

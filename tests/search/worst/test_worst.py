@@ -461,7 +461,14 @@ def test_deny_tries_the_parts_that_a_scenario_has() -> None:
             parts = {"adversaries": list(each.adversaries), "faults": list(each.faults)}
             attacked = sim.load_scenario(scenario | parts)
             found |= {part.kind for part in (*attacked.adversaries, *attacked.faults)}
-        return found - {"agent_spam", "registration_flood", "link_loss", "link_delay"}
+        assert "mute_leader" in found
+        return found - {
+            "mute_leader",
+            "agent_spam",
+            "registration_flood",
+            "link_loss",
+            "link_delay",
+        }
 
     assert kinds(failover={}, transaction_fanout=2) == {"lying_host", "crash", "withhold_batches"}
     dht = {"routing": {"kind": "kademlia", "nodes": {"kind": "agents"}, "k": 2}}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from sim.engine.validators.protocol_parameters import ledger_parameters, level_by_stability
@@ -13,7 +13,7 @@ from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import liveness_limit_ppm
 from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS
-from sim.search.worst.networks import declared_fault_model, newcomers_lead_late
+from sim.search.worst.networks import declared_fault_model, newcomers_lead_late, suspends_leaders
 from sim.search.worst.plans import VICTIM
 from sim.search.worst.trial import PUNISHED, AttackOutcome
 
@@ -99,29 +99,24 @@ def _spares_offenders(design: Scenario) -> bool:
     return adapts(design) and not terms.jails("double_vote") and terms.double_vote_ppm < PPM
 
 
-def _suspends_leaders(design: Scenario) -> bool:
-    """Return whether a leader of the main protocol loses its next turns if it fails."""
-    return design.protocol.kind == "creto" and design.consensus.leader_reputation is not None
-
-
-def _has_mute_leaders(design: Scenario) -> bool:
+def _can_mute(design: Scenario) -> bool:
     return design.protocol.kind in NEXT_LEADER_COLLECTS
 
 
 def _can_only_withhold(design: Scenario) -> bool:
     """Return whether withheld proposals are the most that a leader can do to its turn."""
-    return not _has_mute_leaders(design) and design.protocol.kind != "program"
+    return not _can_mute(design) and design.protocol.kind != "program"
 
 
-_MUTE_LEADERS = KnownAttack("count no votes and propose nothing", (_MUTE,), _has_mute_leaders)
+_MUTING = "count no votes and propose nothing"
 _QUIET_HALTS = (
     KnownAttack("fall silent", ({"kind": "silent"},)),
     KnownAttack(
-        "count no votes and propose nothing until the quorum is 82 %, then fall silent",
+        f"{_MUTING} until the quorum is 82 %, then fall silent",
         ({**_MUTE, "when": _BELOW_TOP}, {"kind": "silent", "when": _AT_TOP}),
         suits=adapts,
     ),
-    replace(_MUTE_LEADERS, suits=lambda each: _has_mute_leaders(each) and not adapts(each)),
+    KnownAttack(_MUTING, (_MUTE,), lambda each: _can_mute(each) and not adapts(each)),
 )
 _PROVOKED_HALT = KnownAttack(
     "a quarter vote twice, and the rest fall silent once the quorum is 82 %",
@@ -167,11 +162,12 @@ _DELAYS = (
     KnownAttack(
         "ignore the votes, and propose just before the timer ends",
         ({"kind": "delay_proposals"},),
-        suits=_suspends_leaders,
+        suits=suspends_leaders,
         splits_fully=True,
     ),
-    KnownAttack("fall silent", ({"kind": "silent"},)),
-    _MUTE_LEADERS,
+    # A leader that is then suspended fails only once, which a short run would take for a rate.
+    KnownAttack("fall silent", ({"kind": "silent"},), lambda each: not suspends_leaders(each)),
+    KnownAttack(_MUTING, (_MUTE,), lambda each: _can_mute(each) and not suspends_leaders(each)),
     KnownAttack("withhold proposals", (_NO_PROPOSALS,), suits=_can_only_withhold),
 )
 _SHUNNING = KnownAttack(

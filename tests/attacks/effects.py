@@ -142,10 +142,10 @@ CASES: dict[str, Case] = {
     ),
     "mute_leader": Case(
         [owned("mute_leader", 3)],
-        lambda ran: ran.metric("timeouts") / blocks(ran),
-        lambda a, c: a > 1.8 * c > 0,
+        lambda ran: {row["proposer"] for row in ran.rows("blocks", status="committed")},
+        lambda a, c: c == {0, 1, 2, 4, 5, 6} and len(c - a) == 1,
         control=[owned("withhold", 3, what=["proposals"])],
-        world={"consensus": {"epoch_blocks": 1000, "timer_base": "100 ms"}, "duration": "3 s"},
+        world={"consensus": {"epoch_blocks": 1000, "leader": "round_robin"}, "duration": "2 s"},
     ),
     "selective_send": Case(
         [owned("selective_send", 5, 6, reach="40 %")],

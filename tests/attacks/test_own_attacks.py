@@ -62,6 +62,8 @@ def hiding_a_certificate(name: str, ids: list[int]) -> Probe:
     changes |= {"validators.count": 20, "validators.placement": [*regions, "aws:eu-central-1"]}
     changes |= {"adversaries": attack(name, ids), "consensus.stable_from": "0 s"}
     changes |= {"consensus.timer_max": "2 s", "consensus.min_block_interval": "200 ms"}
+    # The attacks expect this timer. Under leader reputation, a proposer would show the certificate.
+    changes |= {"consensus.timer_base": "2 s", "consensus.leader_reputation": None}
     # With this seed of the leaders, validator 3 leads early.
     changes |= {"consensus.leader_seed": "block"}
     return Probe(sim.load_scenario("designs/repaired", changes)).run()

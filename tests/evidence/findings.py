@@ -50,7 +50,7 @@ class FindingsCell:
     scenario: str
     claims: Literal["success", "halt", "failure"] = "success"
     """With `halt`, the cell says if the run is too short to count as one. With `failure`, the
-    scenario has the strongest attack that we know to fail."""
+    scenario has an attack that fails, and we know none that succeeds with less stake."""
 
 
 Row: TypeAlias = tuple[FindingsCell, ...]

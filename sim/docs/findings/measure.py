@@ -71,6 +71,8 @@ READINGS: Mapping[str, Mapping[str, Any]] = {
 """Other ways to settle what the published modules leave open, as changes to the coded design."""
 MAIN_GOALS = ("halt", "halt unslashed", "fork")
 FULL_SIZE_GOALS = ("halt unslashed", "fork", "slow")
+SMALL_TABLES = ("remedies", "assumptions")
+"""The tables of prices on the small network."""
 CODED_SEEDS = 3
 TWINS_WEIGHT = 0.45
 _LONG_EPOCH = 1_000
@@ -127,13 +129,13 @@ def prices(grid: FindingsGrid, say: Callable[[str], None]) -> pl.DataFrame:
 
 
 def with_new_prices(
-    stored: pl.DataFrame, grid: FindingsGrid, design: str, say: Callable[[str], None]
+    stored: pl.DataFrame, grid: FindingsGrid, chosen: str, say: Callable[[str], None]
 ) -> pl.DataFrame:
-    """Return stored prices with those of one design on the small network measured again."""
+    """Return stored prices with one design or one of `SMALL_TABLES` measured again."""
     frames = []
     for cell in grid.cells():
         table, name, *_ = cell
-        is_chosen = table == "remedies" and name == design
+        is_chosen = table in SMALL_TABLES and chosen in (table, name)
         frames.append(_priced(cell, say) if is_chosen else stored.filter(table=table, design=name))
     return pl.concat(frames)
 

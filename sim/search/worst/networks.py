@@ -127,10 +127,15 @@ class CalmNetwork:
     def under(
         self, attacks: list[dict[str, Any]], seed: int, victim: int = 0
     ) -> AttackedNetwork | None:
-        """Return the network with some attacks, or None if a scenario may not state them."""
+        """Return the network with some attacks, or None if a scenario may not state them.
+
+        Identities without a seat count as impossible too, since their stake would be no price.
+        """
         plain = {**self.plain, "seed": seed, "adversaries": attacks}
         scenario, _ = validate({**plain, "duration": _LONGEST})
-        return None if scenario is None else AttackedNetwork(plain, scenario, victim)
+        if scenario is None or (self.is_main and _lacks_seats(scenario)):
+            return None
+        return AttackedNetwork(plain, scenario, victim)
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,6 +154,12 @@ class AttackedNetwork:
         honest = honest_stake(genesis, sum(each.identities for each in groups if each.seated))
         held = own / (own + honest)
         return held if held > stated + _NOTABLE_STAKE else stated
+
+
+def _lacks_seats(scenario: Scenario) -> bool:
+    """Return whether an attacker's identity holds less than the minimum stake."""
+    by_group = stakes_of(groups_of(scenario.adversaries), genesis_stakes(scenario.validators))
+    return any(min(amounts) < scenario.ledger.min_stake for amounts in by_group.values())
 
 
 def newcomers_lead_late(design: Scenario) -> bool:

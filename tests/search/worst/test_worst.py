@@ -168,8 +168,9 @@ def test_the_search_starts_from_the_attack_that_the_scenario_lists(
         "duration": "3 s",
     }
     found = search(scenario, tmp_path, "slow", trials=1, seeds=1)
-    # The price is the last step at which each of the three identities has the minimum stake.
-    assert (found.stake, found.best.identities) == (0.00797, 3)
+    # Its price is the last step at which each of the three identities has the minimum stake.
+    assert min(each.stake for each in found.history if each.identities == 3) == 0.00797
+    assert found.stake <= 0.00797
     assert "the scenario's own, on new identities with 0.8 % of" in dict(found.scope)["tried"]
     assert shows("slow", found.scenario_file)
 

@@ -14,12 +14,14 @@ plan that did the most damage stands in for the best.
 from __future__ import annotations
 
 import random
+import time
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import product
 from typing import Any
 
+from sim.answers.errors import OutOfTime
 from sim.engine.validators.protocol_parameters import quorum_parameters
 from sim.extras import missing_library
 from sim.protocol.units import PPM
@@ -254,7 +256,11 @@ class Strategy:
             if len(self.tried) >= self.request.trials or self.target() is None:
                 return
             self.status(f"tried {len(self.tried)} of {self.request.trials} attacks")
+            before = len(self.tried)
             self._try([self._ask(self._variation() if rank % 2 else None) for rank in range(BATCH)])
+            # A plan that the stake cannot pay for needs no run, which would notice the deadline.
+            if len(self.tried) == before and time.time() > self.runs.deadline_s:
+                raise OutOfTime
 
     def refine(self) -> None:
         """Try the plans that differ from the best in one choice, until none of them is better.

@@ -76,6 +76,11 @@ class CalmNetwork:
         join_ppm = self.calm.ledger.max_join_ppm
         return -(-PPM // 2 // join_ppm) if join_ppm else 0
 
+    @property
+    def epochs_to_lead(self) -> int:
+        """The epochs in which a newcomer votes before it can be drawn as a leader."""
+        return int(newcomers_lead_late(self.calm))
+
     def identities(self, plan: Plan, stake_ppm: int) -> int:
         """Return how many identities a plan makes of a stake; 0 if it cannot pay for one."""
         genesis = genesis_stakes(self.calm.validators)
@@ -122,10 +127,15 @@ class CalmNetwork:
     def under(
         self, attacks: list[dict[str, Any]], seed: int, victim: int = 0
     ) -> AttackedNetwork | None:
-        """Return the network with some attacks, or None if a scenario may not state them."""
+        """Return the network with some attacks, or None if a scenario may not state them.
+
+        Identities without a seat count as impossible too, since their stake would be no price.
+        """
         plain = {**self.plain, "seed": seed, "adversaries": attacks}
         scenario, _ = validate({**plain, "duration": _LONGEST})
-        return None if scenario is None else AttackedNetwork(plain, scenario, victim)
+        if scenario is None or (self.is_main and _lacks_seats(scenario)):
+            return None
+        return AttackedNetwork(plain, scenario, victim)
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,6 +154,22 @@ class AttackedNetwork:
         honest = honest_stake(genesis, sum(each.identities for each in groups if each.seated))
         held = own / (own + honest)
         return held if held > stated + _NOTABLE_STAKE else stated
+
+
+def _lacks_seats(scenario: Scenario) -> bool:
+    """Return whether an attacker's identity holds less than the minimum stake."""
+    by_group = stakes_of(groups_of(scenario.adversaries), genesis_stakes(scenario.validators))
+    return any(min(amounts) < scenario.ledger.min_stake for amounts in by_group.values())
+
+
+def newcomers_lead_late(design: Scenario) -> bool:
+    """Return whether leaders are drawn by the weights of the previous epoch."""
+    return design.consensus.leader_seed == "vrf"
+
+
+def suspends_leaders(design: Scenario) -> bool:
+    """Return whether a leader of the main protocol loses its next turns if it fails."""
+    return design.protocol.kind == "creto" and design.consensus.leader_reputation is not None
 
 
 def findings_text(findings: Iterable[Finding]) -> str:

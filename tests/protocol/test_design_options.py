@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from sim import load_scenario
 from sim.protocol.adaptive_quorum import EpochSignals, LevelState, QuorumParameters, next_level
 from sim.protocol.ledger import GenesisAccount
 from sim.protocol.membership import approach, seated
@@ -92,3 +93,9 @@ def test_a_fine_does_not_cost_a_seat_either():
     books = absent_for_an_epoch(1, 0, min_stake=996)
     assert books.stake.bonded[0] == 996
     assert books.weights.weights[0] > 0
+
+
+@pytest.mark.parametrize("changes", [{"min_block_interval": "1 s"}, {"timer_base": "100 ms"}])
+def test_a_file_that_extends_the_repaired_design_may_have_any_timer_and_interval(changes):
+    consensus = load_scenario({"extends": "designs/repaired", "consensus": changes}).consensus
+    assert consensus.min_block_interval_ns > consensus.timer_base_ns

@@ -15,6 +15,7 @@ from sim.scenario.rules.faults import empty_place, nobody_there, which_links
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
 from sim.scenario.sections import chain as sections
 from sim.scenario.sections.chain import Consensus, LedgerSettings, NetworkSettings
+from sim.scenario.sections.protocols import Creto, Protocol
 from sim.scenario.sections.recording import Record
 from sim.scenario.sections.validators import ListedStake, Validators
 from sim.settings import selection
@@ -161,12 +162,6 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
         yield ("consensus", "shut_out"), "is not modelled for a `mesh`: use `gossip`"
     if consensus.longest_timer_ns < consensus.timer_base_ns:
         yield ("consensus", "timer_max"), "is below `timer_base`"
-    if consensus.min_block_interval_ns >= consensus.timer_base_ns:
-        yield (
-            ("consensus", "min_block_interval"),
-            f"{DURATION.format(consensus.min_block_interval_ns)} is not below `timer_base`, "
-            f"{DURATION.format(consensus.timer_base_ns)}: every view would time out",
-        )
     if consensus.epoch_blocks < consensus.late_vote_leaders + 3:
         yield (
             ("consensus", "epoch_blocks"),
@@ -179,6 +174,18 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
             ("consensus", "dissemination", "fanout"),
             f"{fanout} is not below the number of validators, {validators.count}; "
             "use `{kind: star}`",
+        )
+
+
+@needs("consensus", "protocol")
+def _interval_fits(consensus: Consensus, protocol: Protocol) -> Iterator[Finding]:
+    """The main protocol adds the interval to its timer, so any interval fits there."""
+    is_too_long = consensus.min_block_interval_ns >= consensus.timer_base_ns
+    if is_too_long and not isinstance(protocol, Creto):
+        yield (
+            ("consensus", "min_block_interval"),
+            f"{DURATION.format(consensus.min_block_interval_ns)} is not below `timer_base`, "
+            f"{DURATION.format(consensus.timer_base_ns)}: every view would time out",
         )
 
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sim import load_scenario
+from sim import ScenarioErrors, load_scenario
 from sim.protocol.adaptive_quorum import EpochSignals, LevelState, QuorumParameters, next_level
 from sim.protocol.ledger import GenesisAccount
 from sim.protocol.membership import approach, seated
@@ -99,3 +99,9 @@ def test_a_fine_does_not_cost_a_seat_either():
 def test_a_file_that_extends_the_repaired_design_may_have_any_timer_and_interval(changes):
     consensus = load_scenario({"extends": "designs/repaired", "consensus": changes}).consensus
     assert consensus.min_block_interval_ns > consensus.timer_base_ns
+
+
+def test_another_protocol_needs_an_interval_below_its_timer():
+    stated = {"validators": {"count": 4}, "consensus": {"min_block_interval": "1 s"}}
+    with pytest.raises(ScenarioErrors, match="1 s is not below `timer_base`"):
+        load_scenario(stated | {"protocol": {"kind": "hotstuff"}})

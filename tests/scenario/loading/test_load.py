@@ -168,10 +168,6 @@ def test_each_mistake_is_named(errors_of: Errors, minimal: str, line: str, found
     [
         ("validators.count=3", "--set:1:18: validators.count: 3 validators tolerate no fault"),
         ("consensus.timer_max=1 ms", "--set:1:21: consensus.timer_max: is below `timer_base`"),
-        (
-            "consensus.min_block_interval=500 ms",
-            "--set:1:30: consensus.min_block_interval: 500 ms is not below `timer_base`, 500 ms",
-        ),
         ("consensus.epoch_blocks=5", "--set:1:24: consensus.epoch_blocks: an epoch needs"),
         (
             "consensus.dissemination={kind: tree, fanout: 4}",

@@ -13,7 +13,7 @@ operations: []
 agents:
   directory: {replicas: 3, writes: quorum}
 
-# These options keep the quorum at two thirds, and stop the lost validators from leading.
+# These options keep the quorum at two thirds, and skip each lost validator once its turn has failed.
 quorum: {adaptive: false}
 consensus: {leader_reputation: {}}
 

@@ -27,7 +27,7 @@ faults:
 
 expect:
   - safety: held
-  # The pause after the second crash lasts 1.2 s to 3.5 s, depending on the order of the leaders.
+  # The pause after the second crash depends on the order of the leaders, and is mostly below 1 s.
   - liveness: {commit_within: 4 s}
   - {metric: validators_rejoined, at_least: 1}
   - {metric: rejoin_time, at_least: 1600 ms, at_most: 2 s}

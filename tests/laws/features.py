@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import sim.cli
 from sim.search.draws import Rng, Settings, milliseconds, time_text
 from sim.search.fuzz import generate as fuzz
-from sim.search.fuzz.options import add_published_rules
+from sim.search.fuzz.options import add_jail_limit, add_published_rules
 from tests.laws.draft import RANGES, Draft
 
 Add = Callable[[Rng, Draft], None]
@@ -174,6 +174,7 @@ _setting("slow start", "network.connections.slow_start", {"after_idle": [True, F
 _setting("congestion control", "network.connections.congestion_control", ["cubic", "reno"])
 _setting("tunnels", "clouds.tunnels", RANGES["tunnels"])
 _setting("fair queueing", "consensus.fair_queueing", {"members_first": "maybe"})
+_setting("leader reputation", "consensus.leader_reputation", {})
 
 
 @feature("table of latencies", _at("network.delays.kind", "table"))
@@ -358,6 +359,19 @@ def _short_epochs(draft: Draft) -> None:
     """Let epochs end within the run, if the protocol has any."""
     if "protocol" not in draft.settings:
         _put(draft, "consensus.epoch_blocks", 8)
+
+
+@feature("seed from a VRF", _at("consensus.leader_seed"))
+def _shared_seed(rng: Rng, draft: Draft) -> None:
+    _put(draft, "consensus.leader_seed", "vrf")
+    _short_epochs(draft)
+
+
+@feature("limit on the jailed stake", _at("ledger.max_jailed"))
+def _jail_limit(rng: Rng, draft: Draft) -> None:
+    _put(draft, "ledger.min_signed", "50 %")
+    add_jail_limit(rng, draft.settings)
+    _short_epochs(draft)
 
 
 @feature("standby sites", _at("clouds.recovery.sites"))

@@ -30,6 +30,7 @@ CONNECTIONS = ("retransmission", "reconnecting", "slow start", "congestion contr
 _EXTRAS_PERCENT = (8, 8, 4, 4, 0, 0, 0)
 """For each attempt at a pair, the chance of each other feature."""
 _RARE = ("sending in turn", "sending by stake", "fair queueing", "newcomers")
+_REPAIRS = ("leader reputation", "seed from a VRF", "limit on the jailed stake")
 _OF_DISKS = ("slow_disk", "failing_disk", "full_disk")
 
 
@@ -79,6 +80,13 @@ def _rare_features(rng: Rng, draft: Draft) -> None:
     for name in _RARE:
         is_allowed = _is_main(draft) and not (has_graph and name == "fair queueing")
         if rng.chance(6) and (is_allowed or name.startswith("sending")):
+            features.FEATURES[name].add(rng, draft)
+
+
+def _repairs(rng: Rng, draft: Draft) -> None:
+    """Add some of the repaired design's rules for leaders and for downtime."""
+    for name in _REPAIRS:
+        if _is_main(draft) and rng.chance(15):
             features.FEATURES[name].add(rng, draft)
 
 
@@ -350,6 +358,7 @@ _PARTS = (
     _faults,
     _attacks,
     _rare_features,
+    _repairs,
     _batch_certificates,
     _operating,
     _blocks,

@@ -112,6 +112,22 @@ def test_a_validator_whose_blocks_are_pruned_comes_back_with_a_snapshot() -> Non
     asyncio.run(scene())
 
 
+def test_with_leader_reputation_a_crashed_leader_loses_its_turns() -> None:
+    repaired = rules(epoch_blocks=8, leader=consensus().leader, leader_window=5, seed_by_vrf=True)
+
+    async def scene() -> None:
+        async with Cluster(plan(ledger=repaired)) as cluster:
+            await cluster.crash(3)
+            assert await cluster.committed(30, nodes=(0, 1, 2))
+            suspensions = cluster.nodes[0].validator.final_state().suspensions
+            assert 3 in [each.validator for each in suspensions]
+            await cluster.restart(3)
+            assert await cluster.committed(30)
+            assert_one_chain(cluster, 30)
+
+    asyncio.run(scene())
+
+
 def test_two_down_of_four_halt_the_chain_and_their_return_heals_it() -> None:
     async def scene() -> None:
         async with Cluster(plan()) as cluster:

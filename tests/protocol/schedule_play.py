@@ -54,6 +54,7 @@ class Terms(NamedTuple):
     leader_window: int = 0
     max_seats: int | None = None
     max_join_ppm: int | None = None
+    seed_by_vrf: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -133,7 +134,7 @@ _MOODS = [[row[i] for row in KINDS.values()] for i in (0, 0, 0, 1, 2, 3)]
 
 @lru_cache(maxsize=4096)
 def _genesis(
-    stakes: tuple[int, ...], terms: Terms
+    stakes: tuple[int, ...], terms: Terms, leader: str = "weighted"
 ) -> tuple[LedgerParameters, tuple[GenesisAccount, ...], tuple[int, ...]]:
     """Return the ledger's rules and accounts, and the weights that they give."""
     quorum = QuorumParameters(
@@ -144,7 +145,9 @@ def _genesis(
         epoch_blocks=terms.epoch_blocks,
         late_blocks=min(2, terms.epoch_blocks - 2),
         quorum=quorum,
+        leader=leader,
         leader_window=terms.leader_window,
+        seed_by_vrf=terms.seed_by_vrf,
         max_seats=terms.max_seats,
         max_join_ppm=terms.max_join_ppm,
     )
@@ -171,6 +174,7 @@ def draw(seed: int, number: int) -> Schedule:
         leader_window=(1, 3)[number // 3 % 2] if number % 3 == 1 else 0,
         max_seats=max(4, count - 1) if number % 5 == 2 else None,
         max_join_ppm=50_000 if number % 7 == 3 else None,
+        seed_by_vrf=number % 3 == 1 and number % 11 < 5,
     )
     _, _, weights = _genesis(tuple(stakes), terms)
     hostile, dead, live = _choose_bad(rng, weights, quorum_weight(sum(weights), terms.level))
@@ -240,7 +244,7 @@ class Player:
 
     def __init__(self, setup: Setup, world: type[World] = World) -> None:
         self.setup = setup
-        rules, accounts, _ = _genesis(setup.stakes, setup.terms)
+        rules, accounts, _ = _genesis(setup.stakes, setup.terms, setup.leader)
         parameters = _parameters(
             setup.leader, setup.interval_ms, setup.sync_blocks, setup.store_blocks
         )

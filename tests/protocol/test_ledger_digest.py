@@ -43,7 +43,13 @@ def variants(value: object) -> list[object]:
 
 def busy_state() -> LedgerState:
     """A state in which every tuple holds something: two blocks into the second epoch."""
-    rules = LedgerParameters(stake=StakeParameters(min_stake=100), epoch_blocks=4, late_blocks=1)
+    rules = LedgerParameters(
+        stake=StakeParameters(min_stake=100),
+        epoch_blocks=4,
+        late_blocks=1,
+        leader_window=1,
+        seed_by_vrf=True,
+    )
     ledger = Ledger(rules, [GenesisAccount(1_000)] * 4)
     tip, epoch, view = ledger.genesis_block, 1, 0
     for height in range(1, 7):
@@ -56,7 +62,8 @@ def busy_state() -> LedgerState:
                 for who in (2, 3)
             )
         justify = QC(epoch, view, tip.id, 0b1111 if view else 0)
-        plain = Block(epoch, view + 1, height, height % 4, tip.id, justify)
+        skipped = 1 if height == 2 else 0
+        plain = Block(epoch, view + 1 + skipped, height, height % 4, tip.id, justify)
         tip = replace(plain, **content)  # type: ignore[arg-type]
         state = ledger.apply(tip)
         view = tip.view if state.epoch == epoch else 0
@@ -72,6 +79,8 @@ def test_digest_covers_every_part_of_the_state() -> None:
     assert books.punished
     assert books.level.window
     assert books.reputation.past
+    assert books.draw_weights
+    assert state.suspensions
     assert state.tally.recent
     others = [other for other in variants(state) if isinstance(other, LedgerState)]
     digests = [state.digest(), *(other.digest() for other in others)]

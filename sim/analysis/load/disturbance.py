@@ -17,8 +17,6 @@ from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.analysis.load.requests import FEW_LOST
 from sim.analysis.load.trend import FEW_WAITING
 from sim.engine.judging.machine_use import MachineAccount
-
-LAG_VIEWS = 4
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.outcomes import GROUPS, Outcomes, few
@@ -30,8 +28,9 @@ from sim.world.chance import I64
 
 _SHORTEST_S = 6
 """The service afterwards is judged over at least so many seconds, and the run's last quarter."""
-_COMMIT_DEPTH = 3
-"""A block is committed once so many blocks, itself included, have been proposed in a row."""
+_FIRST_TURNS = 10
+"""Within so many views for each validator, nearly every lost leader has had its first turn. Leader
+reputation keeps one that has failed away for longer, so no failure has recurred by then."""
 _USUAL_SPREAD = 0.25
 """Retries and failures are at their lasting level while they are at most this share above it."""
 _NEGLIGIBLE = 0.0005
@@ -74,7 +73,8 @@ def after_loss(
     offered = requests.offered[:seconds]
     lost = (requests.entered["failed"] + requests.over_a_limit)[:seconds]
     retries = _retries(account, seconds)
-    repaired = -(-max(_chain_ns(account, loss_ns), _agents_ns(account, loss_ns)) // SECOND_NS)
+    chain_ns, is_adapting = _chain_ns(account, loss_ns, latest)
+    repaired = -(-max(chain_ns, _agents_ns(account, loss_ns)) // SECOND_NS)
     first = repaired
     if repaired <= latest:
         ends = [_end_of_excess(each, offered, repaired, latest) for each in (retries, lost)]
@@ -91,7 +91,9 @@ def after_loss(
     retried_share = float(retries[first:].sum() / later)
     failed_share = float(lost[first:].sum() / later)
     is_remembered = latest < max(repaired, _last_move_s(account)) + _memory_s(account.scenario)
-    may_fade = is_remembered and retried_share + failed_share > _NEGLIGIBLE
+    are_retries_fading = is_remembered and retried_share + failed_share > _NEGLIGIBLE
+    are_pauses_fading = is_adapting and not any(each.spares_chain for each in judgement.findings)
+    may_fade = are_retries_fading or are_pauses_fading
     return Aftermath(
         first=first,
         has_settled=has_settled,
@@ -164,16 +166,40 @@ def _doubted(judgement: LoadJudgement, end_ns: int) -> LoadJudgement:
     return replace(judgement, findings=(), doubts=doubts)
 
 
-def _chain_ns(account: MachineAccount, loss_ns: int) -> int:
-    """Return when the chain had adapted to the loss, or else when the run ended.
+def _chain_ns(account: MachineAccount, loss_ns: int, latest: int) -> tuple[int, bool]:
+    """Return when the chain had adapted to the loss, and whether its pauses may yet become rarer.
 
-    That is its first commit of a later block. Leader reputation needs some more to take effect.
+    That is when it had committed a block after the loss, and after each lost leader's first turn.
+    In a large network, those turns go on beyond the second `latest`. The later ones then count
+    towards the service, which can only make it look worse than it will be.
     """
-    reputation = account.scenario.consensus.leader_reputation
-    needed = reputation.blocks + LAG_VIEWS + _COMMIT_DEPTH if reputation else 1
-    later = account.tables("blocks").filter(pl.col("proposed_ns") > loss_ns, status="committed")
-    commits_ns = few(later.select("committed_ns")).to_series().sort()
-    return int(commits_ns[needed - 1]) if len(commits_ns) >= needed else account.ended_ns
+    setbacks_ns = [loss_ns, *_first_failures_ns(account, loss_ns)]
+    ends_ns = _next_commits_ns(account, setbacks_ns)
+    if ends_ns[-1] <= latest * SECOND_NS:
+        return ends_ns[-1], False
+    # Only a long period can tell pauses from a growing backlog.
+    limit_ns = account.ended_ns - (LONG_S + _SHORTEST_S) * SECOND_NS
+    early_ns = max((end_ns for end_ns in ends_ns if end_ns <= limit_ns), default=ends_ns[0])
+    return early_ns, len(setbacks_ns) > 1
+
+
+def _first_failures_ns(account: MachineAccount, loss_ns: int) -> list[int]:
+    """Return when those views timed out from which leader reputation learns of the lost leaders."""
+    scenario = account.scenario
+    if scenario.consensus.leader_reputation is None:
+        return []
+    later = account.tables("rounds").filter(pl.col("first_ns") > loss_ns).sort("first_ns")
+    views = later.head(_FIRST_TURNS * scenario.validators.count)
+    return few(views.filter(reason="timeout").select("first_ns")).to_series().to_list()
+
+
+def _next_commits_ns(account: MachineAccount, times_ns: Sequence[int]) -> list[int]:
+    """Return for each time when a quorum had committed a later block, or else the run's end."""
+    committed = account.tables("blocks").filter(pl.col("quorum_committed_ns") >= 0)
+    blocks = few(committed.select("proposed_ns", "quorum_committed_ns").sort("proposed_ns"))
+    commits_ns = [*blocks["quorum_committed_ns"], account.ended_ns]
+    places = np.searchsorted(blocks["proposed_ns"].to_numpy(), times_ns, side="right")
+    return [commits_ns[place] for place in places]
 
 
 def _agents_ns(account: MachineAccount, loss_ns: int) -> int:

@@ -30,6 +30,7 @@ NOUNS: dict[LoadReason, str] = {
     "full": "a full resource",
 }
 """The reasons that a sentence can name after "because of"."""
+_OFF_CHAIN = ("messages", "lookups", "registrations", "directory")
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +50,11 @@ class LoadFinding:
     to_ns: int = 0
     is_steep: bool = False
     """Whether a backlog grows as fast as the metric `overloaded_since` requires."""
+
+    @property
+    def spares_chain(self) -> bool:
+        """Whether it is about requests that never wait for the chain."""
+        return self.requests in _OFF_CHAIN
 
     def __str__(self) -> str:
         part = f"{self.share * 100:.1f} % of {self.requests.removesuffix('s')} traffic"

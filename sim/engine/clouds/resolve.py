@@ -34,6 +34,7 @@ def stages_of(scenario: Scenario) -> Stages:
         timer_base_ns=consensus.timer_base_ns,
         timer_backoff_ppm=consensus.timer_backoff_ppm,
         timer_max_ns=consensus.longest_timer_ns,
+        has_backup=scenario.protocol.kind == "creto" and consensus.leader_reputation is not None,
     )
 
 

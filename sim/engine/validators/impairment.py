@@ -113,7 +113,10 @@ class ImpairedValidator:
             elif isinstance(effect, Send | Broadcast) and self._owes(self._me, effect.message):
                 if self._unwritten is not None or self.unsigned:
                     why = "not_signed" if self._unwritten is None else "not_persisted"
-                    out.append(_refused(effect.message, why))
+                    refusal = _refused(effect.message, why)
+                    # Under leader reputation, one vote goes to two validators.
+                    if type(refusal) is not NoVote or out[-1:] != [refusal]:
+                        out.append(refusal)
                     continue
                 if signed[0] is not effect.message:
                     signed = (effect.message, self._stored_and_signed_ns(effect.message, now_ns))

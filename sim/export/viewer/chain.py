@@ -5,6 +5,7 @@ A long run keeps single views and blocks around its notable moments, and merges 
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import numpy as np
@@ -12,7 +13,7 @@ import polars as pl
 
 from sim.analysis.formatting import plural
 from sim.export.viewer.source import ReplicateWindow, columns, is_near
-from sim.protocol.pacemaker import leader, vrf_output
+from sim.protocol.pacemaker import leader, shared_seed, vrf_output
 from sim.protocol.types import EpochParameters, WeightTable
 
 MOST_VIEWS = 4_000
@@ -25,6 +26,9 @@ UNCOMMITTED = -1
 _BRANCHES = 4
 """Later branches share the number of the last one."""
 _KEY = ("epoch", "view")
+_SHARED_SEED_SINCE = (0, 6)
+"""In earlier versions, the VRF was that of the last proposer, and leaders were drawn by the weights
+of their own epoch."""
 
 
 def blocks_of(source: ReplicateWindow) -> pl.DataFrame:
@@ -157,15 +161,31 @@ def view_strip(
     return strip
 
 
-def _beacon(source: ReplicateWindow, root: str) -> bytes:
-    """Return the seed of the leaders of the epoch that starts at the block `root`."""
-    if source.data.scenario.consensus.leader_seed == "vrf":
-        genesis = bytes.fromhex(source.epochs.sort("epoch")["root"][0])
-        last = source.table("blocks").filter(block=root).select("proposer", *_KEY).collect()
-        # The genesis block has no row, and seeds the first epoch itself.
-        if last.height:
-            return vrf_output(genesis, *last.row(0))
-    return bytes.fromhex(root)
+def _weights_of(source: ReplicateWindow, epochs: list[int]) -> dict[int, WeightTable]:
+    """Return the voting weights of those of some epochs that the run has."""
+    accounts = source.table("validators").filter(pl.col("epoch").is_in(epochs)).sort("validator")
+    rows = accounts.group_by("epoch").agg("weight").collect().iter_rows()
+    return {epoch: WeightTable(tuple(weights), sum(weights)) for epoch, weights in rows}
+
+
+def _draw_of(
+    source: ReplicateWindow, epoch: int, weights: dict[int, WeightTable]
+) -> EpochParameters:
+    """Return those parameters of an epoch that decide its leaders."""
+    roots = dict(source.epochs.select("epoch", "root").iter_rows())
+    seed = bytes.fromhex(roots[epoch])
+    draw_weights = None
+    # The genesis block seeds the first epoch itself.
+    if source.data.scenario.consensus.leader_seed == "vrf" and epoch > min(roots):
+        genesis = bytes.fromhex(roots[min(roots)])
+        version = re.findall(r"\d+", source.data.run.manifest["versions"]["creto-sim"])
+        if tuple(map(int, version)) >= _SHARED_SEED_SINCE:
+            seed = shared_seed(genesis, epoch - 1)
+            draw_weights = weights.get(epoch - 1)
+        else:
+            root = source.table("blocks").filter(block=roots[epoch]).select("proposer", *_KEY)
+            seed = vrf_output(genesis, *root.collect().row(0))
+    return EpochParameters(epoch, seed, 0, weights[epoch], 0, 0, 0, seed, draw_weights)
 
 
 def _add_scheduled_leaders(source: ReplicateWindow, strip: dict[str, list[Any]]) -> None:
@@ -174,13 +194,10 @@ def _add_scheduled_leaders(source: ReplicateWindow, strip: dict[str, list[Any]])
     if scenario.protocol.kind != "creto":
         return
     places = [place for place, count in enumerate(strip["count"]) if count == 1]
-    wanted = [strip["epoch"][place] for place in places if strip["leader"][place] is None]
-    accounts = source.table("validators").filter(pl.col("epoch").is_in(wanted)).sort("validator")
-    rows = accounts.group_by("epoch").agg("weight").collect().join(source.epochs, on="epoch")
-    for epoch, root, weights in rows.select("epoch", "root", "weight").iter_rows():
-        table = WeightTable(tuple(weights), sum(weights))
-        beacon = _beacon(source, root)
-        parameters = EpochParameters(epoch, beacon, 0, table, 0, 0, 0, beacon)
+    wanted = {strip["epoch"][place] for place in places if strip["leader"][place] is None}
+    weights = _weights_of(source, [*wanted, *(epoch - 1 for epoch in wanted)])
+    for epoch in wanted & weights.keys():
+        parameters = _draw_of(source, epoch, weights)
         scheduled = {
             place: leader(parameters, strip["view"][place], scenario.consensus.leader)
             for place in places

@@ -43,7 +43,7 @@ signatures: {{kind: bls}}
 consensus:
   timer_base: {timer:15} # how long validators wait for a leader
   min_block_interval: 200 ms
-  # leader_reputation: {{}}     # skips leaders that have stopped voting
+  # leader_reputation: {{}}     # skips leaders whose turn has failed
 clients: {{rate: 100 /s}}
 
 expect:

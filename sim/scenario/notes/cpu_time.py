@@ -142,9 +142,15 @@ def cpu_cost(scenario: Scenario, pace: ChainPace) -> CpuCost:
     )
 
 
+def _messages_per_view(scenario: Scenario) -> float:
+    """With leader reputation, the main protocol also sends each vote to the block's proposer."""
+    has_copy = scenario.protocol.kind == "creto" and scenario.consensus.leader_reputation
+    return _MESSAGES_PER_VIEW + (1 if has_copy else 0)
+
+
 def _consensus(scenario: Scenario, pace: ChainPace) -> _Work:
     n = scenario.validators.count
-    messages = (pace.views + 1) * _MESSAGES_PER_VIEW * n
+    messages = (pace.views + 1) * _messages_per_view(scenario) * n
     votes = voting_rounds(scenario, pace)
     yield pace.views, _BLOCK
     yield messages, _MESSAGE
@@ -241,7 +247,7 @@ def _repeats(scenario: Scenario, pace: ChainPace) -> _Work:
         copies = max((rule.copies or 1 for rule in repeating), default=0)
         end_ns = min(scenario.duration_ns, attack.end_ns or scenario.duration_ns)
         share = max(0, end_ns - attack.start_ns) / scenario.duration_ns
-        each = pace.views * _MESSAGES_PER_VIEW + voting_rounds(scenario, pace) * n
+        each = pace.views * _messages_per_view(scenario) + voting_rounds(scenario, pace) * n
         yield _attackers(scenario, attack) * each * copies * share, _MESSAGE
 
 

@@ -24,6 +24,7 @@ from sim.search.draws import Rng as Rng
 from sim.search.fuzz.options import (
     OUTAGE_MS,
     add_design_options,
+    add_jail_limit,
     add_long_outage,
     add_published_rules,
     draw_options,
@@ -169,6 +170,8 @@ def _drawn(rng: Rng, seed: int, number: int, options: Sequence[str]) -> Settings
     add_design_options(rng, drawn, options, members_fixed=bool(absent))
     if "published_rules" in options and not absent:
         add_published_rules(rng, drawn, RANGES["published_rules"])
+    if "max_jailed" in options:
+        add_jail_limit(rng, drawn)
     return drawn
 
 

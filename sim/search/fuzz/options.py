@@ -20,8 +20,11 @@ OPTIONS = {
     "max_seats": 20,
     "peer_share": 10,
     "published_rules": 20,
+    "shared_seed": 50,
+    "max_jailed": 50,
 }
-"""The percentage of scenarios in which each option is drawn."""
+"""The percentage of scenarios in which each option is drawn. `shared_seed` applies only beside
+leader reputation, and `max_jailed` only where downtime is punished."""
 OUTAGE_MS = 6_000
 """The time by which the first phase is longer if it has a long outage."""
 _RETURN_MS = 3_000
@@ -50,6 +53,8 @@ def add_design_options(
         drawn["quorum"] = level | {"adaptive": False}
     if "leader_reputation" in options:
         drawn["consensus"]["leader_reputation"] = {"blocks": rng.pick((1, 2, 5, 20))}
+        if "shared_seed" in options:
+            drawn["consensus"]["leader_seed"] = "vrf"
     if "peer_share" in options:
         drawn["consensus"]["peer_share"] = rng.pick(("10 %", "25 %", "100 %"))
     if "max_seats" in options and not members_fixed:
@@ -57,6 +62,13 @@ def add_design_options(
         drawn.setdefault("ledger", {})["max_seats"] = rng.whole(max(4, count - 3), count + 1)
     if "max_join" in options and not members_fixed:
         drawn.setdefault("ledger", {})["max_join"] = rng.pick(("1 %", "5 %", "25 %"))
+
+
+def add_jail_limit(rng: Rng, drawn: Settings) -> None:
+    """Limit the stake that downtime may put in jail, if the scenario punishes downtime."""
+    ledger = drawn.get("ledger", {})
+    if ledger.get("min_signed", "0 %") != "0 %":
+        ledger["max_jailed"] = rng.pick(("0 %", "15 %", "30 %"))
 
 
 def add_published_rules(rng: Rng, drawn: Settings, ranges: Settings) -> None:

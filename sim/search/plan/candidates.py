@@ -190,9 +190,10 @@ class Catalogue:
         """Return a pilot with a short view timer, and whether it needs leader reputation too."""
         timer_ns = short_timer_ns(scenario, view_s, scenario.consensus.min_block_interval_ns)
         quick = replace(scenario, consensus=replace(scenario.consensus, timer_base_ns=timer_ns))
+        if quick.consensus.leader_reputation:
+            return quick, False
         share = max(tolerance.places(quick, self.bench.survive).values())
-        is_paused = pauses.per_hour(quick, share, view_s) > pauses.TOLERATED_PER_HOUR
-        return quick, is_paused and not quick.consensus.leader_reputation
+        return quick, pauses.per_hour(quick, share, view_s) > pauses.TOLERATED_PER_HOUR
 
     def _pilot(self, shape: Shape) -> None:
         """Run a shape on ample hardware, and add its candidates or the reason why it has none."""

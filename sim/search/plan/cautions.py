@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sim.analysis.formatting import time_text
+from sim.protocol.units import SECOND_NS
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import view_s
 from sim.scenario.sizing import disk_bytes, fleet, volume_gib
 from sim.scenario.spikes import spiked_kinds
 from sim.search.plan import pauses, tolerance
@@ -93,15 +95,25 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
     if not made.consensus.leader_reputation:
         return (
             f"Lost leaders keep their turns, which paused the chain for up to {longest}. Over a "
-            "long outage, chance will bring longer pauses; `consensus.leader_reputation` avoids "
-            "them."
+            "long outage, chance will bring longer pauses; `consensus.leader_reputation` makes "
+            "them rare."
         )
-    words = f"A loss paused the chain for up to {longest}. The pause is a matter of chance"
+    words = f"A loss paused the chain for up to {longest}."
+    if turns := pauses.suspended_turns(made):
+        words += (
+            f" Each lost validator pauses it when its turn comes, and again after about {turns:,} "
+            "of its turns. The measured latencies may lack those later pauses."
+        )
+    words += " The length of a pause is a matter of chance"
     if (bound_ns := pauses.bound_ns(made)) is None:
         return f"{words}, and now and then it is longer."
-    chance = pauses.per_loss(made, share)
+    chance = pauses.per_loss(made, share, view_s(made))
     odds = f"about 1 in {float(f'{1 / chance:.1g}'):,.0f}" if chance > 1e-3 else "under 1 in 1,000"
-    return f"{words}: by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
+    words += f": by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
+    if (per_hour := pauses.per_hour(made, share, view_s(made))) > pauses.TOLERATED_PER_HOUR:
+        apart = time_text(round(3_600 * SECOND_NS / per_hour), 1)
+        words += f" A long outage exceeds it again about every {apart}."
+    return words
 
 
 def _of_agents(made: Scenario, losses: list[TestedLoad]) -> Iterator[str]:

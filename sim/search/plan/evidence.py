@@ -38,7 +38,6 @@ SHOWN = (
     *("agent_recovery_time_ns", "agents_failed_over"),
 )
 """The metrics that are kept as evidence. For all of them, more is worse."""
-_OFF_CHAIN = ("messages", "lookups", "registrations", "directory")
 _COMMIT_LATENCY = DurationCheck(metric="commit_latency_p99")
 
 
@@ -163,7 +162,7 @@ class PointEvidence:
             gateway_share=max(gateway_share(work) for periods in self.works for work in periods),
             folder=folder,
             setting=next(filter(None, settings), ""),
-            spares_chain=bool(findings) and all(each.requests in _OFF_CHAIN for each in findings),
+            spares_chain=bool(findings) and all(each.spares_chain for each in findings),
             damage=tuple(self._damage),
             pauses_too_long=any(map(_bounds_pause, self._damage.values())),
         )

@@ -202,8 +202,8 @@ def with_edges(scenario: Scenario, edges: Iterable[tuple[str, int]]) -> Scenario
 def skipping_lost_leaders(scenario: Scenario) -> Scenario:
     """Return the scenario with leader reputation, or itself if it has that or cannot have it.
 
-    Reputation needs a few commits to notice lost leaders. Until then, a view timer that grows
-    slowly keeps several of them in a row from pausing the chain for long.
+    Reputation notices a lost leader only when its turn has failed. A view timer that grows slowly
+    keeps several such turns in a row from pausing the chain for long.
     """
     consensus = scenario.consensus
     skipping = replace(

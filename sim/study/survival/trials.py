@@ -147,9 +147,12 @@ class Trials:
         scenario = self._scenario
         expected = self.expected(loss)
         timeouts = float(_FEW_TIMEOUTS)
-        if expected.chain == MAY_HALT and not scenario.consensus.leader_reputation:
-            # The quorum rises only after an epoch, in which each lost leader costs two views.
-            timeouts += 2 * scenario.consensus.epoch_blocks * (1 - expected.left_ppm / PPM)
+        if expected.chain == MAY_HALT:
+            # The quorum rises only after an epoch, in which each turn of a lost leader costs two
+            # views. With leader reputation, only its first turn fails, and costs one.
+            turns = scenario.consensus.epoch_blocks * (1 - expected.left_ppm / PPM)
+            has_reputation = scenario.consensus.leader_reputation is not None
+            timeouts += min(turns, len(loss.validators)) if has_reputation else 2 * turns
         if not self._budget.affords(scenario, timeouts):
             return None
         early = follow_chain(scenario, loss, self._budget, at_ns=0, cut_off=cut_off)

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from sim.protocol.duties.backup import WAITS_PER_TIMER
 from sim.protocol.units import PPM
 from sim.settings.distributions import Distribution
 from sim.world.cloud.settings import Recovery
@@ -36,6 +37,8 @@ class Stages:
     timer_base_ns: int
     timer_backoff_ppm: int
     timer_max_ns: int
+    has_backup: bool = False
+    """Whether a proposer hands out its block's certificate if the next leader is lost."""
 
     @property
     def restore_ns(self) -> int:
@@ -134,7 +137,8 @@ def views_ns(stages: Stages, lost_share: float, stream: np.random.Generator) -> 
 
     Leaders are drawn by weight. A view succeeds if both its leader and the next, who collects its
     votes, are up. A commit needs two successful views in a row. Each failed view costs its timer,
-    which grows until a view succeeds. Successful views are counted as taking no time.
+    which grows until a view succeeds. Successful views are counted as taking no time. With a
+    backup, a view needs only its own leader, but waits a part of its timer if the next one is lost.
     """
     waited = 0
     timer = stages.timer_base_ns
@@ -142,8 +146,9 @@ def views_ns(stages: Stages, lost_share: float, stream: np.random.Generator) -> 
     leader_there = bool(stream.random() >= lost_share)
     while passed < 2:
         next_there = bool(stream.random() >= lost_share)
-        if leader_there and next_there:
+        if leader_there and (next_there or stages.has_backup):
             passed += 1
+            waited += 0 if next_there else timer // WAITS_PER_TIMER
             timer = stages.timer_base_ns
         else:
             passed = 0

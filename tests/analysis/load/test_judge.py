@@ -109,8 +109,40 @@ def test_a_level_is_judged_after_the_disturbance_which_lasts_until_caches_expire
     after = after_loss(account, SECOND, checks)
     assert (after.judgement.state, after.has_settled) == ("carried", True)
     assert 33 <= after.first <= 41
-    whole = judge_load(RunLimits(account, 0), checks=checks)
-    assert [each.setting for each in whole.findings] == ["expect.0", "expect.2"]
+    in_whole_run = missed_levels(account, 0, checks)
+    assert [each.setting for each in in_whole_run] == ["expect.0", "expect.2"]
+
+
+def chain_after_loss(changes, most_latency):
+    """Lose a region without agents. Return the aftermath, and when views timed out."""
+    agents = {"count": 100, "placement": REGIONS[1:], "workload": {"transactions": poisson(0.5)}}
+    level = {"metric": "commit_latency_p99", "at_most": most_latency}
+    quick = {"consensus.timer_base": "500 ms", "consensus.min_block_interval": "200 ms"}
+    account = account_of(LOSS | quick | {"agents": agents, "expect": [level]} | changes)
+    timeouts = account.tables("certificates").filter(kind="timeout").collect()
+    return after_loss(account, SECOND, account.scenario.expect), timeouts["time_ns"] / SECOND
+
+
+def test_the_disturbance_lasts_until_each_lost_leader_has_failed_its_first_turn():
+    after, timeouts_s = chain_after_loss({"duration": "20 s", "validators.count": 12}, "1200 ms")
+    assert len(timeouts_s) >= 3
+    assert timeouts_s.max() < after.first <= timeouts_s.max() + 3
+    assert (after.judgement.state, after.has_settled) == ("carried", True)
+
+
+def test_failed_turns_that_recur_belong_to_the_service():
+    changes = {"duration": "32 s", "validators.count": 4, "consensus.leader_reputation.blocks": 1}
+    after, timeouts_s = chain_after_loss(changes, "1200 ms")
+    assert after.first < timeouts_s.max() < 24
+    assert (after.judgement.reason, after.may_improve) == ("expectation", False)
+
+
+@pytest.mark.parametrize(("most_latency", "state"), [("8 s", "carried"), ("1 s", "overloaded")])
+def test_first_turns_that_outlast_a_run_need_a_longer_one_only_if_it_fails(most_latency, state):
+    after, timeouts_s = chain_after_loss({"duration": "12 s", "validators.count": 32}, most_latency)
+    assert timeouts_s.max() > 6
+    assert (after.judgement.state, after.has_settled) == (state, True)
+    assert after.may_improve == (state == "overloaded")
 
 
 def test_a_run_that_ends_within_the_disturbance_cannot_tell():

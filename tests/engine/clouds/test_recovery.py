@@ -144,6 +144,20 @@ def test_views_of_lost_leaders_cost_what_the_walk_says() -> None:
     assert views_ns(plain, 0.0, drawn) == 0
 
 
+def test_with_leader_reputation_two_live_leaders_in_a_row_commit() -> None:
+    """Each lost leader before them costs a timer, and a third of one if it follows a live one."""
+    p = 0.2
+    a = 1 - p
+    lost_leaders = 1 / a**2 - 1
+    # So many live leaders begin a pair, and all but the last are followed by a lost one.
+    after_live = (1 / a - 1) + p
+    scenario = load_scenario("designs/lost_hoster", ["consensus.timer_backoff=1"])
+    own = stages_of(scenario)
+    drawn = stream("views")
+    times = [views_ns(own, p, drawn) / own.timer_base_ns for _ in range(20_000)]
+    assert sum(times) / len(times) == pytest.approx(lost_leaders + after_live / 3, abs=0.04)
+
+
 def test_more_trials_than_integers_can_take_have_nearly_the_same_bounds() -> None:
     from sim.analysis.stats import intervals
 

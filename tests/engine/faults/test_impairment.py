@@ -142,6 +142,14 @@ def test_without_keys_nothing_of_its_own_leaves(
     assert computer.handle(EVENT, 0) is script.says
 
 
+def test_a_vote_for_two_receivers_is_missed_once(
+    computer: ImpairedValidator, script: Script
+) -> None:
+    computer.unsigned = 1
+    script.says = [FIRST, vote(1), vote(1)._replace(to=6)]
+    assert computer.handle(EVENT, 0) == [FIRST, NoVote(1, 1, b"block", "not_signed")]
+
+
 def test_the_protocol_sees_the_skewed_local_clock(
     computer: ImpairedValidator, script: Script
 ) -> None:

@@ -38,7 +38,8 @@ def test_two_lost_regions_halt_the_specified_design_and_each_option_helps(tmp_pa
     run = sim.run("designs/lost_regions", out=tmp_path)
     specified, _, fixed, both = (each.metrics["blocks_committed"] for each in run.results)
     assert specified == 14
-    assert 2 * specified < fixed < both / 10
+    # Each of the forty must fail a turn before it is skipped, and the run ends before all have.
+    assert 2 * specified < fixed < both / 2
 
 
 def test_validators_without_a_seat_at_genesis_do_not_vote(tmp_path):

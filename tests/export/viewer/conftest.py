@@ -49,6 +49,8 @@ adversaries:
   - kind: twins
     nodes: {stake: 18 %, identities: 4}
     sides: [{ids: [0, 1, 7]}, {ids: [2, 3, 4, 5, 6, 8, 9, 10, 11]}]
+# The first side has no quorum until the second is far ahead.
+faults: [{kind: crash, nodes: {ids: [0]}, at: 500 ms, until: 16 s}]
 """,
     "spam": BY_STAKE
     + """\

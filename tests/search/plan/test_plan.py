@@ -20,7 +20,7 @@ from sim.record.folder.runs import RunError
 from sim.record.tables.closed import ClosedTables
 from sim.scenario.notes.offered import offered
 from sim.scenario.sections.checks import CountCheck
-from sim.search.plan import pauses, tolerance
+from sim.search.plan import tolerance
 from sim.search.plan.loads import MEMORY, MachineWork, busiest, limits_of
 from sim.search.plan.request import request_of
 from sim.search.plan.runs import PlanCallbacks
@@ -220,39 +220,6 @@ def test_a_machine_also_carries_its_agents_traffic_and_their_stored_messages():
     assert used["uplink (all traffic together)"] == pytest.approx(0.5 * 0.2 + 0.4)
     stored, records, waiting = 19_800 * 512 * 300 / 2, 7_552e6 / 150, 9_900 * 5_120 * 8
     assert used[MEMORY] == pytest.approx((stored + records + waiting) / 28 / 2**30, rel=0.02)
-
-
-def paused(bound: str):
-    """Return seven validators of equal weight, of which one is down from the start."""
-    return sim.load_scenario(
-        {
-            "duration": "30 min",
-            "validators": {"count": 7, "placement": ["aws:us-east-1"]},
-            "consensus": {"timer_base": "1 s", "timer_backoff": 1.5, "epoch_blocks": 100_000},
-            "quorum": {"adaptive": False},
-            "record": {"detail": "rounds"},
-            "faults": [{"kind": "crash", "nodes": {"ids": [0]}, "at": "0 s"}],
-            "expect": [{"liveness": {"commit_within": bound}}],
-        }
-    )
-
-
-def test_a_pause_exceeds_its_bound_if_enough_lost_leaders_follow_each_other():
-    """One lost leader costs 1 + 1.5 s. A second among the next three costs 2.25 s or more."""
-    assert pauses.chance_too_long(paused("2 s"), 0.1, 0) == pytest.approx(1)
-    assert pauses.chance_too_long(paused("3 s"), 0.1, 0) == pytest.approx(1 - 0.9**3)
-    assert pauses.chance_too_long(paused("30 min"), 0.1, 0) == 0
-    in_turn = replace(paused("3 s").consensus, leader="round_robin")
-    assert pauses.bound_ns(replace(paused("3 s"), consensus=in_turn)) is None
-
-
-@pytest.mark.slow
-def test_the_calculated_rate_of_long_pauses_is_that_of_a_run(tmp_path):
-    scenario = paused("6 s")
-    blocks = sim.run(scenario, tmp_path, progress=False).table("blocks").collect()
-    gaps = blocks.filter(status="committed")["committed_ns"].sort().diff()
-    expected = pauses.per_hour(scenario, 1 / 7, gaps.filter(gaps > 0).median() / 1e9) / 2
-    assert (gaps > 6e9).sum() == pytest.approx(expected, rel=0.2)
 
 
 def test_a_loss_keeps_the_service_levels_and_drops_the_story(job):

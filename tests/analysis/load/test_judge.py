@@ -137,12 +137,15 @@ def test_failed_turns_that_recur_belong_to_the_service():
     assert (after.judgement.reason, after.may_improve) == ("expectation", False)
 
 
-@pytest.mark.parametrize(("most_latency", "state"), [("8 s", "carried"), ("1 s", "overloaded")])
-def test_first_turns_that_outlast_a_run_need_a_longer_one_only_if_it_fails(most_latency, state):
-    after, timeouts_s = chain_after_loss({"duration": "12 s", "validators.count": 32}, most_latency)
-    assert timeouts_s.max() > 6
-    assert (after.judgement.state, after.has_settled) == (state, True)
-    assert after.may_improve == (state == "overloaded")
+def test_first_turns_that_outlast_a_run_count_towards_the_service_which_may_then_improve():
+    large = {"duration": "12 s", "validators.count": 32}
+    lenient, timeouts_s = chain_after_loss(large, "8 s")
+    assert lenient.first < 6 < timeouts_s.max()
+    assert lenient.has_settled
+    assert not lenient.judgement.findings
+    assert not lenient.judgement.is_suspect
+    strict, _ = chain_after_loss(large, "1 s")
+    assert (strict.judgement.reason, strict.may_improve) == ("expectation", True)
 
 
 def test_a_run_that_ends_within_the_disturbance_cannot_tell():

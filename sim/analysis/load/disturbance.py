@@ -19,6 +19,7 @@ from sim.analysis.load.trend import FEW_WAITING
 from sim.engine.judging.machine_use import MachineAccount
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
+from sim.record.metrics.histogram import bucket_edges
 from sim.record.metrics.outcomes import GROUPS, Outcomes, few
 from sim.record.metrics.service import TOLERATED, recorded_service
 from sim.scenario.model import Scenario
@@ -81,6 +82,8 @@ def after_loss(
         for kinds in GROUPS.values():
             group = outcomes.of(*kinds)
             ends.append(_end_of_backlog(group.backlog, group.offered, repaired, latest))
+            held_up = _held_up(account, kinds, repaired, seconds)
+            ends.append(_end_of_excess(held_up, group.offered[:seconds], repaired, latest))
         first = max(ends)
     has_settled = first <= latest
     first = min(first, latest)
@@ -218,7 +221,24 @@ def _agents_ns(account: MachineAccount, loss_ns: int) -> int:
 
 def _retries(account: MachineAccount, seconds: int) -> I64:
     rows = few(account.tables("traffic").filter(lane="agents", outcome="retried"))
-    sums = np.bincount(rows["second"].to_numpy(), rows["messages"].to_numpy(), minlength=seconds)
+    return _by_second(rows, "messages", seconds)
+
+
+def _held_up(account: MachineAccount, kinds: Sequence[str], repaired: int, seconds: int) -> I64:
+    """Count by second the served requests that had begun over a second before `repaired`.
+
+    One that waits long for its next attempt is no longer among the retries, and too few such
+    requests are left to show in a backlog. They would still spoil a percentile of the latency.
+    """
+    is_own = pl.col("kind").cast(pl.String).is_in(kinds)
+    rows = few(account.tables("latency").filter(is_own, pl.col("second") >= repaired))
+    least_s = {bucket: bucket_edges(bucket)[0] / SECOND_NS for bucket in rows["bucket"].unique()}
+    began_by = pl.col("second") + 1 - pl.col("bucket").replace_strict(least_s, default=0.0)
+    return _by_second(rows.filter(began_by < repaired - 1), "count", seconds)
+
+
+def _by_second(rows: pl.DataFrame, column: str, seconds: int) -> I64:
+    sums = np.bincount(rows["second"].to_numpy(), rows[column].to_numpy(), minlength=seconds)
     return sums[:seconds].astype(np.int64)
 
 

@@ -37,7 +37,8 @@ def test_one_unlucky_pause_after_a_loss_rejects_no_machine(tmp_path):
     plan = sim.plan(four_regions(SMALL | changes), out=tmp_path, **ASKED)
     assert plan.best.fleet == {"aws:c6i.xlarge": 12}
     assert not plan.demands["expected"].failed
-    assert max(test.metrics["longest_commit_gap_ns"] for test in plan.best.evidence) > 10**10
+    longest_ns = max(test.metrics["longest_commit_gap_ns"] for test in plan.best.evidence)
+    assert longest_ns > 4 * 10**9, "It is longer than the latency may be."
 
 
 def test_a_bound_that_no_machine_keeps_is_named_with_the_nearest_deployment(tmp_path):

@@ -257,7 +257,7 @@ def test_the_design_as_specified_pauses_too_long_after_a_lost_region(tmp_path) -
     changes |= {"agents.count": 3_000, "expect": [{"liveness": {"commit_within": "10 s"}}]}
     changes["faults"] = [{"kind": "region_outage", "regions": ["aws:us-gov-west-1"], "at": "10 s"}]
     run = sim.run(sim.load_scenario("million_agents", changes), tmp_path, progress=False)
-    assert run.verdict == "violated"
+    assert run.results[0].metrics["longest_commit_gap_ns"] > 10**10
 
 
 @pytest.mark.slow

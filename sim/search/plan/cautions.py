@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sim.analysis.formatting import time_text
-from sim.protocol.units import SECOND_NS
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
 from sim.scenario.sizing import disk_bytes, fleet, volume_gib
@@ -107,13 +106,21 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
     words += " The length of a pause is a matter of chance"
     if (bound_ns := pauses.bound_ns(made)) is None:
         return f"{words}, and now and then it is longer."
-    chance = pauses.per_loss(made, share, view_s(made))
-    odds = f"about 1 in {float(f'{1 / chance:.1g}'):,.0f}" if chance > 1e-3 else "under 1 in 1,000"
+    odds = _odds(pauses.per_loss(made, share, view_s(made)))
     words += f": by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
     if (per_hour := pauses.per_hour(made, share, view_s(made))) > pauses.TOLERATED_PER_HOUR:
-        apart = time_text(round(3_600 * SECOND_NS / per_hour), 1)
-        words += f" A long outage exceeds it again about every {apart}."
+        words += f" A long outage exceeds it about {_one_digit(per_hour):g} times per hour."
     return words
+
+
+def _odds(chance: float) -> str:
+    if chance > 2 / 3:
+        return "most"
+    return f"about 1 in {_one_digit(1 / chance):,.0f}" if chance > 1e-3 else "under 1 in 1,000"
+
+
+def _one_digit(value: float) -> float:
+    return float(f"{value:.1g}")
 
 
 def _of_agents(made: Scenario, losses: list[TestedLoad]) -> Iterator[str]:

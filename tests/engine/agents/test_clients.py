@@ -180,7 +180,7 @@ def test_agents_are_not_served_while_the_chain_is_halted() -> None:
     workload = {"transactions": poisson("1 /s")}
     metrics = run(network(4, THREE[:1], "10 s", crash, workload=workload, **agents)).metrics
     assert metrics["agents_cut_off"] == 0
-    # The transactions of the last two or three blocks before the crash are never committed either.
+    # The transactions of the last few blocks before the crash are never committed either.
     assert 280_000 < metrics["agent_availability_ppm"] < 380_000
     assert isinstance(metrics["agent_recovery_time_ns"], AtLeast)
 

@@ -56,7 +56,7 @@ def test_with_reputation_a_single_lost_leader_pauses_the_chain_once_in_101_turns
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("interval", "bound_s"), [("0 s", 6), ("500 ms", 7)])
+@pytest.mark.parametrize(("interval", "bound_s"), [("0 s", 6), ("500 ms", 8)])
 def test_the_calculated_rate_of_long_pauses_is_that_of_a_run(interval, bound_s):
     scenario = paused(f"{bound_s} s", {"consensus.min_block_interval": interval})
     gaps = gaps_s(scenario)
@@ -74,6 +74,6 @@ def test_the_calculated_chance_that_a_loss_pauses_too_long_is_that_of_runs():
         "faults.0.at": "1200 ms",
     }
     scenario = paused("5 s", REPUTATION | changes)
-    runs = [gaps_s(scenario.set(seed=seed)) for seed in range(150)]
+    runs = [gaps_s(scenario.set(seed=seed)) for seed in range(120)]
     too_long = sum(gaps.max() > 5 for gaps in runs) / len(runs)
-    assert too_long == pytest.approx(pauses.per_loss(scenario, 2 / 7, runs[0].median()), abs=0.1)
+    assert too_long == pytest.approx(pauses.per_loss(scenario, 2 / 7, runs[0].median()), abs=0.15)

@@ -163,8 +163,8 @@ def per_loss(scenario: Scenario, share: float, view: float) -> float:
 def _first_pauses(scenario: Scenario, share: float, view: float) -> list[tuple[float, float]]:
     """Return the pauses until all lost leaders are suspended.
 
-    Each has its chance to come, and its chance to be too long then. The lost validators are taken to
-    have the mean weight.
+    Each has its chance to come, and its chance to be too long then. The lost validators are taken
+    to have the mean weight.
     """
     lost = max(1, round(share * scenario.validators.count))
     left = float(lost)

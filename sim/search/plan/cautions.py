@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from sim.analysis.formatting import time_text
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import view_s
 from sim.scenario.sizing import disk_bytes, fleet, volume_gib
 from sim.scenario.spikes import spiked_kinds
 from sim.search.plan import pauses, tolerance
@@ -93,15 +94,33 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
     if not made.consensus.leader_reputation:
         return (
             f"Lost leaders keep their turns, which paused the chain for up to {longest}. Over a "
-            "long outage, chance will bring longer pauses; `consensus.leader_reputation` avoids "
-            "them."
+            "long outage, chance will bring longer pauses; `consensus.leader_reputation` makes "
+            "them rare."
         )
-    words = f"A loss paused the chain for up to {longest}. The pause is a matter of chance"
+    words = f"A loss paused the chain for up to {longest}."
+    if turns := pauses.suspended_turns(made):
+        words += (
+            f" Each lost validator pauses it when its turn comes, and again after about {turns:,} "
+            "of its turns. The measured latencies may lack those later pauses."
+        )
+    words += " The length of a pause is a matter of chance"
     if (bound_ns := pauses.bound_ns(made)) is None:
         return f"{words}, and now and then it is longer."
-    chance = pauses.per_loss(made, share)
-    odds = f"about 1 in {float(f'{1 / chance:.1g}'):,.0f}" if chance > 1e-3 else "under 1 in 1,000"
-    return f"{words}: by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
+    odds = _odds(pauses.per_loss(made, share, view_s(made)))
+    words += f": by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
+    if (per_hour := pauses.per_hour(made, share, view_s(made))) > pauses.TOLERATED_PER_HOUR:
+        words += f" A long outage exceeds it about {_one_digit(per_hour):g} times per hour."
+    return words
+
+
+def _odds(chance: float) -> str:
+    if chance > 2 / 3:
+        return "most"
+    return f"about 1 in {_one_digit(1 / chance):,.0f}" if chance > 1e-3 else "under 1 in 1,000"
+
+
+def _one_digit(value: float) -> float:
+    return float(f"{value:.1g}")
 
 
 def _of_agents(made: Scenario, losses: list[TestedLoad]) -> Iterator[str]:

@@ -31,6 +31,8 @@ consensus:
   leader_seed: vrf
   # With a higher `max_jailed`, jailed members would otherwise leave their weight to others for good.
   ask_to_return: true
+  # Attackers with many seats can fill every block with operations that change next to nothing.
+  max_block_operations: 32
   # Every seat has a place for its late vote, so that none can be crowded out and look absent.
   max_block_attendance: 500
   # A few identities with the minimum stake could otherwise use up the CPU of the next leaders.

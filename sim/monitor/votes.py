@@ -14,6 +14,8 @@ from sim.monitor.base import Monitor, MonitorContext, plain, remember
 from sim.protocol.messages import TimeoutMessage, VoteMessage
 from sim.protocol.types import TC, Block, BlockId, Timeout, Vote
 
+_VOTES_KEPT = 16
+
 
 @dataclass(slots=True)
 class _Signed:
@@ -67,6 +69,8 @@ class VoteSafety(Monitor):
             for node in range(context.validators)
         ]
         """The state of each validator, or None if it is not expected to follow the rules."""
+        self._latest: list[list[Vote | None]] = [[None] * _VOTES_KEPT for _ in self._signed]
+        """Each validator's latest votes, by the remainder of their views."""
         self._judged: dict[BlockId, tuple[str | None, int]] = {}
         """For each block: the rule that forbids voting for it, if any, and the view of its QC."""
 
@@ -79,6 +83,11 @@ class VoteSafety(Monitor):
             return
         vote = message.vote
         epoch, view, block, _, _ = vote
+        latest = self._latest[node]
+        if latest[view % _VOTES_KEPT] is vote:
+            # The same vote also goes to the block's proposer, and that copy may leave later.
+            return
+        latest[view % _VOTES_KEPT] = vote
         known = self._judged.get(block)
         if known is None or known[0] or view <= signed.spent_view or epoch != signed.epoch:
             self._voted(node, now_ns, vote)

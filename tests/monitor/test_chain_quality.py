@@ -81,8 +81,6 @@ def test_a_hidden_qc_spoils_the_next_turn_only_if_nobody_passes_it_on(tmp_path, 
     attack = {"kind": f"{tmp_path / 'own.py'}:HiddenCertificate"}
     assert breach(attack) is None
     monkeypatch.setattr(backup, "_inform_leader", lambda *_: None)
-    assert breach(attack) is None
-    monkeypatch.setattr(backup, "_spread_block", lambda *_: None)
     assert "skipped the turn of an honest leader" in breach(attack)
 
 
@@ -91,3 +89,24 @@ def test_attackers_that_are_drawn_far_too_often_are_noticed(is_captured, monkeyp
     if is_captured:
         monkeypatch.setattr(pacemaker, "drawn_by_weight", lambda *_: 3)
     assert ("more blocks than their weight" in (breach(LATE_BY_NOTHING) or "")) == is_captured
+
+
+def test_a_calm_network_asks_for_no_certificate_however_long_its_interval():
+    consensus = {"timer_base": "600 ms", "min_block_interval": "700 ms", "leader_reputation": {}}
+    scenario = {"duration": "7 s", "validators": {"count": 7}, "consensus": consensus}
+    done = Probe(sim.load_scenario(scenario)).run()
+    assert done.metrics["blocks_committed"] >= 7
+    assert "certificate_request" not in done.tables("traffic").collect()["kind"]
+
+
+def test_the_delayed_copy_of_a_vote_is_no_second_vote():
+    script = [{"does": "delay", "phase": "Vote", "to": [1], "rounds": 1}]
+    scenario = {
+        "duration": "1 s",
+        "validators": {"count": 4},
+        "consensus": {"leader_reputation": {}},
+        "lockstep": {"round": "10 ms", "rounds": 30, "script": script},
+    }
+    done = Probe(sim.load_scenario(scenario)).run()
+    assert done.metrics["blocks_committed"] > 5
+    assert not done.violations

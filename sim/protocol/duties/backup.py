@@ -9,8 +9,8 @@ too large to be sent twice in every view, so here it is sent only after a wait:
   the chain abandon the block.
 - A validator that has entered a view through a QC, but has no proposal, sends that QC to the view's
   leader. The last leader therefore cannot start the others' timers behind that leader's back.
-- It also sends the certified block to a few members that have not signed the QC. The last leader
-  may have kept its block from them, and the view would be spent on fetching it.
+- It also sends the certified block to that leader and a few other members, unless they have signed
+  the QC. The last leader may have kept its block from them, and fetching it would use up the view.
 """
 
 from __future__ import annotations
@@ -41,31 +41,45 @@ class Backup:
     """What a validator has done in its latest views to get the next certificate."""
 
     def __init__(self) -> None:
-        self.voted: Block | None = None
-        """The block for which it has last voted."""
+        self._voted: Block | None = None
         self._informed_view = 0
+        self._entered_ns = 0
 
     def on_entered(self, core: Validator, out: list[Effect], *, by_qc: bool) -> None:
-        """Start the first wait of a view."""
+        """Wait briefly for the proposal of a view that a QC has begun."""
+        self._entered_ns = core.now_ns
         if by_qc and core.view not in core.voting.proposals:
             _set_timer(core, _part_ns(core, _SHORT_WAITS_PER_TIMER), out)
-        else:
-            interval_ns = core.parameters.min_block_interval_ns
-            _set_timer(core, interval_ns + _part_ns(core, WAITS_PER_TIMER), out)
+
+    def on_voted(self, core: Validator, block: Block, out: list[Effect]) -> None:
+        """Wait for the next proposal, but leave one wait of the view's timer to get the QC."""
+        self._voted = block
+        wait_ns = _part_ns(core, WAITS_PER_TIMER)
+        latest_ns = self._entered_ns + core.pacemaker.delay_ns() - wait_ns
+        usual_ns = core.parameters.min_block_interval_ns + wait_ns
+        _set_timer(core, max(1, min(usual_ns, latest_ns - core.now_ns)), out)
 
     def on_timer(self, core: Validator, out: list[Effect]) -> None:
         """Ask for the view's QC, or else make sure that its leader knows of the view."""
-        block = self.voted
+        block = self._voted
         if block is not None and block.view == core.view:
-            request = CertificateRequest(CertificateRef(block.epoch, block.view, block.id))
-            out.append(Send(block.proposer, request))
+            _ask_proposer(core, block, out)
         elif core.view not in core.voting.proposals and self._informed_view != core.view:
             self._informed_view = core.view
             _inform_leader(core, out)
             _spread_block(core, out)
-        last = core.safety.last_timeout
-        if last is None or last.view < core.view:
-            _set_timer(core, _part_ns(core, WAITS_PER_TIMER), out)
+
+
+def _ask_proposer(core: Validator, block: Block, out: list[Effect]) -> None:
+    """Request the QC of a block, and do so again until the view times out."""
+    if block.proposer == core.me:
+        # The leader has entered its view before the others, who will ask if they need to.
+        return
+    request = CertificateRequest(CertificateRef(block.epoch, block.view, block.id))
+    out.append(Send(block.proposer, request))
+    last = core.safety.last_timeout
+    if last is None or last.view < core.view:
+        _set_timer(core, _part_ns(core, WAITS_PER_TIMER), out)
 
 
 def _part_ns(core: Validator, parts: int) -> int:
@@ -78,16 +92,28 @@ def _set_timer(core: Validator, wait_ns: int, out: list[Effect]) -> None:
 
 
 def _inform_leader(core: Validator, out: list[Effect]) -> None:
-    """Send the view's leader the QC that has ended the last view, or the last epoch."""
+    """Send the view's leader the QC that began the view, and its block if it may lack that."""
     chain = core.chain
     leader = core.leader(core.view)
     proof = chain.proofs.get(core.epoch - 1)
     if leader == core.me or chain.high_qc.view != core.view - 1:
         return
-    if chain.high_qc.view:
+    if not chain.high_qc.view:
+        if proof is not None:
+            out.append(Send(leader, CertificateResponse(closing_certificate(proof))))
+    elif (message := _block_to_share(core)) and not chain.high_qc.signers >> leader & 1:
+        out.append(Send(leader, message))
+    else:
         out.append(Send(leader, CertificateResponse(chain.high_qc)))
-    elif proof is not None:
-        out.append(Send(leader, CertificateResponse(closing_certificate(proof))))
+
+
+def _block_to_share(core: Validator) -> BlocksResponse | None:
+    """Return the last view's block with its QC, if this validator is a signer of that QC."""
+    qc = core.chain.high_qc
+    block = core.chain.tree.get(qc.block)
+    if block is None or qc.view != core.view - 1 or not qc.signers >> core.me & 1:
+        return None
+    return BlocksResponse((block,), certificate=qc)
 
 
 def _spread_block(core: Validator, out: list[Effect]) -> None:
@@ -97,14 +123,14 @@ def _spread_block(core: Validator, out: list[Effect]) -> None:
     private random numbers.
     """
     epoch = core.chain.epoch
-    qc = core.chain.high_qc
-    block = core.chain.tree.get(qc.block)
-    if block is None or qc.view != core.view - 1 or not qc.signers >> core.me & 1:
+    message = _block_to_share(core)
+    if message is None:
         return
-    message = BlocksResponse((block,), certificate=qc)
+    signers = core.chain.high_qc.signers
+    leader = core.leader(core.view)
     share = _COPIES * epoch.weights.weights[core.me]
     for who in members(epoch):
-        if not qc.signers >> who & 1:
+        if who != leader and not signers >> who & 1:
             draw = int.from_bytes(digest("spread", core.me, core.now_ns, who))
             if draw % epoch.quorum < share:
                 out.append(Send(who, message))

@@ -84,7 +84,10 @@ def on_blocks(core: Validator, event: BlocksReceived, out: list[Effect]) -> None
     verified = check_response(core.chain, response) if response.blocks else ()
     if isinstance(verified, Refused):
         core.refuse(sender, verified, out)
-        if verified.reason == "unconnected" and asked is not None and is_current:
+        if asked is None and response.certificate is not None and core.has_reputation:
+            # The duty `backup` sends a block unasked. Its QC is of use even without the block.
+            on_certificate(core, sender, response.certificate, out)
+        elif verified.reason == "unconnected" and asked is not None and is_current:
             # The peer's branch does not connect to any block here, so it forks lower down.
             _search_fork_point(core, sender, asked, out)
         elif asked is not None:

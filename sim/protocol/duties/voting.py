@@ -226,4 +226,4 @@ def _vote(core: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
     if core.has_reputation:
         if block.proposer != collector:
             out.append(Send(block.proposer, message))
-        core.backup.voted = block
+        core.backup.on_voted(core, block, out)

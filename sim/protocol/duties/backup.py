@@ -46,9 +46,9 @@ class Backup:
         self._entered_ns = 0
 
     def on_entered(self, core: Validator, out: list[Effect], *, by_qc: bool) -> None:
-        """Wait briefly for the proposal of a view that a QC has begun."""
+        """Wait briefly for another leader's proposal, in a view that a QC has begun."""
         self._entered_ns = core.now_ns
-        if by_qc and core.view not in core.voting.proposals:
+        if by_qc and core.view not in core.voting.proposals and core.leader(core.view) != core.me:
             _set_timer(core, _part_ns(core, _SHORT_WAITS_PER_TIMER), out)
 
     def on_voted(self, core: Validator, block: Block, out: list[Effect]) -> None:

@@ -22,7 +22,7 @@ ledger:
 network: {sending: by_stake}
 consensus:
   # A leader can be late by a whole timer without failing, so the timer is short. The interval keeps
-  # the rate of the design as documented, and leaves time for the larger blocks of more seats.
+  # about the rate of the documented design, and leaves time for the larger blocks of more seats.
   timer_base: 750 ms
   min_block_interval: 120 ms
   # A faulty leader would otherwise cost two views each time that it is drawn.

@@ -16,8 +16,8 @@ ledger:
   max_seats: 500
   # If downtime is punished, faulty leaders could otherwise get a validator jailed in one epoch.
   downtime_epochs: 20
-  # Absence cannot be proved, and each member in jail would raise the weight of the attackers.
-  max_jailed: 0 %
+  # Absence cannot be proved. With this limit, it never gives 33 % of the stake a third of the weight.
+  max_downtime_loss: 1 %
 # Many seats with the minimum stake would otherwise slow down every proposal by their number.
 network: {sending: by_stake}
 consensus:
@@ -29,7 +29,7 @@ consensus:
   leader_reputation: {}
   # The last leader of an epoch could otherwise choose the seed and the weights of the next draws.
   leader_seed: vrf
-  # With a higher `max_jailed`, jailed members would otherwise leave their weight to others for good.
+  # Honest validators that were jailed would otherwise leave their weight to the attacker for good.
   ask_to_return: true
   # Attackers with many seats can fill every block with operations that change next to nothing.
   max_block_operations: 32

@@ -85,10 +85,10 @@ class ChainQuality(Monitor):
         return faulty / max(1, faulty + leading)
 
     def _weigh(self, block: Block, share: float, now_ns: int) -> None:
-        """Weigh one block as evidence that attackers take half of the honest leaders' share."""
+        """Weigh one block as evidence that attackers get twice their share, or half of the rest."""
         if not 0 < share < 1:
             return
-        larger = (1 + share) / 2
+        larger = min(2 * share, (1 + share) / 2)
         ratio = (1 - larger) / (1 - share) if self._is_honest(block.proposer) else larger / share
         self._evidence = max(0.0, self._evidence + log(ratio))
         if not self._evidence:

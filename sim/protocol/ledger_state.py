@@ -121,6 +121,7 @@ class LedgerAccounts:
                 (self.uptimes, self.nonces, self.punished),
                 *self.absences,
                 *(self.draw_weights or ()),
+                *([stake.fined] if stake.fined else []),
             )
             self._digests.append(whole)
         return self._digests[0]

@@ -37,7 +37,7 @@ class StakeParameters:
       tens of epochs.
     - `min_signed_ppm` is 0, which disables the downtime penalty. The Cosmos SDK default is 500,000.
       A validator is punished once it has signed less in `downtime_epochs` consecutive epochs.
-      `max_jailed_ppm` limits the stake that this may take out of the vote, and None does not.
+      `max_downtime_loss_ppm` limits the stake that this may jail or burn, and None does not.
 
     With `jail_epochs` 0, only a tombstone jails. `max_stake` limits the bonded stake of one
     validator, and None means no limit.
@@ -52,7 +52,7 @@ class StakeParameters:
     downtime_ppm: int = 10_000
     min_signed_ppm: int = 0
     downtime_epochs: int = 1
-    max_jailed_ppm: int | None = None
+    max_downtime_loss_ppm: int | None = None
     correlation_multiplier: int = 3
     correlation_epochs: int = 4
     jail_epochs: int = 2
@@ -119,6 +119,8 @@ class StakeState(NamedTuple):
     jailed_until: tuple[int, ...]
     """The first epoch in which each validator may unjail, or 0 if it is not jailed."""
     convictions: tuple[Conviction, ...]
+    fined: int = 0
+    """The stake that downtime has burned so far, if `max_downtime_loss_ppm` limits it."""
 
 
 def genesis_stake(bonded: tuple[int, ...], free: tuple[int, ...]) -> StakeState:
@@ -246,31 +248,32 @@ def slash(
 def punish_downtime(
     state: StakeState, validator: ValidatorId, epoch: int, parameters: StakeParameters
 ) -> StakeState:
-    """Slash and jail an absent member. Beyond `max_jailed_ppm`, it only pays, and keeps its seat.
+    """Slash and jail an absent member, as far as `max_downtime_loss_ppm` leaves room.
 
-    Absence cannot be proved, so the member may be honest. Every member that is removed raises the
-    weight of the attackers that made it look absent.
+    Absence cannot be proved, so the member may be honest. Whatever it loses raises the weight of
+    the attackers that made it look absent.
     """
-    if parameters.max_jailed_ppm is None:
+    if parameters.max_downtime_loss_ppm is None:
         return slash(state, validator, "downtime", epoch, epoch, parameters)
-    has_room = _jailed_ppm(state, validator, parameters) <= parameters.max_jailed_ppm
-    # A stake below the minimum would lose its seat without counting towards the limit.
+    room = _room_for_downtime(state, parameters.max_downtime_loss_ppm, parameters)
     bonded = state.bonded[validator]
-    fine = min(bonded * parameters.downtime_ppm // PPM, max(0, bonded - parameters.min_stake))
+    # A stake below the minimum would lose its seat without counting towards the limit.
+    above_minimum = bonded - parameters.min_stake
+    fine = max(0, min(bonded * parameters.downtime_ppm // PPM, above_minimum, room))
     kept = _set(state.bonded, validator, bonded - fine)
-    state = state._replace(bonded=kept, burned=state.burned + fine)
-    only_jail = replace(parameters, downtime_ppm=0)
-    return slash(state, validator, "downtime", epoch, epoch, only_jail) if has_room else state
+    state = state._replace(bonded=kept, burned=state.burned + fine, fined=state.fined + fine)
+    if bonded > room:
+        return state
+    return slash(state, validator, "downtime", epoch, epoch, replace(parameters, downtime_ppm=0))
 
 
-def _jailed_ppm(state: StakeState, validator: ValidatorId, parameters: StakeParameters) -> int:
-    """Return the share of the stake that would be in jail with one more validator, rounded up."""
+def _room_for_downtime(state: StakeState, most_ppm: int, parameters: StakeParameters) -> int:
+    """Return how much more stake downtime may take out of the vote."""
     # The state does not say why a validator is in jail. Only a tombstone can rule out downtime.
     longest = NEVER if "downtime" in parameters.tombstone else NEVER - 1
     pairs = zip(state.bonded, state.jailed_until, strict=True)
-    jailed = sum([stake for stake, until in pairs if 0 < until <= longest])
-    total = jailed + sum(eligible(state, parameters))
-    return -(-(jailed + state.bonded[validator]) * PPM // max(1, total))
+    lost = state.fined + sum([stake for stake, until in pairs if 0 < until <= longest])
+    return (lost + sum(eligible(state, parameters))) * most_ppm // PPM - lost
 
 
 def end_epoch(state: StakeState, epoch: int, parameters: StakeParameters) -> StakeState:

@@ -74,7 +74,7 @@ def keeping_behind(changes, **settings):
 
 
 def test_withheld_blocks_and_false_claims_get_no_validator_jailed():
-    jailing = {"ledger.min_signed": "10 %", "ledger.max_jailed": None}
+    jailing = {"ledger.min_signed": "10 %", "ledger.max_downtime_loss": None}
     done = keeping_behind({"duration": "8 s"} | jailing)
     assert all(by_epoch(done, 0, "member"))
     assert blocks_behind(done, 0) < 28
@@ -127,7 +127,7 @@ def test_an_operation_without_effect_does_not_block_the_return_from_jail():
         "duration": "10 s",
         "ledger.min_signed": "50 %",
         "ledger.downtime_epochs": 1,
-        "ledger.max_jailed": None,
+        "ledger.max_downtime_loss": None,
         "consensus.timer_base": "100 ms",
         "consensus.min_block_interval": "50 ms",
         "operations": [below_minimum],

@@ -559,7 +559,7 @@ def test_every_parameter_of_the_protocol_is_read(tmp_path: Path) -> None:
     falling = {"initial_level": 1, "cooldown_epochs": 1, "stability": {"latency": "50 ms"}}
     worlds = [BUSY, {"duration": "4 s", "ledger": {"min_signed": "50 %"}, "quorum": falling}]
     worlds.append({"duration": "4 s"})
-    # `max_jailed` is read only when downtime is punished.
+    # `max_downtime_loss` is read only when downtime is punished.
     absent = {"kind": "crash", "nodes": {"ids": [0]}, "at": "0 s"}
     quick = {"duration": "2 s", "consensus": {"epoch_blocks": 6, "timer_base": "100 ms"}}
     worlds.append(quick | {"ledger": {"min_signed": "50 %"}, "faults": [absent]})

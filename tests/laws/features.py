@@ -367,7 +367,7 @@ def _shared_seed(rng: Rng, draft: Draft) -> None:
     _short_epochs(draft)
 
 
-@feature("limit on the jailed stake", _at("ledger.max_jailed"))
+@feature("limit on the losses from downtime", _at("ledger.max_downtime_loss"))
 def _jail_limit(rng: Rng, draft: Draft) -> None:
     _put(draft, "ledger.min_signed", "50 %")
     add_jail_limit(rng, draft.settings)

@@ -76,12 +76,14 @@ def test_no_set_of_validators_gains_more_than_the_limit(pairs, percent):
 
 def absent_for_an_epoch(absent: int, most_ppm: int | None, min_stake: int = 100):
     """Return the books of seven validators after an epoch without the votes of the first few."""
-    terms = {"min_signed_ppm": 500_000, "max_jailed_ppm": most_ppm, "min_stake": min_stake}
+    terms = {"min_signed_ppm": 500_000, "max_downtime_loss_ppm": most_ppm, "min_stake": min_stake}
     chain = Chain(replace(UNCAPPED, stake=replace(RULES.stake, **terms)))
     return chain.grow(L, signers=0b1111111 >> absent << absent).books
 
 
-@pytest.mark.parametrize(("most_ppm", "jailed"), [(None, 2), (290_000, 2), (280_000, 1), (0, 0)])
+@pytest.mark.parametrize(
+    ("most_ppm", "jailed"), [(None, 2), (290_000, 2), (280_000, 1), (10_000, 0)]
+)
 def test_downtime_jails_only_a_bounded_share_and_fines_the_others(most_ppm, jailed):
     books = absent_for_an_epoch(2, most_ppm)
     assert books.weights.weights.count(0) == jailed
@@ -90,7 +92,7 @@ def test_downtime_jails_only_a_bounded_share_and_fines_the_others(most_ppm, jail
 
 
 def test_a_fine_does_not_cost_a_seat_either():
-    books = absent_for_an_epoch(1, 0, min_stake=996)
+    books = absent_for_an_epoch(1, 10_000, min_stake=996)
     assert books.stake.bonded[0] == 996
     assert books.weights.weights[0] > 0
 

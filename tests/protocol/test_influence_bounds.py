@@ -81,34 +81,36 @@ def with_downtime(stakes: Sequence[int], **stake_changes: Any) -> History:
 @settings(max_examples=60)
 @given(
     stakes=st.lists(st.integers(STAKE // 4, 4 * STAKE), min_size=10, max_size=10),
-    max_jailed_ppm=st.integers(0, PPM // 2),
+    max_downtime_loss_ppm=st.integers(0, PPM // 2),
     absences=st.lists(st.sets(st.integers(1, 9), min_size=1), min_size=1, max_size=8),
 )
 def test_jail_raises_no_weight_beyond_the_bound(
-    stakes: list[int], max_jailed_ppm: int, absences: list[set[int]]
+    stakes: list[int], max_downtime_loss_ppm: int, absences: list[set[int]]
 ) -> None:
-    history = with_downtime(stakes, max_jailed_ppm=max_jailed_ppm, downtime_ppm=0)
+    history = with_downtime(stakes, max_downtime_loss_ppm=max_downtime_loss_ppm)
     for absent in absences:
         history.play_epoch(absent)
-        assert history.weight_for_stake() <= PPM / (PPM - max_jailed_ppm) + ROUNDING
+        assert history.weight_for_stake() <= PPM / (PPM - max_downtime_loss_ppm) + ROUNDING
 
 
-@pytest.mark.parametrize(("max_jailed_ppm", "jailed"), [(0, 0), (200_000, 2), (None, 3)])
-def test_the_bound_on_jail_is_reached(max_jailed_ppm: int | None, jailed: int) -> None:
-    history = with_downtime([STAKE] * 10, max_jailed_ppm=max_jailed_ppm, downtime_ppm=0)
+@pytest.mark.parametrize(("max_downtime_loss_ppm", "jailed"), [(0, 0), (200_000, 2), (None, 3)])
+def test_the_bound_on_jail_is_reached(max_downtime_loss_ppm: int | None, jailed: int) -> None:
+    history = with_downtime(
+        [STAKE] * 10, max_downtime_loss_ppm=max_downtime_loss_ppm, downtime_ppm=0
+    )
     history.play_epoch(absent={1, 2, 3})
     assert history.weight(0) == pytest.approx(1 / (10 - jailed))
 
 
-def test_fines_for_absence_change_a_weight_only_as_they_change_its_share_of_the_stake() -> None:
-    history = with_downtime([3 * STAKE, *[STAKE] * 7], max_jailed_ppm=0)
+def test_fines_for_absence_raise_no_weight_beyond_the_bound() -> None:
+    history = with_downtime([3 * STAKE, *[STAKE] * 7], max_downtime_loss_ppm=10_000)
     for _ in range(41):
         history.play_epoch(absent={1, 2, 3})
-    assert history.weight(0) == pytest.approx(3 / (7 + 3 * 0.99**41), rel=1e-4)
+    assert history.weight_for_stake() == pytest.approx(1 / 0.99)
 
 
 def test_members_that_fall_below_the_minimum_raise_no_weight_beyond_the_bound() -> None:
-    history = with_downtime([STAKE] * 10, max_jailed_ppm=150_000, min_stake=STAKE)
+    history = with_downtime([STAKE] * 10, max_downtime_loss_ppm=150_000, min_stake=STAKE)
     for _ in range(9):
         history.play_epoch(absent={1, 2, 3})
     assert history.weight_for_stake() <= 1 / 0.85 + ROUNDING

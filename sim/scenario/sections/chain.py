@@ -433,10 +433,10 @@ class LedgerSettings:
     """Number of consecutive epochs below `min_signed` after which a validator is punished. In a
     single short epoch, faulty leaders can deny an honest validator most of its credits. Default:
     1."""
-    max_jailed_ppm: Annotated[int, share()] | None = None
-    """Largest share of the stake that downtime may put in jail. Further absent members only pay the
-    penalty, and keep their seats. Faulty leaders can make honest members look absent, and gain
-    weight from each that is jailed. Default: no limit."""
+    max_downtime_loss_ppm: Annotated[int, share()] | None = None
+    """Largest share of the stake that downtime may take out of the vote, by jail and by all its
+    penalties so far. Beyond it, absent members are not punished. Faulty leaders can make honest
+    members look absent, and gain weight from each loss. Default: no limit."""
     tombstone: tuple[Offence, ...] = ("double_vote", "double_proposal")
     """Offences after which a validator is jailed forever (Cosmos SDK v0.53: double signing)."""
     uptime_gain_ppm: Annotated[int, share("0.01 %", "100 %")] = 250_000

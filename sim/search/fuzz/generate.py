@@ -170,7 +170,7 @@ def _drawn(rng: Rng, seed: int, number: int, options: Sequence[str]) -> Settings
     add_design_options(rng, drawn, options, members_fixed=bool(absent))
     if "published_rules" in options and not absent:
         add_published_rules(rng, drawn, RANGES["published_rules"])
-    if "max_jailed" in options:
+    if "max_downtime_loss" in options:
         add_jail_limit(rng, drawn)
     return drawn
 

@@ -21,10 +21,10 @@ OPTIONS = {
     "peer_share": 10,
     "published_rules": 20,
     "shared_seed": 50,
-    "max_jailed": 50,
+    "max_downtime_loss": 50,
 }
 """The percentage of scenarios in which each option is drawn. `shared_seed` applies only beside
-leader reputation, and `max_jailed` only where downtime is punished."""
+leader reputation, and `max_downtime_loss` only where downtime is punished."""
 OUTAGE_MS = 6_000
 """The time by which the first phase is longer if it has a long outage."""
 _RETURN_MS = 3_000
@@ -68,7 +68,7 @@ def add_jail_limit(rng: Rng, drawn: Settings) -> None:
     """Limit the stake that downtime may put in jail, if the scenario punishes downtime."""
     ledger = drawn.get("ledger", {})
     if ledger.get("min_signed", "0 %") != "0 %":
-        ledger["max_jailed"] = rng.pick(("0 %", "15 %", "30 %"))
+        ledger["max_downtime_loss"] = rng.pick(("0 %", "15 %", "30 %"))
 
 
 def add_published_rules(rng: Rng, drawn: Settings, ranges: Settings) -> None:

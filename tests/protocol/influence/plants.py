@@ -68,7 +68,9 @@ PLANTS = {
         Situation(changes=(("seed_by_vrf", False),)), "payload", "blocks"
     ),
     "jail without a bound": Flaw(
-        Situation(stake_changes=(*DOWNTIME, ("max_jailed_ppm", None))), "attendance", "weight"
+        Situation(stake_changes=(*DOWNTIME, ("max_downtime_loss_ppm", None))),
+        "attendance",
+        "weight",
     ),
     "only the next leader has the QC": Flaw(Situation(has_backup=False), "parent", "blocks"),
 }

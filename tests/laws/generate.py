@@ -30,7 +30,7 @@ CONNECTIONS = ("retransmission", "reconnecting", "slow start", "congestion contr
 _EXTRAS_PERCENT = (8, 8, 4, 4, 0, 0, 0)
 """For each attempt at a pair, the chance of each other feature."""
 _RARE = ("sending in turn", "sending by stake", "fair queueing", "newcomers")
-_REPAIRS = ("leader reputation", "seed from a VRF", "limit on the jailed stake")
+_REPAIRS = ("leader reputation", "seed from a VRF", "limit on the losses from downtime")
 _OF_DISKS = ("slow_disk", "failing_disk", "full_disk")
 
 

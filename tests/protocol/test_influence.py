@@ -46,16 +46,7 @@ def test_a_planted_bug_is_found(name: str) -> None:
     assert any(raises in search(game, field, EFFORT).influence() for game in games)
 
 
-# The known gains. If the rules are mended, `foreseen_gains` must no longer leave them out.
-
-
-def test_fines_for_downtime_raise_the_weight() -> None:
-    game = Game(SITUATIONS["downtime punished"], 1)
-    outcome = game.outcome(
-        Plan(tuple(each._replace(late_voters=0) for each in game.baseline.contents))
-    )
-    assert foreseen_gains(game, outcome, strict=True).weight > 0
-    assert foreseen_gains(game, outcome, strict=False).weight == 0
+# The known gain. If the rules are mended, `foreseen_gains` must no longer leave it out.
 
 
 def test_the_turns_of_outbid_members_go_to_substitutes() -> None:

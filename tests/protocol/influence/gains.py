@@ -26,7 +26,7 @@ class Gains(NamedTuple):
 
 
 def foreseen_gains(game: Game, outcome: Outcome, *, strict: bool) -> Gains:
-    """Return a plan's gains. Unless `strict`, leave out the two known gains of today's rules."""
+    """Return a plan's gains. Unless `strict`, leave out the known gain of today's rules."""
     blocks = _own_blocks(game, outcome) - _own_blocks(game, game.baseline_outcome)
     if not strict:
         blocks -= _turns_of_the_outbid(game, outcome)
@@ -34,7 +34,7 @@ def foreseen_gains(game: Game, outcome: Outcome, *, strict: bool) -> Gains:
     seats = []
     for root in (outcome.chosen[-1], outcome.following[-1]):
         held = game.ledger.state(root.id).weights.weights
-        paid = paid_stakes(game, outcome, root, refund_fines=strict)
+        paid = paid_stakes(game, outcome, root)
         weight.append(own_share(game, held) - own_share(game, paid))
         seats.append(own_share(game, _seats(held)) - own_share(game, _seats(paid)))
     return Gains(blocks, round(max(weight), _DIGITS), round(max(seats), _DIGITS))
@@ -55,7 +55,7 @@ def later_turns(game: Game, outcome: Outcome, seeds: int) -> tuple[float, float]
         for seed in range(seeds):
             epoch = replace(real, beacon=digest("unknown", real.epoch, seed), memo={})
             leaders += [player.leader(epoch, view, root.id) for view in views]
-        paid.append(_paid_turns(game, paid_stakes(game, outcome, root, refund_fines=False)))
+        paid.append(_paid_turns(game, paid_stakes(game, outcome, root)))
         root = player.play_calmly(root)[-1]
     own = sum(who in game.roles.coalition for who in leaders)
     return own / len(leaders), sum(paid) / len(paid)
@@ -67,7 +67,7 @@ def sampling_error(game: Game, seeds: int) -> float:
     return 4 * 0.5 / draws**0.5
 
 
-def paid_stakes(game: Game, outcome: Outcome, root: Block, *, refund_fines: bool) -> list[int]:
+def paid_stakes(game: Game, outcome: Outcome, root: Block) -> list[int]:
     """Return the stakes that deserve a seat after `root`, and 0 for the other validators.
 
     Only its owner's operations and a proven offence may take a stake out of the vote. A member that
@@ -82,7 +82,7 @@ def paid_stakes(game: Game, outcome: Outcome, root: Block, *, refund_fines: bool
     for who, account in enumerate(roles.accounts):
         if who in convicted and books.jailed_until[who]:
             stakes[who] = 0
-        elif who not in convicted and refund_fines:
+        elif who not in convicted:
             leaving = sum(each.amount for each in books.unbonding if each.validator == who)
             stakes[who] = account.stake + account.free - books.free[who] - leaving
     largest = sorted(range(len(stakes)), key=lambda who: -stakes[who])[: rules.max_seats]

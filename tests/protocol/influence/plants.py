@@ -76,7 +76,6 @@ PLANTS = {
 }
 
 KNOWN_GAINS = {
-    "fines for downtime": Flaw(SITUATIONS["downtime punished"], "attendance", "weight"),
     "turns of outbid members": Flaw(SITUATIONS["full seats"], "operations", "blocks"),
 }
 """Gains under today's rules, which only a strict search counts; see the README."""

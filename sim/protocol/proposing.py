@@ -5,6 +5,7 @@ It also decides which stake operation a full mempool gives up.
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any
 
 from sim.protocol.chain import Chain
@@ -18,6 +19,9 @@ from sim.protocol.types import QC, TC, Block, BlockId, Evidence, Operation, Vali
 
 _VERDICTS_KEPT = 64
 """Number of cached validation results. Each keeps its block in memory."""
+LATE_VOTES_PER_VOTER = 2
+"""Under leader reputation, a block credits at most so many votes of one member. With more, many
+small members could save up their votes, and make an honest block too large to arrive in time."""
 
 
 def is_tail(chain: Chain, parent: Block) -> bool:
@@ -116,7 +120,10 @@ def _is_padded(block: Block, chain: Chain) -> bool:
 
 
 def _has_idle_votes(block: Block, chain: Chain) -> bool:
-    """Return whether one of a block's late votes earns no credit."""
+    """Return whether one of a block's late votes earns no credit, or a voter has too many."""
+    by_voter = Counter([vote.voter for vote in block.attendance])
+    if max(by_voter.values(), default=0) > LATE_VOTES_PER_VOTER:
+        return True
     credited = _credited(chain, block.justify) if block.attendance else {}
     weights = chain.epoch.weights.weights
     for vote in block.attendance:
@@ -235,11 +242,14 @@ def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
     oldest = recent[0].view
     weights = chain.epoch.weights.weights
     ranked = []
+    most = LATE_VOTES_PER_VOTER if chain.ledger.parameters.leader_window else len(recent)
     for voter, votes in pool.votes.items():
+        views = []
         for vote in list(votes.values()):
             if vote.view < oldest:
                 del votes[vote.view]
             elif not credited.get((vote.block, vote.view), -1) >> voter & 1:
-                ranked.append((vote.view, -weights[voter], voter))
+                views.append(vote.view)
+        ranked += [(view, -weights[voter], voter) for view in sorted(views)[:most]]
     chosen = sorted([(view, voter) for view, _, voter in sorted(ranked)[:limit]])
     return tuple([pool.votes[voter][view] for view, voter in chosen])

@@ -34,7 +34,7 @@ _SHORT_WAITS_PER_TIMER: Final = 12
 """The wait before a QC is passed on. It only keeps a validator that is catching up from sending
 one for every view that it passes."""
 _COPIES: Final = 4
-"""The mean number of signers that send a certified block to one member that may lack it."""
+"""If a quorum holds a certified block, a member that may lack it gets about so many copies."""
 
 
 class Backup:
@@ -108,10 +108,10 @@ def _inform_leader(core: Validator, out: list[Effect]) -> None:
 
 
 def _block_to_share(core: Validator) -> BlocksResponse | None:
-    """Return the last view's block with its QC, if this validator is a signer of that QC."""
+    """Return the last view's block with its QC, if this validator holds them."""
     qc = core.chain.high_qc
     block = core.chain.tree.get(qc.block)
-    if block is None or qc.view != core.view - 1 or not qc.signers >> core.me & 1:
+    if block is None or qc.view != core.view - 1:
         return None
     return BlocksResponse((block,), certificate=qc)
 
@@ -119,7 +119,7 @@ def _block_to_share(core: Validator) -> BlocksResponse | None:
 def _spread_block(core: Validator, out: list[Effect]) -> None:
     """Send the last view's block and its QC to some of the members that have not signed that QC.
 
-    Each signer takes a part in proportion to its weight. A digest of the local clock stands for its
+    Each holder takes a part in proportion to its weight. A digest of the local clock stands for its
     private random numbers.
     """
     epoch = core.chain.epoch

@@ -19,6 +19,7 @@ from sim.protocol.messages import (
     CertificateResponse,
     TimeoutCertificateMessage,
 )
+from sim.protocol.proposing import refusal
 from sim.protocol.state_sync.messages import StateSyncMessage
 from sim.protocol.state_sync.of_chain import ChainSource, install
 from sim.protocol.sync import ANYTHING, answer, check_response
@@ -137,8 +138,13 @@ def _store(
         if block.epoch != core.epoch:
             # A block closed the epoch. The remaining ones are its tail, which is discarded.
             break
+        if core.has_reputation and refusal(block, chain, core.parameters) == "padded":
+            # A block's id does not cover the size of its evidence, so a copy can be padded too.
+            break
         if chain.insert(block, out, certified=True) is None:
             new_blocks += 1
+            if core.has_reputation and block is blocks[-1]:
+                core.voting.attend(core, block, out)
             core.voting.on_stored(core, sender, block, out)
     return new_blocks
 

@@ -182,6 +182,15 @@ class Voting:
         else:
             _vote(core, block, out)
 
+    def attend(self, core: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
+        """Vote for a block of the current view that has arrived with its QC, to earn attendance.
+
+        Attackers could otherwise make a member look absent, by passing it each certified block
+        before the leader's own copy has reached it.
+        """
+        if core.is_member and block.view == core.view and core.safety.refusal(block) is None:
+            _vote(core, block, out)
+
     def on_payload(self, core: Validator, event: PayloadReady, out: list[Effect]) -> None:
         """Vote for the block whose transactions have arrived, unless its view has ended since."""
         block = self._awaiting.pop(event.request_id, None)

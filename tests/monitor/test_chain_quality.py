@@ -110,3 +110,29 @@ def test_the_delayed_copy_of_a_vote_is_no_second_vote():
     done = Probe(sim.load_scenario(scenario)).run()
     assert done.metrics["blocks_committed"] > 5
     assert not done.violations
+
+
+OLD_EVIDENCE = """
+from dataclasses import replace
+
+from sim.attacks.base import ValidatorAttack, with_blocks
+from sim.protocol.evidence import double_vote
+from sim.protocol.messages import VoteMessage
+from sim.protocol.types import Vote
+
+
+class OldEvidence(ValidatorAttack):
+    def edit(self, me, effects, now_ns):
+        votes = [VoteMessage(Vote(99, 1, each * 32, me)) for each in (b"a", b"b")]
+        evidence = double_vote(*(self.coalition.sign(me, each).vote for each in votes))
+        return with_blocks(effects, me, lambda block: replace(block, evidence=(evidence,)))
+"""
+
+
+def test_evidence_that_the_ledger_ignores_is_not_reported_as_punished(tmp_path):
+    (tmp_path / "own.py").write_text(OLD_EVIDENCE, encoding="utf-8")
+    attack = {"kind": f"{tmp_path / 'own.py'}:OldEvidence", "nodes": {"ids": [3]}}
+    scenario = {"duration": "500 ms", "validators": {"count": 4}, "adversaries": [attack]}
+    done = Probe(sim.load_scenario(scenario)).run()
+    assert done.tables("blocks").filter(proposer=3, status="committed").collect().height
+    assert done.metrics["offenders_punished"] == 0

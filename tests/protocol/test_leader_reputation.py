@@ -6,12 +6,16 @@ from dataclasses import replace
 
 import pytest
 
-from sim.protocol.effects import Accused, ViewChanged
+from sim.protocol.effects import Accused, Send, ViewChanged
+from sim.protocol.events import BlocksReceived, Started
 from sim.protocol.leader_reputation import STALE_VIEWS, TURNS_PER_BLOCK, Suspension, suspended
+from sim.protocol.ledger import Ledger
+from sim.protocol.messages import BlocksResponse, VoteMessage
 from sim.protocol.multi_signature import members
 from sim.protocol.pacemaker import leader
 from sim.protocol.proposing import refusal
 from sim.protocol.types import TC, Block, Operation, Vote
+from sim.protocol.validator import Validator
 from tests.protocol.harness import MS, Network, rules, settings
 from tests.protocol.test_design_options import UNCAPPED
 from tests.protocol.test_ledger import Chain, L, accuse
@@ -111,6 +115,19 @@ def test_under_a_vrf_a_member_that_leaves_changes_only_its_own_turns(schedule):
     without = next_leaders(Operation("unbond", 0, 1_000, 0))
     assert {before for before, now in zip(plain, without, strict=True) if before != now} == {0}
     assert 0 not in without
+
+
+def test_a_block_that_arrives_with_its_qc_still_gets_a_vote():
+    network = Network(4, ledger=rules(leader_window=5, epoch_blocks=1_000))
+    network.start()
+    network.run(200 * MS)
+    tree = network.validators[0].chain.tree
+    (block,) = tree.path(tree.final.id, 0, 1)
+    late = Validator(1, network.parameters, Ledger(network.rules, network.genesis))
+    late.handle(Started(), 0)
+    response = BlocksResponse((block,), certificate=tree.certificate(block.id))
+    sent = [each for each in late.handle(BlocksReceived(2, response), 0) if isinstance(each, Send)]
+    assert block.proposer in [each.to for each in sent if isinstance(each.message, VoteMessage)]
 
 
 @pytest.mark.parametrize("padding", [None, "vote twice", "vote in the QC", "old evidence", "tc"])

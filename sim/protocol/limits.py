@@ -220,7 +220,9 @@ class Limits:
         if isinstance(message, Proposal):
             fits = self._block_fits(message.block)
         elif isinstance(message, EvidenceMessage):
-            fits = self._evidence_fits(message.evidence)
+            fits = self._evidence_fits(message.evidence) and _have_64_bits(message.evidence.key())
+        elif isinstance(message, OperationMessage):
+            fits = _have_64_bits(message.operation[:4])
         elif isinstance(message, EpochProofMessage):
             fits = self._proof_fits(message.proof)
         elif isinstance(message, BlocksResponse):
@@ -296,6 +298,14 @@ class Limits:
             if room >= 0:
                 kept.append(place)
         return Again(tuple([reply.proof[place] for place in sorted(kept)]))
+
+
+def _have_64_bits(fields: tuple[object, ...]) -> bool:
+    """Return whether the numbers among some fields have at most the 64 bits that the wire gives.
+
+    Honest leaders put evidence and operations into their blocks, which longer ones would overfill.
+    """
+    return all(each.bit_length() <= 64 for each in fields if isinstance(each, int))
 
 
 class PeerShares:

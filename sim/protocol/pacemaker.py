@@ -281,10 +281,11 @@ class Pacemaker:
         self.consecutive = 0
         """Number of consecutive views that ended in a timeout."""
 
-    def enter(self, view: int, *, progress: bool) -> None:
+    def enter(self, view: int, *, progress: bool, keeps_backoff: bool = False) -> None:
         """Move to `view`. Progress resets the timer backoff, and a timeout increases it."""
         self.view = view
-        self.consecutive = 0 if progress else self.consecutive + 1
+        if not keeps_backoff:
+            self.consecutive = 0 if progress else self.consecutive + 1
         if self._collectors:
             for old in [v for v in self._collectors if v < view]:
                 del self._collectors[old]

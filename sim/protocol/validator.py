@@ -352,14 +352,17 @@ class Validator:
         known = self._view_facts(view)
         certified = reason == "certificate"
         self.view = view
-        self.pacemaker.enter(view, progress=certified or reason == "epoch")
+        # As in Aptos, only a commit ends the backoff under leader reputation, whose timer is short.
+        # Otherwise a block that needs a longer timer would never follow a certified one.
+        keeps = certified and self.has_reputation and self.final_state().view < view - 2
+        self.pacemaker.enter(view, progress=reason != "timeout", keeps_backoff=keeps)
         out.append(known.entered if certified else ViewChanged(self.epoch, view, reason))
         if self.leading.collectors:
             self.leading.forward_late_votes(self, view, out)
         if len(self.voting.proposals) > 2 * VIEWS_BEHIND:
             self.voting.forget_old_views(view)
         if self.is_member:
-            if certified:
+            if certified and not keeps:
                 out.append(known.timer)
             else:
                 self.set_view_timer(out)

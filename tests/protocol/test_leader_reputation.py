@@ -149,3 +149,14 @@ def test_a_padded_block_gets_no_vote(padding):
     height = core.chain.tree.get(qc.block).height + 1
     block = Block(1, qc.view + 1, height, 0, qc.block, qc, **content)
     assert refusal(block, core.chain, core.parameters) == (padding and "padded")
+
+
+def test_only_a_commit_ends_the_backoff():
+    network = Network(7, ledger=rules(leader_window=5, epoch_blocks=1_000))
+    network.start()
+    core = network.validators[0]
+    network.crash(next(who for who in map(core.leader, range(3, 20)) if who))
+    network.run(60_000 * MS, stop=lambda: core.pacemaker.consecutive > 0)
+    failed = core.view - 1
+    network.run(60_000 * MS, stop=lambda: core.pacemaker.consecutive == 0)
+    assert core.chain.tree.final.view > failed

@@ -17,6 +17,7 @@ from sim.protocol.messages import (
     EpochProofMessage,
     EvidenceMessage,
     LateVotes,
+    OperationMessage,
     Proposal,
     Sizes,
     TimeoutCertificateMessage,
@@ -132,6 +133,12 @@ def test_other_parts_and_whole_messages_above_their_limit() -> None:
     assert refusal(BlocksResponse((TAIL,) * 65)) == "part_too_large"
     assert refusal(EpochProofMessage(EpochProof(TAIL, (TAIL,) * 65, ALL))) == "part_too_large"
     assert refusal(Chunk(CHUNK.request, ID, LARGEST_CHUNK_BYTES)) == "part_too_large"
+
+
+@pytest.mark.parametrize(("number", "reason"), [(2**63, None), (2**64, "part_too_large")])
+def test_no_number_that_an_honest_block_would_hold_exceeds_its_bytes(number, reason) -> None:
+    assert refusal(OperationMessage(Operation("unjail", 0, number, 0))) == reason
+    assert refusal(EvidenceMessage(Evidence("double_vote", 0, 1, number, (VOTE, VOTE)))) == reason
 
 
 def test_transactions_count_where_blocks_contain_them() -> None:

@@ -34,8 +34,9 @@ from sim.protocol.duties.claims import (
 )
 from sim.protocol.effects import Effect, RequestBlocks, Send, SetTimer
 from sim.protocol.messages import BlocksResponse, CertificateRequest
+from sim.protocol.multi_signature import members
 from sim.protocol.sync import ANYTHING
-from sim.protocol.types import BlockId, CertificateRef, ValidatorId, digest
+from sim.protocol.types import QC, BlockId, CertificateRef, ValidatorId, digest
 
 if TYPE_CHECKING:
     from sim.protocol.validator import Validator
@@ -46,6 +47,7 @@ SOURCE_TIMER: Final = "source"
 """The purpose of the timer after which the answer of a download's source is overdue."""
 TICKS_PER_TIMER: Final = 8
 """The number of ticks in one `timer_base`."""
+_SIGNERS_ASKED: Final = 2
 _PATIENCE_IN_ANSWERS: Final = 3
 """A source may take this many times as long as the fastest answer since one was overdue."""
 _PATIENCE_GROWTH: Final = 4
@@ -180,6 +182,18 @@ class Fetching:
             # The answer holds the certificate of its last block too.
             wanted = core.voting.missing_ancestor(claim.ref.block)
             self.ask_blocks(core, peer, wanted, final_height(core), out)
+
+    def ask_signers(self, core: Validator, qc: QC, out: list[Effect]) -> None:
+        """Ask a few signers of a QC, drawn by weight, for its block, which they have voted for.
+
+        A leader is busy with its proposal when the voters need that block's parent.
+        """
+        signers = [who for who in members(qc.signers) if who != core.me]
+        for _ in range(min(_SIGNERS_ASKED, len(signers))):
+            peer = _drawn(core, signers)
+            signers.remove(peer)
+            self.note(core, peer, qc.ref, out, at_once=False)
+            self.ask_now(core, peer, out)
 
     # Requests for blocks
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
 
 from sim.protocol.duties.claims import weight_of
 from sim.protocol.duties.pools import accuse
@@ -31,6 +32,10 @@ from sim.protocol.types import QC, TC, BlockId, ValidatorId, Vote
 
 if TYPE_CHECKING:
     from sim.protocol.validator import Validator
+
+_TIMEOUTS_BEFORE_LEAN_BLOCKS: Final = 2
+"""After so many timeouts without a commit, a block leaves out late votes and stake operations.
+Attackers with many seats can supply so many of them that no block arrives in time."""
 
 
 class Leading:
@@ -167,6 +172,8 @@ class Leading:
         if not _is_turn(core) or isinstance(tc, bool):
             return
         block = assemble(core.chain, core.pool, core.parameters, me=core.me, view=core.view, tc=tc)
+        if core.has_reputation and core.pacemaker.consecutive >= _TIMEOUTS_BEFORE_LEAN_BLOCKS:
+            block = replace(block, operations=(), attendance=())
         core.safety.propose(core.view)
         if core.has_reputation:
             self._own[block.view] = block.id

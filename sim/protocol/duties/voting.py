@@ -75,6 +75,8 @@ class Voting:
             # a block's id does not cover all that another peer can spoil.
             if sender == block.proposer:
                 core.sync.ask_now(core, sender, out)
+                if core.has_reputation:
+                    core.sync.ask_signers(core, block.justify, out)
                 self._keep_orphan(message, out)
             return
         reason = _insert(core, verified, out)

@@ -101,7 +101,8 @@ def _next_leader(
         own_s = _timeout_s(scenario, streak.timeouts + 1, view)
         return _Streak(0, streak.timeouts + 2), timeout_s + own_s
     if streak.up == 1:
-        return _Streak(0, 1), backup_s + _timeout_s(scenario, 0, view)
+        # Only a commit ends the timer's backoff.
+        return _Streak(0, streak.timeouts + 1), backup_s + timeout_s
     return None, backup_s
 
 

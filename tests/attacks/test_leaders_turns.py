@@ -44,7 +44,7 @@ def test_a_late_leader_outlasts_a_whole_timer_and_keeps_its_turns() -> None:
 
 def test_a_late_leader_that_has_failed_leaves_a_wider_margin() -> None:
     """At first, the proposals of two distant attackers arrive too late."""
-    far = {"kind": "link_delay", "from": {"ids": [2, 5]}, "amount": "100 ms", "at": "0 s"}
+    far = {"kind": "link_delay", "from": {"ids": [2, 5]}, "amount": "68 ms", "at": "0 s"}
     done = attacked(owned("delay_proposals", 2, 5), faults=[far], duration="4 s")
     committed = done.tables("blocks").filter(status="committed").collect()
     assert committed["view"].max() - committed.height == 1

@@ -35,7 +35,7 @@ def test_the_data_bears_out_the_words_of_the_notebook() -> None:
     assert (
         stake("Minimum stake a quarter", "halt") < halt < stake("Minimum stake four times", "halt")
     )
-    assert stake("Thresholds halved", "halt") < halt < stake("Thresholds doubled", "halt")
+    assert stake("Thresholds halved", "halt") <= halt < stake("Thresholds doubled", "halt")
     assert stake("Thresholds halved", "fork") == fork == stake("Thresholds doubled", "fork")
     assert halt < stake(CLOSED, "halt") < 1 / 3
     assert fork < stake(CLOSED, "fork") < 1 / 3

@@ -47,7 +47,6 @@ SOURCE_TIMER: Final = "source"
 """The purpose of the timer after which the answer of a download's source is overdue."""
 TICKS_PER_TIMER: Final = 8
 """The number of ticks in one `timer_base`."""
-_SIGNERS_ASKED: Final = 2
 _PATIENCE_IN_ANSWERS: Final = 3
 """A source may take this many times as long as the fastest answer since one was overdue."""
 _PATIENCE_GROWTH: Final = 4
@@ -183,15 +182,16 @@ class Fetching:
             wanted = core.voting.missing_ancestor(claim.ref.block)
             self.ask_blocks(core, peer, wanted, final_height(core), out)
 
-    def ask_signers(self, core: Validator, qc: QC, out: list[Effect]) -> None:
-        """Ask a few signers of a QC, drawn by weight, for its block, which they have voted for.
+    def ask_a_signer(self, core: Validator, qc: QC, out: list[Effect]) -> None:
+        """Ask one signer of a QC, drawn by weight, for the block for which it has voted.
 
         A leader is busy with its proposal when the voters need that block's parent.
         """
-        signers = [who for who in members(qc.signers) if who != core.me]
-        for _ in range(min(_SIGNERS_ASKED, len(signers))):
+        if qc.view > core.chain.high_qc.view + 2:
+            # More than that block is missing. The link may be slow, and copies would slow it more.
+            return
+        if signers := [who for who in members(qc.signers) if who != core.me]:
             peer = _drawn(core, signers)
-            signers.remove(peer)
             self.note(core, peer, qc.ref, out, at_once=False)
             self.ask_now(core, peer, out)
 

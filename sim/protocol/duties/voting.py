@@ -76,7 +76,7 @@ class Voting:
             if sender == block.proposer:
                 core.sync.ask_now(core, sender, out)
                 if core.has_reputation:
-                    core.sync.ask_signers(core, block.justify, out)
+                    core.sync.ask_a_signer(core, block.justify, out)
                 self._keep_orphan(message, out)
             return
         reason = _insert(core, verified, out)

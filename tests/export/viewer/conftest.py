@@ -18,7 +18,7 @@ OWN_SETTINGS = {
     "epoch_blocks: 10, leader_seed: vrf}\n",
     "late": "duration: 3 s\nconsensus: {timer_base: 5 s, min_block_interval: 50 ms}\n",
     "throttle": "duration: 6 s\nconsensus: {timer_base: 300 ms, epoch_blocks: 14}\n",
-    "late_fork": "seed: 7\nduration: 20 s\nconsensus: {timer_base: 300 ms, "
+    "late_fork": "seed: 1\nduration: 20 s\nconsensus: {timer_base: 300 ms, "
     "min_block_interval: 50 ms, epoch_blocks: 14, leader_reputation: {}}\n",
     "spam": "duration: 12 s\n"
     "consensus: {timer_base: 2 s, epoch_blocks: 14, leader_reputation: {}}\n",

@@ -35,7 +35,7 @@ class Voting:
         """The proposal that waits for each missing parent."""
         self.invalid_blocks: dict[BlockId, Block] = {}
         self.latest = b""
-        """The last block that was stored from its proposal."""
+        """The last block that was stored, from which the block interval counts."""
         self.latest_ns = 0
         """The time at which that block was stored."""
         self._awaiting: dict[int, VerifiedBlock] = {}
@@ -143,6 +143,11 @@ class Voting:
         self, core: Validator, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]
     ) -> None:
         """Process the certificate and the proposal that were waiting for `block`."""
+        if not core.has_reputation:
+            # A fetched block starts the interval too. Under leader reputation, its proposer could
+            # use that to run down the next leader's time, and so get it blamed.
+            self.latest = block.id
+            self.latest_ns = core.now_ns
         first = self.proposals.get(block.view, block)
         signed = first.signature and block.signature
         if signed and first.id != block.id and first.proposer == block.proposer:

@@ -159,7 +159,8 @@ def test_the_waits_of_different_agents_do_not_add_up() -> None:
 
 
 def test_a_commit_timeout_saves_the_transactions_of_a_cut_off_gateway() -> None:
-    done = cut_off_region(failover={}, retries={"commit_timeout": "5 s"})
+    done = cut_off_region(failover={}, retries={"commit_timeout": "8 s"})
+    assert done.metrics["longest_commit_gap_ns"] < 8 * SECOND
     assert total(done, "waiting", "count", pl.col("age_ns") > 3 * SECOND) == 0
 
 

@@ -36,9 +36,10 @@ def last_third(account: MachineAccount, first: int) -> int:
 
 def lasting_uses(account: MachineAccount, first: int) -> list[ResourceUse]:
     """Return the uses of a period, but those of its last third for the `refilling` buckets."""
-    paid = refilling(account, first)
-    late = [use for use in _late_buckets(account, first) if use.station in paid]
-    return [use for use in account.uses(first) if use.station not in paid] + late
+    late = _late_buckets(account, first)
+    paid = _mostly_idle(late)
+    whole = [use for use in account.uses(first) if use.station not in paid]
+    return whole + [use for use in late if use.station in paid]
 
 
 def refilling(account: MachineAccount, first: int) -> set[str]:
@@ -46,7 +47,11 @@ def refilling(account: MachineAccount, first: int) -> set[str]:
 
     Whatever they spent before that has paid for a burst.
     """
-    busy = (use for use in _late_buckets(account, first) if use.used_ppm >= _REFILLING * PPM)
+    return _mostly_idle(_late_buckets(account, first))
+
+
+def _mostly_idle(buckets: list[ResourceUse]) -> set[str]:
+    busy = (use for use in buckets if use.used_ppm >= _REFILLING * PPM)
     return set(BUCKETS) - {use.station for use in busy}
 
 

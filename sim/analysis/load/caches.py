@@ -8,6 +8,7 @@ from contextlib import suppress
 import polars as pl
 
 from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.bursts import last_third
 from sim.analysis.load.service_levels import is_service_level
 from sim.analysis.load.trend import CALM
 from sim.analysis.utilisation import ClassLoad
@@ -74,7 +75,7 @@ def levels_for_the_judge(limits: RunLimits, checks: Sequence[Check]) -> tuple[Ch
 def _save_queries(account: MachineAccount) -> bool:
     """Return whether a request needs fewer queries in a run's last third than at its start."""
     seconds = account.ended_ns // SECOND_NS
-    late = 2 * seconds // 3
+    late = last_third(account, 0)
     offered = Outcomes(account.tables, end_ns=account.ended_ns).of(*_CACHED).offered
     early_queries = _cached_queries(account, _FIRST_S * SECOND_NS)
     late_queries = _cached_queries(account, seconds * SECOND_NS)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import cached_property, partial
 
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.analysis.load.bursts import other_bursts, overspent, refilling
+from sim.analysis.load.bursts import last_third, other_bursts, overspent, refilling
 from sim.analysis.load.caches import are_cold, is_busy_directory, warming_levels
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement, worst_of
 from sim.analysis.load.requests import LostRequests, out_of_reach
@@ -127,7 +127,7 @@ class _LoadJudge:
         """Count requests that are refused or fail in the period's last two thirds, to its end."""
         length = self._seconds - self._first
         middle = self._first + length // 3
-        late = self._first + 2 * length // 3
+        late = last_third(self._account, self._first)
         if not lost.are_many(late, self._seconds):
             return
         finding = lost.finding(late, self._seconds)

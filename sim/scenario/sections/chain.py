@@ -161,9 +161,9 @@ class Consensus:
     a leader stays until it fails, as in PBFT. The main protocol does not support it. Default: any
     validator may lead first."""
     leader_reputation: LeaderReputation | None = None
-    """Give the next turns of a leader that has failed to others. In the main protocol, votes then
-    also go to a block's proposer, so that a failed turn costs one view. `{}` selects the defaults.
-    Default: every member leads, as we read the status document."""
+    """Validators skip a leader whose turn has failed, and substitutes lead in its place. In the
+    main protocol, a vote then also goes to its block's proposer, so that a failed turn costs one
+    view. `{}` selects the defaults. Default: every member leads, as we read the status document."""
     leader_seed: Literal["block", "vrf"] | None = None
     """What seeds the leaders of an epoch. `block` is the id of the previous epoch's last block,
     which its proposer can grind. `vrf` is the output of the members' threshold verifiable random

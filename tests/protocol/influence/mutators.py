@@ -64,7 +64,7 @@ def choose_late_votes(plan: Plan, game: Game, chance: Random) -> Plan:
 
 
 def move_own_stake(plan: Plan, game: Game, chance: Random) -> Plan:
-    """Give some identities of the coalition a further operation, or a new one for all they had."""
+    """For some of the coalition's identities, add a stake operation or replace their operations."""
     for who in _some_of(game.roles.coalition, chance):
         own = [op for each in plan.contents for op in each.operations if op.validator == who]
         if chance.random() < 0.75:

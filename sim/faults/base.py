@@ -187,6 +187,10 @@ class TimedFault(Fault):
     lasting: Distribution | None = None
     """Distribution of the duration of each occurrence. Default: the fault lasts until `until`."""
 
+    def lasts_until(self, end_ns: int) -> bool:
+        """Return whether the fault holds without a break from its start to `end_ns`."""
+        return self.lasting is None and (self.until_ns or end_ns) >= end_ns
+
     def spans(self, stream: np.random.Generator, end_ns: int) -> Iterator[Span]:
         if self.every is None:
             lasts_ns = None if self.lasting is None else self.lasting.draw_ns(stream)

@@ -83,7 +83,11 @@ class Validator:
         self.ledger = ledger
         self.now_ns = 0
         self.has_reputation = ledger.parameters.leader_window > 0
-        """Whether failed leaders lose turns. That needs the duty `backup`."""
+        """Whether failed leaders lose turns."""
+        self.guards_turns = self.has_reputation
+        """Whether a turn is guarded against the leaders before and after it, and against a short
+        timer. Leader reputation needs that, since it blames the leader of a failed view. The duty
+        `backup` is on, padded blocks are refused, and only a commit ends the timer's backoff."""
         self._reset_to_genesis()
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
@@ -352,9 +356,9 @@ class Validator:
         known = self._view_facts(view)
         certified = reason == "certificate"
         self.view = view
-        # As in Aptos, only a commit ends the backoff under leader reputation, whose timer is short.
-        # Otherwise a block that needs a longer timer would never follow a certified one.
-        keeps = certified and self.has_reputation and self.final_state().view < view - 2
+        # As in Aptos, only a commit ends the backoff. Otherwise a block that needs a longer timer
+        # would never follow a certified one.
+        keeps = certified and self.guards_turns and self.final_state().view < view - 2
         self.pacemaker.enter(view, progress=reason != "timeout", keeps_backoff=keeps)
         out.append(known.entered if certified else ViewChanged(self.epoch, view, reason))
         if self.leading.collectors:
@@ -368,7 +372,7 @@ class Validator:
                 self.set_view_timer(out)
             if self.elected(known.leader, view) == self.me:
                 self.leading.maybe_propose(self, out)
-            if self.has_reputation:
+            if self.guards_turns:
                 self.backup.on_entered(self, out, by_qc=reason != "timeout")
             # The timeouts of this view may have arrived before the certificate that leads into it.
             self.timeouts.maybe_join(self, out)

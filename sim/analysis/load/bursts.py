@@ -100,7 +100,7 @@ def _beyond_throttles(account: MachineAccount, first: int) -> Iterator[LoadFindi
     for index, fault in enumerate(account.scenario.faults):
         if not isinstance(fault, KmsThrottle) or fault.quota_nhz is None:
             continue
-        if fault.lasting is not None or (fault.until_ns or account.ended_ns) < account.ended_ns:
+        if not fault.lasts_until(account.ended_ns):
             continue
         most_in_a_region = max(map(account.regions.count, set(account.regions)))
         voters = most_in_a_region if fault.per == "region" else 1

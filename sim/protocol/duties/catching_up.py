@@ -85,7 +85,7 @@ def on_blocks(core: Validator, event: BlocksReceived, out: list[Effect]) -> None
     verified = check_response(core.chain, response) if response.blocks else ()
     if isinstance(verified, Refused):
         core.refuse(sender, verified, out)
-        if asked is None and response.certificate is not None and core.has_reputation:
+        if asked is None and response.certificate is not None and core.guards_turns:
             # The duty `backup` sends a block unasked. Its QC is of use even without the block.
             on_certificate(core, sender, response.certificate, out)
         elif verified.reason == "unconnected" and asked is not None and is_current:
@@ -138,12 +138,12 @@ def _store(
         if block.epoch != core.epoch:
             # A block closed the epoch. The remaining ones are its tail, which is discarded.
             break
-        if core.has_reputation and refusal(block, chain, core.parameters) == "padded":
+        if core.guards_turns and refusal(block, chain, core.parameters) == "padded":
             # A block's id does not cover the size of its evidence, so a copy can be padded too.
             break
         if chain.insert(block, out, certified=True) is None:
             new_blocks += 1
-            if core.has_reputation and block is blocks[-1]:
+            if core.guards_turns and block is blocks[-1]:
                 core.voting.attend(core, block, out)
             core.voting.on_stored(core, sender, block, out)
     return new_blocks

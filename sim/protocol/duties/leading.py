@@ -172,10 +172,10 @@ class Leading:
         if not _is_turn(core) or isinstance(tc, bool):
             return
         block = assemble(core.chain, core.pool, core.parameters, me=core.me, view=core.view, tc=tc)
-        if core.has_reputation and core.pacemaker.consecutive >= _TIMEOUTS_BEFORE_LEAN_BLOCKS:
+        if core.guards_turns and core.pacemaker.consecutive >= _TIMEOUTS_BEFORE_LEAN_BLOCKS:
             block = replace(block, operations=(), attendance=())
         core.safety.propose(core.view)
-        if core.has_reputation:
+        if core.guards_turns:
             self._own[block.view] = block.id
             self._askers[block.id] = {}
             self.collectors.setdefault(block.view, VoteCollector(core.chain.epoch, block.view))

@@ -75,7 +75,7 @@ class Voting:
             # a block's id does not cover all that another peer can spoil.
             if sender == block.proposer:
                 core.sync.ask_now(core, sender, out)
-                if core.has_reputation:
+                if core.guards_turns:
                     core.sync.ask_a_signer(core, block.justify, out)
                 self._keep_orphan(message, out)
             return
@@ -143,7 +143,7 @@ class Voting:
         self, core: Validator, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]
     ) -> None:
         """Process the certificate and the proposal that were waiting for `block`."""
-        if not core.has_reputation:
+        if not core.guards_turns:
             # A fetched block starts the interval too. Under leader reputation, its proposer could
             # use that to run down the next leader's time, and so get it blamed.
             self.latest = block.id
@@ -239,7 +239,7 @@ def _vote(core: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
     message = VoteMessage(vote)
     collector = core.leader(block.view + 1)
     out.append(Send(collector, message))
-    if core.has_reputation:
+    if core.guards_turns:
         if block.proposer != collector:
             out.append(Send(block.proposer, message))
         core.backup.on_voted(core, block, out)

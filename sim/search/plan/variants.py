@@ -343,9 +343,7 @@ def lasting_starts(scenario: Scenario) -> dict[str, int]:
     end_ns = scenario.duration_ns
     starts_ns = {}
     for index, fault in enumerate(scenario.faults):
-        if not isinstance(fault, TimedFault) or fault.lasting is not None:
-            continue
-        if (fault.until_ns or end_ns) >= end_ns:
+        if isinstance(fault, TimedFault) and fault.lasts_until(end_ns):
             starts_ns[f"faults.{index}"] = fault.at_ns
     for index, attack in enumerate(scenario.adversaries):
         if (attack.end_ns or end_ns) >= end_ns:

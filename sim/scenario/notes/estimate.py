@@ -156,6 +156,11 @@ def view_s(scenario: Scenario) -> float:
     return max(taken_s, consensus.min_block_interval_ns / _NS)
 
 
+def calm_view_s(scenario: Scenario) -> float:
+    """Return about how long a view takes in a run without faults, which is longer than `view_s`."""
+    return scenario.duration_ns / _NS / _pace(scenario).views
+
+
 def _pace(scenario: Scenario) -> ChainPace:
     """Return how fast the chain of a scenario goes without faults."""
     consensus = scenario.consensus

@@ -172,7 +172,7 @@ class Catalogue:
             scenario = self._with_edges(self._on_ample_hardware(shape))
             yield from self.bench.studies(short_pilot(scenario), "pilot")
             if places := self.losses(scenario):
-                quick, is_paused = self._for_losses(scenario, estimate.view_s(scenario))
+                quick, is_paused = self._for_losses(scenario, estimate.calm_view_s(scenario))
                 skips = is_paused or self._skips(shape.validators)
                 asked = skipping_lost_leaders(quick) if skips else quick
                 yield from self.bench.studies(asked, "pilot", places)

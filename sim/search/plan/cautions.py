@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from sim.analysis.formatting import time_text
 from sim.scenario.model import Scenario
-from sim.scenario.notes.estimate import view_s
+from sim.scenario.notes.estimate import calm_view_s
 from sim.scenario.sizing import disk_bytes, fleet, volume_gib
 from sim.scenario.spikes import spiked_kinds
 from sim.search.plan import pauses, tolerance
@@ -106,9 +106,9 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
     words += " The length of a pause is a matter of chance"
     if (bound_ns := pauses.bound_ns(made)) is None:
         return f"{words}, and now and then it is longer."
-    odds = _odds(pauses.per_loss(made, share, view_s(made)))
+    odds = _odds(pauses.per_loss(made, share, calm_view_s(made)))
     words += f": by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
-    if (per_hour := pauses.per_hour(made, share, view_s(made))) > pauses.TOLERATED_PER_HOUR:
+    if (per_hour := pauses.per_hour(made, share, calm_view_s(made))) > pauses.TOLERATED_PER_HOUR:
         words += f" A long outage exceeds it about {_one_digit(per_hour):g} times per hour."
     return words
 

@@ -12,7 +12,7 @@ from sim.answers.work import Work
 from sim.engine.judging.untested import foreseen
 from sim.record.folder.store import write_json
 from sim.scenario.model import Scenario
-from sim.scenario.notes.estimate import memory_shortage, view_s
+from sim.scenario.notes.estimate import calm_view_s, memory_shortage
 from sim.search.plan import tolerance
 from sim.search.plan.records import PlanRequest
 from sim.search.plan.recovery import plan_to_recover
@@ -58,7 +58,7 @@ def _usual_studies(
         own = shaped(design, fewest, relays=False)
         places = list(tolerance.places(own, request.survive))
         if places:
-            timer_ns = short_timer_ns(own, view_s(own), own.consensus.min_block_interval_ns)
+            timer_ns = short_timer_ns(own, calm_view_s(own), own.consensus.min_block_interval_ns)
             own = replace(own, consensus=replace(own.consensus, timer_base_ns=timer_ns))
             pilot = replace(pilot, consensus=own.consensus)
         full = replace(own, replicates=request.replicates)

@@ -23,7 +23,7 @@ from sim.engine.judging.machine_use import ON_CORES
 from sim.engine.judging.token_buckets import BUDGET
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
-from sim.scenario.notes.estimate import view_s
+from sim.scenario.notes.estimate import calm_view_s
 from sim.scenario.notes.offered import offered
 from sim.scenario.sections.checks import CountCheck
 from sim.scenario.sizing import fleet, memory_bytes, volumes
@@ -54,7 +54,8 @@ _LANE_USE = 0.9
 _LEAST_SHARE = 0.02
 _SLOW_BLOCKS = "blocks take too long to send"
 _VIEWS_PER_TIMER = 4
-"""A shortened view timer lasts this many views (assumption)."""
+"""A shortened view timer lasts this many views (assumption). With fewer than three, the voters of a
+calm network with leader reputation would ask for the certificate in every view."""
 _LEAST_TIMER_S = 0.5
 """A shortened view timer lasts at least this long (assumption)."""
 _PACES_MS = (100, 250, 500, 1_000, 2_000, 5_000)
@@ -336,7 +337,7 @@ def _bits_to_a_quorum(scenario: Scenario) -> float:
     """Return the bits that a view waits for on the lane of consensus."""
     unpaced = replace(scenario, consensus=replace(scenario.consensus, min_block_interval_ns=0))
     slow, fast = (
-        view_s(replace(unpaced, network=replace(unpaced.network, bandwidth_bits_per_s=rate)))
+        calm_view_s(replace(unpaced, network=replace(unpaced.network, bandwidth_bits_per_s=rate)))
         for rate in (10**9, 10**18)
     )
     return max(1.0, (slow - fast) * 10**9 * scenario.network.consensus_share_ppm / PPM)

@@ -10,6 +10,7 @@ import pytest
 import sim
 from sim.analysis.cost.prices import price_table
 from sim.analysis.cost.usage import Usage
+from sim.engine.probe import Probe
 from sim.scenario import sizing
 from sim.search.plan import search
 from sim.search.plan.candidates import Catalogue
@@ -18,7 +19,7 @@ from sim.search.plan.costs import at_pace
 from sim.search.plan.loads import MachineWork
 from sim.search.plan.request import request_of
 from sim.search.plan.search import scenarios_for
-from sim.search.plan.sizing import Candidate, ample, as_stated
+from sim.search.plan.sizing import Candidate, _bits_to_a_quorum, ample, as_stated
 from sim.search.plan.variants import at_mean_load
 
 QUICK = {"headroom": "0", "survive": "none", "keep_validators": True, "replicates": 1}
@@ -267,3 +268,17 @@ def test_the_number_of_volumes_can_bind_first(tmp_path) -> None:
     words = planned(scenario, tmp_path).wording()
     assert words.binds().startswith("number of volumes in az:eastus: 88 %")
     assert "runs do not apply it" in dict(words.facts())["limit untested"]
+
+
+def test_a_plan_expects_the_view_that_a_run_of_its_machines_has() -> None:
+    """With too short an estimate, the view timer leaves no room for the voters' wait."""
+    changes = {"agents": None, "adversaries": [], "operations": [], "expect": [], "duration": "3 s"}
+    slow = sim.load_scenario("million_agents", changes)
+    fast = slow.set({"network.bandwidth": "1000 Gbit/s", "duration": "1 s"})
+
+    def view_s(scenario: Any) -> float:
+        proposed = Probe(scenario).run().tables("blocks").collect()["proposed_ns"].sort()
+        return proposed.diff()[2:].mean() / 1e9
+
+    lane = slow.network.bandwidth_bits_per_s * slow.network.consensus_share_ppm / 1e6
+    assert view_s(fast) + _bits_to_a_quorum(slow) / lane == pytest.approx(view_s(slow), rel=0.25)

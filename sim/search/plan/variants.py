@@ -13,6 +13,7 @@ from sim.analysis.load.service_levels import bounds_damage, is_service_level, ne
 from sim.answers.errors import Unworkable
 from sim.attacks.base import ValidatorAttack
 from sim.faults.base import TimedFault
+from sim.protocol.leader_reputation import TURNS_PER_BLOCK
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.outcomes import GROUPS
 from sim.scenario.demand import at_mean
@@ -57,6 +58,9 @@ _LEAST_TIMERS = 30
 _REPLICAS = 3
 """The copies of each directory record with which a majority outlives one region."""
 _SLOW_BACKOFF_PPM = 1_100_000
+_SUSPENDED_VIEWS = 15_000
+"""A plan keeps a failed leader away for at least this many views, which is about an hour. By
+default, one of four would be tried every 400 views, and the pauses would spoil a 99th percentile."""
 
 
 def agents_of(scenario: Scenario) -> Agents:
@@ -206,9 +210,11 @@ def skipping_lost_leaders(scenario: Scenario) -> Scenario:
     keeps several such turns in a row from pausing the chain for long.
     """
     consensus = scenario.consensus
+    blocks = ceil(_SUSPENDED_VIEWS / (TURNS_PER_BLOCK * scenario.validators.count))
+    lasting = LeaderReputation(blocks=max(blocks, LeaderReputation().blocks))
     skipping = replace(
         consensus,
-        leader_reputation=consensus.leader_reputation or LeaderReputation(),
+        leader_reputation=consensus.leader_reputation or lasting,
         timer_backoff_ppm=min(consensus.timer_backoff_ppm, _SLOW_BACKOFF_PPM),
     )
     is_new = scenario.protocol.kind == "creto" and skipping != consensus
@@ -392,6 +398,7 @@ _CHOSEN = (
         "consensus.timer_base",
         "consensus.timer_backoff",
         "consensus.leader_reputation",
+        "consensus.leader_reputation.blocks",
         "consensus.dissemination.kind",
         "consensus.max_block_transactions",
         "consensus.max_block_refs",
@@ -403,7 +410,7 @@ _CHOSEN = (
     "agents.directory.re_home",
 )
 _SWITCHED_ON = ("agents.transaction_relays", "agents.failover", "consensus.leader_reputation")
-"""The sections that a plan adds with their defaults."""
+"""The sections that a plan adds. Their keys that it chooses have rows of their own."""
 
 
 def _text(key: str, value: Any) -> str:

@@ -60,7 +60,7 @@ _REPLICAS = 3
 _SLOW_BACKOFF_PPM = 1_100_000
 _SUSPENDED_VIEWS = 15_000
 """A plan keeps a failed leader away for at least this many views, which is about an hour. By
-default, one of four would be tried every 400 views, and the pauses would spoil a 99th percentile."""
+default, one of four would be tried every 400 views, and its pauses would spoil a percentile."""
 
 
 def agents_of(scenario: Scenario) -> Agents:

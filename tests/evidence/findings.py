@@ -77,7 +77,7 @@ OUR_FLAWS: dict[str, Row] = {
         *_halts("halting_flood_documented", "halting_flood_coded"),
         FindingsCell("pauses_repaired", "failure"),
     ),
-    "Halve the block rate": _cells("flood_documented", "flood_coded", "late_leaders_repaired"),
+    "Halve the block rate": _cells("flood_documented", "flood_coded", "spoiled_turns_repaired"),
     "Deny half of the transactions": _cells("flood_documented", "flood_coded", "denial_repaired"),
     "Get an honest validator slashed": (
         *_cells("framing_documented", "framing_coded"),

@@ -85,7 +85,7 @@ def small_runs() -> list[RateRun]:
 def full_size_runs() -> list[RateRun]:
     attacked = load_scenario(f"findings/{LONG_RUN}")
     return [
-        RateRun("Repaired", "late", attacked, is_full_size=True),
+        RateRun("Repaired", "spoiled", attacked, is_full_size=True),
         RateRun("Repaired", "none", attacked.set(_CALM_AT_FULL_SIZE), is_full_size=True),
     ]
 

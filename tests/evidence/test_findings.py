@@ -43,7 +43,7 @@ def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
     ("attacked", "calm", "is_halved"),
     [
         ("flood_documented", "calm_documented", True),
-        ("late_leaders_repaired", "calm_long_repaired", True),
+        ("spoiled_turns_repaired", "calm_long_repaired", True),
         ("mute_leader_repaired", "calm_long_repaired", False),
         ("no_proposals_repaired", "calm_validators_repaired", False),
     ],

@@ -18,6 +18,7 @@ SCENARIOS = ROOT / "scenarios"
 SHIPPED = sorted(str(p.relative_to(SCENARIOS))[:-5] for p in SCENARIOS.glob("**/*.yaml"))
 SHORTENED = {
     "a_day": ["duration=30s", "record.step=1s"],
+    "findings/large_blocks_repaired": ["duration=15s"],
     "findings/spoiled_turns_repaired": ["duration=15s"],
     "findings/ten_minutes_repaired": ["duration=15s"],
 }

@@ -90,6 +90,15 @@ def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str 
     return reason
 
 
+def is_padded_copy(block: Block, chain: Chain, parameters: ConsensusParameters) -> bool:
+    """Return whether a copy of a certified block is padded, whatever else is wrong with it.
+
+    A block's id covers only the keys of its evidence, so a copy can have other evidence.
+    """
+    is_refused = refusal(block, chain, parameters) is not None
+    return is_refused and chain.ledger.knows(block.parent) and _is_padded(block, chain)
+
+
 def _too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> bool:
     """Return whether a block with valid content exceeds a size limit."""
     most_bytes = parameters.max_block_size_bytes

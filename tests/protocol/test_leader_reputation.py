@@ -13,7 +13,7 @@ from sim.protocol.ledger import Ledger
 from sim.protocol.messages import BlocksResponse, VoteMessage
 from sim.protocol.multi_signature import members
 from sim.protocol.pacemaker import leader
-from sim.protocol.proposing import refusal
+from sim.protocol.proposing import is_padded_copy, refusal
 from sim.protocol.types import TC, Block, Operation, Vote
 from sim.protocol.validator import Validator
 from tests.protocol.harness import MS, Network, rules, settings
@@ -149,6 +149,22 @@ def test_a_padded_block_gets_no_vote(padding):
     height = core.chain.tree.get(qc.block).height + 1
     block = Block(1, qc.view + 1, height, 0, qc.block, qc, **content)
     assert refusal(block, core.chain, core.parameters) == (padding and "padded")
+
+
+def test_a_copy_with_malformed_evidence_counts_as_padded():
+    network = Network(4, ledger=rules(leader_window=5, epoch_blocks=1_000))
+    network.start()
+    network.run(200 * MS)
+    core = network.validators[0]
+    qc = core.chain.high_qc
+    height = core.chain.tree.get(qc.block).height + 1
+    block = Block(1, qc.view + 1, height, 0, qc.block, qc, evidence=(accuse(1),))
+    assert not is_padded_copy(block, core.chain, core.parameters)
+    malformed = replace(accuse(1), votes=accuse(1).votes[:1] * 2)
+    copy = replace(block, evidence=(malformed,))
+    assert copy.id == block.id
+    assert refusal(copy, core.chain, core.parameters).startswith("evidence:")
+    assert is_padded_copy(copy, core.chain, core.parameters)
 
 
 def test_only_a_commit_ends_the_backoff():

@@ -19,7 +19,7 @@ from sim.protocol.messages import (
     CertificateResponse,
     TimeoutCertificateMessage,
 )
-from sim.protocol.proposing import refusal
+from sim.protocol.proposing import is_padded_copy
 from sim.protocol.state_sync.messages import StateSyncMessage
 from sim.protocol.state_sync.of_chain import ChainSource, install
 from sim.protocol.sync import ANYTHING, answer, check_response
@@ -138,8 +138,7 @@ def _store(
         if block.epoch != core.epoch:
             # A block closed the epoch. The remaining ones are its tail, which is discarded.
             break
-        if core.guards_turns and refusal(block, chain, core.parameters) == "padded":
-            # A block's id does not cover the size of its evidence, so a copy can be padded too.
+        if core.guards_turns and is_padded_copy(block, chain, core.parameters):
             break
         if chain.insert(block, out, certified=True) is None:
             new_blocks += 1

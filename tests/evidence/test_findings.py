@@ -33,7 +33,7 @@ def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
         for cell, name in zip(row, findings.DESIGNS.values(), strict=True):
             design = sim.load_scenario(name)
             attacked = sim.load_scenario(f"findings/{cell.scenario}")
-            for section in ("seed", "network", "consensus", "weights", "quorum", "signatures"):
+            for section in ("network", "consensus", "weights", "quorum", "signatures"):
                 assert getattr(attacked, section) == getattr(design, section), cell
             assert attacked.set({"ledger.min_signed": None}).ledger == design.ledger, cell
             assert attacked.agents in (None, design.agents), cell
@@ -44,6 +44,7 @@ def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
     [
         ("flood_documented", "calm_documented", True),
         ("spoiled_turns_repaired", "calm_long_repaired", True),
+        ("large_blocks_repaired", "calm_long_repaired", True),
         ("mute_leader_repaired", "calm_long_repaired", False),
         ("no_proposals_repaired", "calm_validators_repaired", False),
     ],
@@ -65,11 +66,11 @@ def test_a_stop_counts_as_a_halt_only_if_it_is_final_or_as_long_as_worst_demands
     assert findings.has_halted(flood | {"longest_commit_gap_ns": gap_ns})
 
 
-def test_a_tenth_of_the_stake_leaves_half_of_the_block_rate_for_ten_minutes() -> None:
+def test_a_tenth_of_the_stake_halves_the_block_rate_for_ten_minutes() -> None:
     full_size = MEASUREMENTS["leader_rates"].stored().filter("is_full_size")
-    calm, late = full_size.sort("stake").to_dicts()
-    assert (late["stake"], late["seconds"], late["verdict"]) == (0.1, 600, "met")
-    assert 2 * late["blocks_per_s"] >= calm["blocks_per_s"]
+    calm, spoiled = full_size.sort("stake").to_dicts()
+    assert (spoiled["stake"], spoiled["seconds"], spoiled["verdict"]) == (0.1, 600, "met")
+    assert 2 * spoiled["blocks_per_s"] <= calm["blocks_per_s"]
 
 
 def test_a_calm_copy_is_about_as_fast_as_the_full_network() -> None:

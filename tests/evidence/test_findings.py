@@ -100,6 +100,8 @@ def test_each_figure_is_that_of_the_attack_which_is_worse_for_it() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["silence_repaired", "framing_documented", "framing_coded"])
 def test_a_new_run_gives_the_stored_cell(name: str) -> None:
-    expected = pytest.approx(stored(name), rel=1e-6)  # One unit of stake changes no printed share.
+    expected = stored(name)
+    # One unit of stake changes no printed share.
+    expected["stake"] = pytest.approx(expected["stake"], rel=1e-6)
     command = FINDINGS[name.endswith("_repaired")].command
     assert findings.measured(name) == expected, f"run {command}"

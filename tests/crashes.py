@@ -1,4 +1,4 @@
-"""Show where a process of pytest-xdist has crashed, in the report of the test that it was running.
+"""Add the traceback of a crashed pytest-xdist worker to the report of the test that it ran.
 
 Python prints that traceback at the time of the crash, where it is lost among the progress marks.
 """
@@ -20,7 +20,7 @@ _NO_TRACEBACK = "There is no traceback, so the process has exited or was killed 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
-    """Tell a new process where to write."""
+    """Give a new worker the path of the file for its traceback."""
     stash = node.config.stash
     if _FOLDER not in stash:
         stash[_FOLDER] = Path(tempfile.mkdtemp(prefix="crashes-"))

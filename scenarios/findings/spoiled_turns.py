@@ -15,6 +15,7 @@ Every signature is valid, and no attacker can be convicted. The attack has four 
 from dataclasses import dataclass, field, replace
 
 from sim.attacks.base import Alarm, Delayed, Edited, ValidatorAttack, message_of
+from sim.protocol.duties.backup import SHORT_WAITS_PER_TIMER
 from sim.protocol.effects import Broadcast, Send, ViewChanged
 from sim.protocol.events import Event, MessageReceived
 from sim.protocol.ledger_state import Credit, LedgerState
@@ -39,8 +40,6 @@ SHOWERS = 3
 """The number of seats that show the QC to one validator. The nearest of them decides when."""
 VOTING_NS = 500 * MS
 """The time from passing a block on to showing its QC."""
-WAITS_BEFORE_BACKUP = 12
-"""A validator tells a silent leader of its view after `timer_base` divided by this."""
 MARGIN_NS = 0
 """The safety margin if the others have entered the view one by one, the largest stakes first."""
 WIDE_MARGIN_NS = 75 * MS
@@ -55,7 +54,7 @@ SPARE_PPM = 10_000
 FLOOD_SIGNATURES = 50_000
 """The signatures that one leader is made to verify. They take its eight workers a second."""
 VICTIM_SIGNATURES = 90_000
-"""The same for the leader whose turn is to be spoiled."""
+"""The number of signatures that the leader whose turn is to be spoiled is made to verify."""
 HEAD_START_NS = 200 * MS
 """That flood begins this long before the QC is shown, so that the leader's CPU falls behind."""
 FLOOD_VIEWS_AHEAD = 3
@@ -128,7 +127,10 @@ class SpoilTurns(ValidatorAttack):
             core.pool.add_vote(vote)
 
     def on_timeout(self, core: Validator, timeout: Timeout) -> list[Edited] | None:
-        """Show a QC early if its view is about to fail. Only the next leader counts timeouts."""
+        """Send a withheld QC early if its view is about to fail.
+
+        Of the attackers, only the leader of the next view passes a timeout on to its core.
+        """
         if timeout.epoch != core.epoch:
             return []
         turn = self.turns.get((timeout.epoch, timeout.view))
@@ -140,7 +142,7 @@ class SpoilTurns(ValidatorAttack):
         return self.show(core.me, turn) if is_alarming else []
 
     def on_block(self, core: Validator, proposal: Proposal, now_ns: int) -> list[Edited]:
-        """Return what one seat does when it first sees a block."""
+        """Return the effects of one attacking validator when it first receives a block."""
         block = proposal.block
         place = (block.epoch, block.view)
         if place <= self.latest.get(core.me, (0, 0)):
@@ -189,7 +191,7 @@ class SpoilTurns(ValidatorAttack):
         if reason == "timeout":
             return timer_ns - WIDE_MARGIN_NS
         # The leader has heard of the view from the first validator that missed its proposal.
-        waited_ns = (timer_ns - core.parameters.min_block_interval_ns) // WAITS_BEFORE_BACKUP
+        waited_ns = (timer_ns - core.parameters.min_block_interval_ns) // SHORT_WAITS_PER_TIMER
         follows_honest = reason == "certificate" and (core.epoch, core.view - 1) not in self.turns
         return timer_ns - waited_ns - (MARGIN_NS if follows_honest else WIDE_MARGIN_NS)
 
@@ -334,7 +336,7 @@ class SpoilTurns(ValidatorAttack):
     # Parts 3 and 4: the next leaders
 
     def show(self, me: int, turn: Turn) -> list[Edited]:
-        """Show the QC to one seat's part of the informed."""
+        """Send the QC from one attacker to its share of the honest validators in `informed`."""
         if me in turn.have_shown:
             return []
         turn.have_shown.add(me)

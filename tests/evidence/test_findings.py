@@ -15,6 +15,8 @@ from tests.evidence.measurement import ORIGIN
 
 FINDINGS = {False: MEASUREMENTS["findings"], True: MEASUREMENTS["findings_repaired"]}
 """The measurement of the repaired design, and that of the other two."""
+OWN_SEEDS = {"spoiled_turns_repaired": 5}
+"""The cells for which the design's seed would draw the attackers as leaders too seldom."""
 
 
 def stored(name: str) -> dict[str, Any]:
@@ -33,6 +35,7 @@ def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
         for cell, name in zip(row, findings.DESIGNS.values(), strict=True):
             design = sim.load_scenario(name)
             attacked = sim.load_scenario(f"findings/{cell.scenario}")
+            assert attacked.seed == OWN_SEEDS.get(cell.scenario, design.seed), cell
             for section in ("network", "consensus", "weights", "quorum", "signatures"):
                 assert getattr(attacked, section) == getattr(design, section), cell
             assert attacked.set({"ledger.min_signed": None}).ledger == design.ledger, cell

@@ -30,7 +30,7 @@ BACKUP_TIMER: Final = "backup"
 """The purpose of the timer after which a validator makes up for a leader's silence."""
 WAITS_PER_TIMER: Final = 3
 """A view's timer is divided into so many waits. Each should be longer than a calm view."""
-_SHORT_WAITS_PER_TIMER: Final = 12
+SHORT_WAITS_PER_TIMER: Final = 12
 """The wait before a QC is passed on. It only keeps a validator that is catching up from sending
 one for every view that it passes."""
 _COPIES: Final = 4
@@ -49,7 +49,7 @@ class Backup:
         """Wait briefly for another leader's proposal, in a view that a QC has begun."""
         self._entered_ns = core.now_ns
         if by_qc and core.view not in core.voting.proposals and core.leader(core.view) != core.me:
-            _set_timer(core, _part_ns(core, _SHORT_WAITS_PER_TIMER), out)
+            _set_timer(core, _part_ns(core, SHORT_WAITS_PER_TIMER), out)
 
     def on_voted(self, core: Validator, block: Block, out: list[Effect]) -> None:
         """Wait for the next proposal, but leave one wait of the view's timer to get the QC."""

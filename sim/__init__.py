@@ -48,6 +48,8 @@ if TYPE_CHECKING:
         plot_data,
         save_plots,
         timeline,
+        to_latex,
+        to_markdown,
         view,
     )
     from sim.api.running import Interrupted, resume_study, run, run_study, sweep
@@ -138,6 +140,8 @@ __all__ = [
     "sweep",
     "targets",
     "timeline",
+    "to_latex",
+    "to_markdown",
     "verify",
     "view",
     "worst",

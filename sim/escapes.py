@@ -6,6 +6,7 @@ HTML pages are escaped by their template engine, and deployment templates receiv
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterable
 
 _UNPRINTABLE = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
@@ -18,6 +19,11 @@ def printable(text: str) -> str:
     Line feeds and tabs stay. The Unicode controls that reverse the direction of text do not.
     """
     return _UNPRINTABLE.sub(lambda found: ascii(found[0])[1:-1], text)
+
+
+def command_line(*words: object) -> str:
+    """Return a command of this program, quoted for a shell."""
+    return shlex.join(["creto-sim", *map(str, words)])
 
 
 def label_value(text: str) -> str:

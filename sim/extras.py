@@ -7,6 +7,8 @@ could fetch somebody else's under its name.
 from __future__ import annotations
 
 import shlex
+import sys
+from pathlib import Path
 
 REQUIREMENTS = {
     "cedarpy": "cedarpy>=4.8.7,<5",
@@ -31,8 +33,26 @@ class MissingLibrary(ModuleNotFoundError):
 
 
 def install_command(*modules: str) -> str:
-    """Return the shell command that installs optional modules."""
-    return shlex.join(["pip", "install", *(REQUIREMENTS[module] for module in modules)])
+    """Return the shell command that installs optional modules where this program runs.
+
+    A bare `pip` may belong to another environment, and those of pipx and uv have no pip at all.
+    """
+    requirements = [REQUIREMENTS.get(module, module) for module in modules]
+    environment = Path(sys.prefix)
+    if (environment / "pipx_metadata.json").is_file():
+        return shlex.join(["pipx", "inject", environment.name, *requirements])
+    if _is_made_by_uv(environment):
+        return shlex.join(["uv", "pip", "install", *requirements, "--python", sys.executable])
+    return shlex.join([sys.executable, "-m", "pip", "install", *requirements])
+
+
+def _is_made_by_uv(environment: Path) -> bool:
+    """Return whether `uv venv`, `uv sync` or `uv tool` made an environment."""
+    try:
+        lines = (environment / "pyvenv.cfg").read_bytes().splitlines()
+    except OSError:
+        return False
+    return any(line.partition(b"=")[0].strip() == b"uv" for line in lines)
 
 
 def missing_library(purpose: str, *modules: str) -> MissingLibrary:

@@ -27,7 +27,7 @@ MARGIN = 2.5
 """A test starts only if it would end by the limit at this multiple of its time. Some machines take
 twice as long as the one that measured it."""
 NEVER_DRAWN = (
-    "tests/test_scenarios.py::test_the_main_job_is_met[million_agents_under_fire]",
+    "tests/test_scenarios.py::test_the_main_job_is_met[phase7_under_fire]",
     "tests/export/deploy/test_cluster.py::",
     "tests/export/deploy/test_chart.py::",
     "tests/engine/programs/",

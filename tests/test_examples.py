@@ -50,7 +50,8 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("clone")
     (folder / "scenarios").symlink_to(ROOT / "scenarios")
     path = sim.run(ROOT / "scenarios/smoke.yaml", folder / "results").path
-    for name in ("a", "b", "million_agents", "thousand_agents", "erasure"):
+    # The last is where the name `{folder}` in a message of the sources leads.
+    for name in ("a", "b", "million_agents", "thousand_agents", "erasure", "_folder_"):
         (folder / "results" / name).mkdir()
         (folder / "results" / name / "latest").symlink_to(path)
     (folder / "failing.yaml").symlink_to(ROOT / "scenarios/drills/registry_alone.yaml")
@@ -102,7 +103,7 @@ LONG_WORK: dict[str, tuple[str, object]] = {
     "worst": ("sim.search.worst.search._searched", begin),
     "dht": ("sim.experiments.work.ExperimentWork.starmap", begin),
     "baselines": ("sim.experiments.work.ExperimentWork.starmap", begin),
-    "targets": ("sim.experiments.targets.MEASURED", (begin,)),
+    "targets": ("sim.experiments.targets.timed_figures", begin),
     "timeline": ("sim.engine.run.run", begin),
     "phase": ("sim.experiments.work.ExperimentWork.starmap", begin),
     "recovery": ("sim.experiments.work.ExperimentWork.starmap", begin),

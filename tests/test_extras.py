@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from sim.cli.exit_codes import INTERNAL, USAGE, _error_code
-from sim.extras import REQUIREMENTS, missing_library
+from sim.extras import REQUIREMENTS, install_command, missing_library
 
 ROOT = Path(__file__).parents[1]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
@@ -38,9 +38,31 @@ def test_a_missing_library_is_the_users_to_install(capsys: pytest.CaptureFixture
     error = pickle.loads(pickle.dumps(missing_library("the search", "optuna")))  # as from a worker
     assert isinstance(error, ModuleNotFoundError)
     assert _error_code(error) == USAGE
-    said = "creto-sim: the search needs optuna: pip install 'optuna>=5.1,<6'\n"
+    said = f"creto-sim: the search needs optuna: {install_command('optuna')}\n"
     assert capsys.readouterr().err == said
     assert _error_code(ModuleNotFoundError("No module named 'sim.gone'")) == INTERNAL
+
+
+@pytest.mark.parametrize(
+    ("files", "command"),
+    [
+        ({}, "'/my env/python' -m pip install {}"),
+        ({"pyvenv.cfg": "home = /uv/bin\n"}, "'/my env/python' -m pip install {}"),
+        ({"pyvenv.cfg": "home = /bin\nuv = 0.9\n"}, "uv pip install {} --python '/my env/python'"),
+        ({"pyvenv.cfg": "uv = 0.9\n", "pipx_metadata.json": "{}"}, "pipx inject creto-sim-old {}"),
+    ],
+    ids=["system", "venv", "uv", "pipx"],
+)
+def test_the_advice_installs_into_the_environment_that_runs(
+    files: dict[str, str], command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    environment = tmp_path / "creto-sim-old"
+    environment.mkdir()
+    for name, text in files.items():
+        (environment / name).write_text(text)
+    monkeypatch.setattr(sys, "prefix", str(environment))
+    monkeypatch.setattr(sys, "executable", "/my env/python")
+    assert install_command("plotly", "pandas") == command.format("'plotly>=6.0' pandas")
 
 
 def test_every_module_can_be_imported_without_the_optional_libraries() -> None:

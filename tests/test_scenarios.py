@@ -16,6 +16,8 @@ MILLION = (
     "million_agents",
     "million_agents_dht",
     "million_agents_under_fire",
+    "phase7",
+    "phase7_under_fire",
     "million_agents_region_lost",
     "retry_storm",
 )
@@ -71,6 +73,6 @@ def test_the_readme_has_the_two_commands_that_ci_and_newcomers_use() -> None:
     lines = (ROOT / "README.md").read_text(encoding="utf-8").splitlines()
     commands = [line for line in lines if line.startswith("python3 -m venv")]
     assert len(commands) == 2
-    assert commands[0].endswith("creto-sim run scenarios/million_agents_under_fire.yaml")
+    assert commands[0].endswith("creto-sim run scenarios/phase7_under_fire.yaml")
     assert "pytest" in commands[1]
     assert len(lines) < 100

@@ -15,7 +15,7 @@ github.com/category-labs/monad-bft, commit 532472d5e930. It departs from them in
 - A word goes to one validator or to all. The copy of a vote for the current leader is therefore a
   phase of its own, and a timeout, its tip and its vote are three words.
 - The QC or tip of a TC may be higher than all that its timeouts name.
-- A validator that holds a requested block sends it. It counts as held without the agents' batches.
+- A validator that holds a requested block and its batches sends that block.
 - Votes are not paced, and nothing is executed speculatively.
 - The view timer grows after each failed view, whereas theirs is constant.
 """
@@ -100,6 +100,10 @@ def tip_of(tc):
 
 
 class MonadBft(Rules):
+    def __init__(self, replica):
+        super().__init__(replica)
+        self.has_payload = replica.has_payload
+
     def start(self):
         self.tip = None  # The tip of the last block for which this validator has voted.
         self.tc = None  # The TC with which it has entered its view, if there was one.
@@ -233,8 +237,12 @@ class MonadBft(Rules):
         header, qc, _ = tip
         if block := self.block(header.value):
             fits = block.view == header.view and block.parent == qc.value
-            return block if fits else None
+            return self.if_whole(block) if fits else None
         return None
+
+    def if_whole(self, block):
+        """Return a block if its batches are here. Nobody can vote for one that lacks them."""
+        return block if self.has_payload(block) else None
 
     # Validity
 

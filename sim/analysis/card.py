@@ -59,11 +59,13 @@ class TextTable:
 class Card:
     """A title with a verdict, an answer, labelled lines, tables and a footer, in plain text.
 
-    `warnings` and `lines` are (label, text) pairs; warnings come first and stand out.
+    `warnings` and `lines` are (label, text) pairs; warnings come first and stand out. `reservation`
+    is a clause that follows the verdict.
     """
 
     title: str
     verdict: str = ""
+    reservation: str = ""
     answer: str = ""
     warnings: Sequence[tuple[str, str]] = ()
     lines: Sequence[tuple[str, str]] = ()
@@ -85,6 +87,7 @@ class Card:
         body = [*lines, *tables, *filter(None, [self.footer])]
         answer = wrap(self.answer, _ANSWER_COLUMNS, break_on_hyphens=False)
         head = f"{self.title}: {self.verdict}" if self.verdict else self.title
+        head += f", {self.reservation}" if self.reservation else ""
         return "\n".join([head, *answer, *body]).replace("\n", "\n  ")
 
     def html(self) -> str:
@@ -94,6 +97,8 @@ class Card:
             f' <span style="background:{colour};color:#fff;border-radius:9px;padding:1px 9px;'
             f'margin-left:6px">{escape(self.verdict)}</span>'
         )
+        if self.reservation:
+            badge += f' <b style="color:{_WARNING}">{escape(self.reservation)}</b>'
         rows = [
             _row(_cell("th", label, "left", look), _cell("td", text, "left", look))
             for pairs, look in ((self.warnings, f";color:{_WARNING}"), (self.lines, ""))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from math import inf
 from statistics import fmean
 from string import ascii_uppercase
 from textwrap import shorten
@@ -15,22 +16,25 @@ from textwrap import shorten
 import polars as pl
 
 from sim.analysis.card import Card, Displayed, TextTable
-from sim.analysis.formatting import amount, interval, percent, plural, rounded
+from sim.analysis.formatting import SAME, amount, interval, percent, plural, rounded
 from sim.analysis.frames import shown_value, with_settings
 from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import (
     Settings,
     honest_first,
     metric_of,
+    point_labels,
     readable_scenario,
     results_of,
     settings_text,
     shown_name,
 )
-from sim.analysis.stats.intervals import Interval, paired_interval
-from sim.record.folder.runs import Run, RunError
+from sim.analysis.stats.intervals import Bounded, Interval, bounded_interval
+from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.record.metrics.asked import described
 from sim.record.metrics.catalogue import RunMetric
 from sim.record.metrics.outcomes import FLOODS
+from sim.scenario.formats.filling import unset_text
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import HONEST
 from sim.scenario.sections.sweep import value_text
@@ -41,6 +45,7 @@ _HEADS_OF_SEVERAL = ("metric", "result X", "pairs", "A", "X", "X - A", "relative
 _CARD_ROWS = 20
 _NAMED_CHANGES = 5
 _LONGEST_VALUE = 60
+_NO_CHANGE = Bounded(0, 0, 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +67,10 @@ class Difference:
     """For each side: `> ` if its mean is a lower bound, else nothing."""
     side: str = "B"
     """The letter of the result that is compared with A."""
+    is_equal: bool = False
+    """Whether both sides are known to be equal in every pair."""
+    possible: tuple[float, float] | None = None
+    """For a single pair with an estimate from a histogram: the least and the most B - A can be."""
 
     @property
     def clear(self) -> bool:
@@ -129,13 +138,19 @@ class Comparison(Displayed):
             rows.setdefault(settings_text(row.settings), []).append(row)
         return {settings: self._table(found) for settings, found in rows.items()}
 
+    def whole_table(self) -> TextTable:
+        """Return the differences of all points as one table of text."""
+        table = self._table(self.differences)
+        if len(self.runs[1].settings) == 1:
+            return table
+        labels = point_labels(self.runs[0].settings)
+        pairs = zip(self.differences, table.rows, strict=True)
+        rows = [[labels[row.settings], *cells] for row, cells in pairs]
+        return TextTable(["settings", *table.heads], rows, table.labels + 1)
+
     def card(self) -> Card:
         """Return the summary that is displayed."""
-        table = self._table(self.differences[:_CARD_ROWS])
-        if len(self.runs[1].settings) > 1:
-            pairs = zip(self.differences, table.rows, strict=False)
-            rows = [[settings_text(row.settings), *cells] for row, cells in pairs]
-            table = TextTable(["settings", *table.heads], rows, table.labels + 1)
+        table = self.whole_table()
         rest = len(self.differences) - _CARD_ROWS
         more = [f"{plural(rest, 'more difference')} in frame()"] if rest > 0 else []
         first, *others = (
@@ -147,7 +162,7 @@ class Comparison(Displayed):
             title=f"Comparison of {first} with {', '.join(others)}",
             warnings=[("warning", caveat) for caveat in self.caveats],
             lines=[("changed", text) for text in filter(None, changes)],
-            table=replace(table, notes=[*more, *self.notes()]),
+            table=replace(table, rows=table.rows[:_CARD_ROWS], notes=[*more, *self.notes()]),
         )
 
     def notes(self) -> Iterator[str]:
@@ -160,8 +175,12 @@ class Comparison(Displayed):
                 f"* marks one that excludes 0; of {plural(intervals, 'interval')}, about "
                 f"{intervals * (1 - self.confidence):.1f} miss the true difference by chance"
             )
+        if any(row.difference.width == 0 for row in rows):
+            yield f"{SAME}: every pair gave this difference"
         if intervals < len(rows):
             yield "a single pair has no interval: run both with more replicates"
+        if any(row.possible for row in rows):
+            yield "x to y: a histogram tells the difference of this pair only within these limits"
         if self.equal:
             yield f"{_are(self.equal, 'metric')} equal in every pair and not shown"
         if self.unpaired:
@@ -173,7 +192,7 @@ class Comparison(Displayed):
         if any(row.unmeasured for row in rows):
             yield "(-n): pairs in which one side had nothing to measure; they are left out"
         if any("> " in row.marks for row in rows):
-            yield ">: a lower bound, because a run ended during a wait; B - A compares the bounds"
+            yield ">: a lower bound, because a run ended during a wait; it leaves B - A open"
 
 
 def _others(runs: Sequence[Run]) -> Iterator[tuple[str, Run]]:
@@ -188,13 +207,17 @@ def _are(count: int, noun: str) -> str:
 def _cells(row: Difference, *side: str) -> list[str]:
     unit = row.metric.unit
     share = row.relative
+    change = interval(row.difference, unit)
+    if row.possible:
+        change = " to ".join(dict.fromkeys(amount(end, unit) for end in row.possible))
+        share = None if row.possible[0] <= 0 <= row.possible[1] else share
     return [
         row.metric.title + (" *" if row.clear else ""),
         *side,
         f"{row.difference.n}" + (f" (-{row.unmeasured})" if row.unmeasured else ""),
         row.marks[0] + amount(row.left_mean, unit),
         row.marks[1] + amount(row.right_mean, unit),
-        interval(row.difference, unit),
+        change,
         "" if share is None else f"{'+' if share > 0 else ''}{rounded(share * 100, 2)} %",
     ]
 
@@ -205,7 +228,8 @@ def differences_frame(run: Run, differences: Sequence[Difference]) -> pl.DataFra
     for row in differences:
         name = row.metric.name
         found = row.difference
-        numbers = (row.left_mean, row.right_mean, found.estimate, found.lower, found.upper)
+        ends = row.possible or (found.lower, found.upper)
+        numbers = (row.left_mean, row.right_mean, found.estimate, *ends)
         values = (shown_value(name, number) for number in numbers)
         rows.append((row.point, shown_name(name), found.n, *values, "> " in row.marks))
     schema = {
@@ -226,23 +250,30 @@ def _changes(left: Run, right: Run, side: str) -> str:
 
 def changed_settings(a: Scenario, b: Scenario, side: str = "B") -> str:
     """Return a line for each of the first few settings in which two scenarios differ."""
-    labels = dict.fromkeys(("name", "title", "question"))
+    labels = dict.fromkeys(("name", "title", "question", "defaulted"))
     changed = _changed("", *(to_plain(each) | labels for each in (a, b)))
-    found = [f"{text} in {side}" for text in changed]
+    found = [
+        f"{key}: {_value(a, key, before)} in A, {_value(b, key, after)} in {side}"
+        for key, before, after in changed
+    ]
     rest = len(found) - _NAMED_CHANGES
     return "\n".join([*found[:_NAMED_CHANGES], *([f"and {rest} more"] if rest > 0 else [])])
 
 
-def _changed(path: str, a: object, b: object) -> Iterator[str]:
+def _changed(path: str, a: object, b: object) -> Iterator[tuple[str, object, object]]:
+    """Yield the key and both values of each setting that differs. An absent one is None."""
     if isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
         a, b = dict(enumerate(a)), dict(enumerate(b))
     if isinstance(a, dict) and isinstance(b, dict):
         for key in a | b:
             yield from _changed(f"{path}.{key}", a.get(key), b.get(key))
     elif a != b:
-        texts = ("none" if each is None else value_text(each) for each in (a, b))
-        before, after = (shorten(text, _LONGEST_VALUE, placeholder=" ...") for text in texts)
-        yield f"{path[1:]}: {before} in A, {after}"
+        yield path[1:], a, b
+
+
+def _value(scenario: Scenario, key: str, value: object) -> str:
+    text = unset_text(scenario, key) if value is None else value_text(value)
+    return shorten(text, _LONGEST_VALUE, placeholder=" ...")
 
 
 def compare(
@@ -255,7 +286,8 @@ def compare(
     """Compare all metrics, or the named ones, of `right` and of each of `more` with `left`.
 
     The metrics of honest users come first. Unless they are named, those that start with `honest_`
-    are left out if no attack sent requests, because they then repeat the plain ones.
+    are left out if no attack sent requests, because they then repeat the plain ones. A metric that
+    exists only because the scenario expects something of it is always compared.
 
     Raises RunError if the seeds differ, if no point has a partner, or if no replicate is complete
     on both sides.
@@ -265,7 +297,7 @@ def compare(
         raise RunError(f"{len(runs)} results are too many: compare at most {len(ascii_uppercase)}")
     is_flooded = any(results_of(run).has_attack_traffic for run in runs)
     distinct = [each for each in honest_first() if is_flooded or not each.repeats_another]
-    chosen = [metric_of(name) for name in metrics] or distinct
+    chosen = [metric_of(name) for name in metrics] or [*distinct, *_expected_besides(left)]
     found = [_paired(left, run, side, chosen, confidence) for side, run in _others(runs)]
     points = {settings: point for point, settings in enumerate(left.settings)}
     differences = [row for each in found for row in each.differences]
@@ -280,6 +312,14 @@ def compare(
         runs,
         confidence,
     )
+
+
+def _expected_besides(run: Run) -> list[RunMetric]:
+    """Return the metrics that a run has only because its scenario expects something of them."""
+    stored = (name for each in results_of(run).by_place.values() for name in each.result.metrics)
+    usual = {each.name for each in honest_first()}
+    found = (described(name) for name in dict.fromkeys(stored) if name not in usual)
+    return [metric for metric in found if metric]
 
 
 def _paired(
@@ -305,17 +345,14 @@ def _paired(
         pairs += sum(
             (right_point, n) in theirs.by_place for p, n in ours.by_place if p == left_point
         )
+        sides = ours.of_point(left_point), theirs.of_point(right_point)
         for metric in chosen:
-            sides = (
-                ours.by_number(left_point, metric.name),
-                theirs.by_number(right_point, metric.name),
-            )
             found = difference(right_point, settings, metric, *sides, confidence)
             if found is None:
                 continue
             marks = ours.mark(left_point, metric.name), theirs.mark(right_point, metric.name)
-            is_equal = found.difference.lower == found.difference.upper == 0
-            (unchanged if is_equal else differences).append(replace(found, marks=marks, side=side))
+            listed = unchanged if found.is_equal else differences
+            listed.append(replace(found, marks=marks, side=side))
     if not pairs:
         raise RunError("no replicate is complete on both sides")
     left_settings = dict.fromkeys(left.settings)
@@ -387,20 +424,35 @@ def difference(
     point: int,
     settings: Settings,
     metric: RunMetric,
-    left: Mapping[int, float | None],
-    right: Mapping[int, float | None],
+    left: Mapping[int, ReplicateResult],
+    right: Mapping[int, ReplicateResult],
     confidence: float,
 ) -> Difference | None:
-    """Compare the values of one metric, by replicate number. Returns None if there is no pair."""
+    """Compare one metric of two sets of replicates, by number. Returns None if there is no pair."""
     shared = [(left[number], right[number]) for number in left if number in right]
-    pairs = [
-        (before, after) for before, after in shared if before is not None and after is not None
-    ]
+    pairs = []
+    changes = []
+    for a, b in shared:
+        before, after = a.metrics.get(metric.name), b.metrics.get(metric.name)
+        if before is None or after is None:
+            continue
+        pairs.append((before, after))
+        change = Bounded.of(after).minus(Bounded.of(before))
+        # Two estimates may be equal although the true values differ, except in the very same run.
+        is_same_run = before == after and a.tables == b.tables
+        changes.append(_NO_CHANGE if is_same_run else change)
     if not pairs:
         return None
-    before, after = zip(*pairs, strict=True)
-    found = paired_interval(before, after, confidence)
-    if len(pairs) == 1 and found.estimate == 0:
-        found = Interval(0.0, 0.0, 0.0, confidence, 1)
-    unmeasured = len(shared) - len(pairs)
-    return Difference(point, settings, metric, fmean(before), fmean(after), found, unmeasured)
+    _, least, most = changes[0]
+    is_estimate = len(changes) == 1 and 0 < most - least < inf
+    return Difference(
+        point,
+        settings,
+        metric,
+        left_mean=fmean(before for before, _ in pairs),
+        right_mean=fmean(after for _, after in pairs),
+        difference=bounded_interval(changes, confidence),
+        unmeasured=len(shared) - len(pairs),
+        is_equal=all(change == _NO_CHANGE for change in changes),
+        possible=(least, most) if is_estimate else None,
+    )

@@ -9,6 +9,7 @@ import polars as pl
 
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run
+from sim.scenario.names import Names
 
 HOTTEST = 5
 """The number of hosts that a summary names."""
@@ -41,12 +42,14 @@ def table_state(metrics: Mapping[str, int | None]) -> str | None:
     )
 
 
-def directory_lines(run: Run, result: ReplicateResult, step_s: int) -> list[str]:
+def directory_lines(
+    run: Run, result: ReplicateResult, step_s: int, names: Names | None = None
+) -> list[str]:
     """Describe a replicate's routing tables and busiest hosts. `step_s` is its recorded step."""
     step_s = min(step_s, -(-result.simulated_ns // SECOND_NS))
     when = "second" if step_s == 1 else f"{step_s:,} s"
     named = ", ".join(
-        f"host {host.node} ({host.share_ppm / 10_000:.1f} %, {host.peak_per_s:,}/s)"
+        f"{_host_text(host.node, names)} ({host.share_ppm / 10_000:.1f} %, {host.peak_per_s:,}/s)"
         for host in hot_hosts(run, result.point, result.replicate, step_s=step_s)
     )
     hosts = (
@@ -54,6 +57,10 @@ def directory_lines(run: Run, result: ReplicateResult, step_s: int) -> list[str]
         f"their busiest {when}: {named}"
     )
     return [*filter(None, [table_state(result.metrics)]), hosts]
+
+
+def _host_text(node: int, names: Names | None) -> str:
+    return f"host {names.cited(node) if names else node}"
 
 
 def hot_hosts(

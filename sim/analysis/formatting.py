@@ -7,7 +7,9 @@ that `creto-sim compile` compiles.
 from __future__ import annotations
 
 import re
-from math import floor, isnan, log10
+from collections import Counter
+from collections.abc import Sequence
+from math import ceil, floor, inf, isnan, log10
 from typing import TYPE_CHECKING
 
 from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast
@@ -18,8 +20,15 @@ if TYPE_CHECKING:
 
 UNRECORDED = "not recorded"
 """Stands for a value that the version which made a run did not store."""
+SAME = "(same)"
+"""Stands for the interval of values that are all the same, and so show no spread."""
 DIGITS = 3
 """Significant digits of a number in a sentence."""
+REACH_DIGITS = 2
+"""Significant digits of the number after a ±."""
+_ESTIMATE_DIGITS = 4
+_NOISE_DECIMALS = 6
+"""Beyond so many decimals of a last digit, an excess is the noise of floating point."""
 _DIMENSIONS = {"ns": DURATION, "bytes": SIZE, "ppm": SHARE}
 _MULTIPLES = {
     "ns": ((1e9, "s"), (1e6, "ms"), (1e3, "us"), (1, "ns")),
@@ -28,10 +37,19 @@ _MULTIPLES = {
 }
 _NAME = re.compile(
     r"""
-    (?<![\w.`/-])  # A key of a scenario or a path stays as it is.
+    (?P<own> “[^”]*” | \S+=\S+ )  # The user's name for a validator, or the value of a label.
+    | (?<![\w.`/-])  # A key of a scenario or a path stays as it is.
     (?: [a-z]+ (?:_[a-z0-9]+)+ (?:\.[0-9]+)? (?![\w`/]|\.\w)  # commit_latency_p99.9
       | (?:^|(?<=[,:]\ )) [a-z]+ (?=(?:\ in\ \S+)?\ at\ (?:least|most)\ [0-9])  # timeouts
     )
+    """,
+    re.VERBOSE,
+)
+_CLASS = re.compile(
+    r"""
+    (?: (?: ^[^{\[,]* | [^\s{\[,]* ) \.py  # A file. Its path may have spaces if it stands alone.
+      | [\w.]+ (?=:[A-Z])  # A module, and not the provider of a region.
+    ) : (\w+)
     """,
     re.VERBOSE,
 )
@@ -84,10 +102,110 @@ def amount(value: float, unit: str, digits: int = 4) -> str:
 
 
 def interval(value: Interval, unit: str) -> str:
-    """Format an estimate with half the width of its confidence interval, if it has one."""
-    if value.n < 2:
-        return amount(value.estimate, unit)
-    return f"{amount(value.estimate, unit)} ± {amount(value.half_width, unit, 2)}"
+    """Format an estimate that is stored in `unit` with its confidence interval, if it has one."""
+    estimate = open_side(value) + amount(value.estimate, unit, _ESTIMATE_DIGITS)
+    return estimate + spread(value, as_printed(value.estimate, unit, _ESTIMATE_DIGITS), unit)
+
+
+def as_printed(value: float, unit: str, digits: int) -> float:
+    """Return the value that `amount` prints, in the stored unit."""
+    size, _ = multiple(value, unit)
+    return float(rounded(value / size, digits).replace(",", "")) * size
+
+
+def printed_reach(reach: float, estimate: float, shown: float, digits: int = REACH_DIGITS) -> float:
+    """Return the number to print after `shown ±`, so that it covers `estimate ± reach`.
+
+    It allows for the rounding of the estimate, and is itself rounded up to `digits` digits.
+    """
+    needed = reach + abs(estimate - shown)
+    return rounded_up(needed, digits - 1 - floor(log10(needed))) if needed else 0
+
+
+def rounded_up(value: float, decimals: int) -> float:
+    """Round a number up to some decimals, or to tens and so on if their number is negative."""
+    scale = 10.0**decimals
+    return ceil(round(value * scale, _NOISE_DECIMALS)) / scale
+
+
+def plus_minus(value: Interval, decimals: int = 2) -> str:
+    """Format an estimate and its interval with the same decimals, so that they cover it."""
+    shown = round(value.estimate, decimals)
+    if isnan(value.reach):
+        return f"{shown:,.{decimals}f}"
+    reach = rounded_up(value.reach + abs(value.estimate - shown), decimals)
+    return f"{shown:,.{decimals}f} ± {reach:,.{decimals}f}"
+
+
+def open_side(value: Interval) -> str:
+    """Return `> ` or `< ` for an interval that is unbounded on one side, or else nothing."""
+    if value.upper == inf and value.lower > -inf:
+        return "> "
+    return "< " if value.lower == -inf and value.upper < inf else ""
+
+
+def spread(value: Interval, shown: float, unit: str = "", digits: int = REACH_DIGITS) -> str:
+    """Return the margin of error, such as ` ± 2 ms`, of an estimate printed as `shown`.
+
+    The interval may be lopsided, and the text reaches its farther end.
+    """
+    if isnan(value.lower):
+        return ""
+    if value.width == 0:
+        return f" {SAME}"
+    if isnan(value.reach):
+        return " (unbounded)"
+    reach = printed_reach(value.reach, value.estimate, shown, digits)
+    return f" ± {amount(reach, unit, digits)}" if value.reach else ""
+
+
+def quantity_spread(name: str, value: Interval) -> str:
+    """Return the `spread` that follows a metric's estimate as `quantity` prints it."""
+    unit = name.rpartition("_")[2]
+    if unit in _DIMENSIONS:
+        return spread(value, float(f"{round(value.estimate):.{_ESTIMATE_DIGITS}g}"), unit)
+    return spread(value, round(value.estimate, 1))
+
+
+def class_names(texts: Sequence[str]) -> list[str]:
+    """Shorten each `file.py:Class` in the values of a setting to `Class`.
+
+    Classes that share a name are followed by their files.
+    """
+
+    def with_file(found: re.Match[str]) -> str:
+        return f"{found[1]} ({found[0].rpartition(':')[0].removesuffix('.py')})"
+
+    names = {text: _CLASS.sub(r"\1", text) for text in texts}
+    uses = Counter(names.values())
+    return [
+        names[text] if uses[names[text]] == 1 else _CLASS.sub(with_file, text) for text in texts
+    ]
+
+
+def brief(texts: Sequence[str]) -> list[str]:
+    """Shorten the values of a setting to names: `{kind: edit, at: 10 s}` to `edit`.
+
+    A map keeps the entries in which it differs from the others, or all if one would keep none.
+    Users' classes are shortened to their names.
+    """
+    entries = [_entries(text) for text in class_names(texts)]
+    shared = set(entries[0]).intersection(*entries) if entries else set()
+    kept = [[entry for entry in each if entry not in shared] for each in entries]
+    return [", ".join(each) for each in (kept if all(kept) else entries)]
+
+
+def _entries(text: str) -> list[str]:
+    """Split a map on one line into its kind, its entries and those of its `settings`."""
+    if not (text.startswith("{") and text.endswith("}")) or text == "{}":
+        return [text]
+    whole: list[str] = []
+    depth = 0
+    for piece in text[1:-1].split(", "):
+        whole.append(f"{whole.pop()}, {piece}" if depth else piece)
+        depth += sum(map(piece.count, "{[")) - sum(map(piece.count, "}]"))
+    inner = (entry.removeprefix("kind: ").removeprefix("settings: ") for entry in whole)
+    return [part for entry in inner for part in _entries(entry)]
 
 
 def moment_text(time_ns: int) -> str:
@@ -100,6 +218,11 @@ def time_text(time_ns: int | None, digits: int = DIGITS) -> str:
     if time_ns is None:
         return UNRECORDED
     return f"{'> ' if isinstance(time_ns, AtLeast) else ''}{DURATION.approximate(time_ns, digits)}"
+
+
+def deadline_text(deadline_ns: int) -> str:
+    """Format a deadline without rounding it, since a share in time may hinge on its last digit."""
+    return DURATION.approximate(deadline_ns, len(str(deadline_ns)))
 
 
 def rate_text(count: int | None, duration_ns: int) -> str:
@@ -129,7 +252,8 @@ def quantity(name: str, value: float | None) -> str:
         return f"> {quantity(name, int(value))}"
     dimension = _DIMENSIONS.get(name.rpartition("_")[2])
     if dimension is not None:
-        return dimension.approximate(round(value), 4)
+        whole = value if isinstance(value, int) else round(value)
+        return dimension.approximate(whole, _ESTIMATE_DIGITS)
     return f"{value:,.0f}" if float(value).is_integer() else f"{value:,.1f}"
 
 
@@ -146,7 +270,7 @@ def metric_label(name: str) -> str:
 
 def in_words(text: str) -> str:
     """Return a line of a verdict with each name of a metric or an invariant written as words."""
-    return _NAME.sub(lambda name: metric_label(name[0]), text)
+    return _NAME.sub(lambda name: name["own"] or metric_label(name[0]), text)
 
 
 def capitalised(text: str) -> str:

@@ -7,7 +7,7 @@ units: a column `x_ns` becomes `x_s` in seconds, and `x_ppm` becomes `x_percent`
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from math import isnan
 
@@ -29,7 +29,16 @@ from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.tables.definitions import NO_ID, TABLES
 from sim.scenario.rules.rulebook import hint
-from sim.settings.quantities import BANDWIDTH, DURATION, FINE_SHARE, RATE, SHARE, SIZE, AtLeast
+from sim.settings.quantities import (
+    BANDWIDTH,
+    DURATION,
+    FINE_SHARE,
+    RATE,
+    SHARE,
+    SIZE,
+    Approximate,
+    AtLeast,
+)
 
 _SETTING_UNITS = (
     (DURATION, "s", "1 s"),
@@ -156,7 +165,8 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     `metrics` names the metrics to include; by default there are all, and those of honest users come
     first if attacks sent requests. Metrics are null where there was nothing to measure, and in
     replicates that are not complete. The column `lower_bounds` names the metrics of a row whose
-    true value may be larger, because the run ended during a wait.
+    true value may be larger, because the run ended during a wait. The column `estimates` names
+    those that come from a histogram, each with the range that holds its true value.
     """
     results = results_of(run)
     names = [metric_of(name).name for name in metrics]
@@ -177,15 +187,26 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
         bounds = [shown_name(name) for name in values if isinstance(values[name], AtLeast)]
         words = {"state": "complete", "verdict": stored.result.verdict}
         place = {"point": point, "replicate": number}
-        rows.append({**place, **words, **values, "lower_bounds": " ".join(bounds) or None})
+        doubts = {"lower_bounds": " ".join(bounds) or None, "estimates": _ranges_text(values)}
+        rows.append({**place, **words, **values, **doubts})
     schema = {
         **dict.fromkeys(("point", "replicate"), pl.Int64),
         **dict.fromkeys(("state", "verdict"), pl.String),
         **dict.fromkeys(names, pl.Int64),
-        "lower_bounds": pl.String,
+        **dict.fromkeys(("lower_bounds", "estimates"), pl.String),
     }
     frame = in_real_units(pl.DataFrame(rows, schema=schema).sort("point", "replicate"))
     return with_settings(run, frame)
+
+
+def _ranges_text(metrics: Mapping[str, int | None]) -> str | None:
+    """Return the range of each estimate in the units of frames: `x_s 0.301 to 0.31, y_s ...`."""
+    ranges = [
+        f"{shown_name(name)} {shown_value(name, value.least)} to {shown_value(name, value.most)}"
+        for name, value in metrics.items()
+        if isinstance(value, Approximate)
+    ]
+    return ", ".join(ranges) or None
 
 
 def with_settings(run: Run, frame: pl.DataFrame) -> pl.DataFrame:
@@ -207,7 +228,8 @@ def means_frame(run: Run, metrics: Sequence[str], confidence: float = 0.95) -> p
     """Return one row for each point and metric: the mean over replicates, with its interval.
 
     `replicates` counts the replicates that had a value. `lower` and `upper` are null for a single
-    one. `is_lower_bound` is true where the mean includes a value that may be larger.
+    one, unless it is an estimate, whose range they then give. `is_lower_bound` is true where the
+    mean includes a value that may be larger.
     """
     results = results_of(run)
     rows = []

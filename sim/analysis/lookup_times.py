@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 
 import polars as pl
 
 from sim.analysis.results import results_of
 from sim.protocol.units import PPM
 from sim.record.folder.runs import Run
-from sim.record.metrics.histogram import quantile_ns
+from sim.record.metrics.latencies import latency_histogram
+from sim.settings.quantities import highest
 
 _P99_PPM = 990_000
 _READS = ("message", "lookup_id", "lookup_capability")
@@ -21,32 +23,36 @@ class LookupTimes:
     """The latency of a selection of a run's answered lookups.
 
     `p99_ns` is the 99th percentile of the time from the gateway's query to the arrival of the
-    answer. `share_ppm` is the selection's share of all lookups, including failed ones.
+    answer. `share_ppm` is the selection's share of all lookups, including failed ones. `count` is
+    the number of lookups in the selection.
     """
 
     p99_ns: int
     share_ppm: int
+    count: int
 
 
 def lookup_times(run: Run, *, own_region: bool) -> LookupTimes | None:
-    """Return the highest latency and the lowest share among a run's complete replicates.
+    """Return the highest latency and the lowest share and count among a run's complete replicates.
 
     `own_region`: take only lookups that a host in the asking gateway's region answered. Returns
     None if no replicate has answered such a lookup.
     """
     near = pl.col("source_region") == pl.col("destination_region")
+    is_read = pl.col("kind").is_in(_READS)
     found = []
     for (point, replicate), stored in results_of(run).by_place.items():
-        table = run.table("lookup_latency", point=point, replicate=replicate)
-        reads = table.filter(pl.col("kind").is_in(_READS))
-        chosen = reads.filter(near) if own_region else reads
-        buckets = dict(chosen.group_by("bucket").agg(pl.col("count").sum()).collect().iter_rows())
-        p99_ns = quantile_ns(buckets, _P99_PPM)
+        tables = partial(run.table, point=point, replicate=replicate)
+        conditions = [is_read, near] if own_region else [is_read]
+        latencies = latency_histogram(tables, "lookup_latency", *conditions)
+        p99_ns = latencies.quantile_ns(_P99_PPM)
         if p99_ns is not None:
+            reads = tables("lookup_latency").filter(is_read)
             answered = reads.select(pl.col("count").sum()).collect().item()
             success_ppm = stored.result.metrics.get("lookup_success_ppm")
             success_ppm = PPM if success_ppm is None else success_ppm
-            found.append((p99_ns, success_ppm * sum(buckets.values()) // answered))
+            found.append((p99_ns, success_ppm * latencies.total // answered, latencies.total))
     if not found:
         return None
-    return LookupTimes(max(p99_ns for p99_ns, _ in found), min(share for _, share in found))
+    times_ns, shares_ppm, counts = zip(*found, strict=True)
+    return LookupTimes(highest(times_ns), min(shares_ppm), min(counts))

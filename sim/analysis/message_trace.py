@@ -17,6 +17,7 @@ from sim.faults.effects import FaultEffect
 from sim.record.folder.runs import Run
 from sim.record.metrics.fault_effects import RecordedEffects
 from sim.scenario.model import Scenario
+from sim.scenario.names import Names, cited
 
 Kind: TypeAlias = Literal[
     "entered",
@@ -37,6 +38,8 @@ Kind: TypeAlias = Literal[
 ]
 
 NOBODY = -1
+STATEMENTS: dict[str, Kind] = {"proposal": "proposed", "vote": "voted", "timeout": "timed_out"}
+"""The kinds of messages whose first sending is an event."""
 
 
 class ReplayEvent(NamedTuple):
@@ -70,7 +73,7 @@ class Scene:
 
     `happenings` runs from the first recorded event to the end of the window. `messages` has one row
     per copy of a message, in the order sent. `attackers` are the validators that have begun an
-    attack.
+    attack, and `names` has the name of each validator that has one.
     """
 
     stretch: Stretch
@@ -78,6 +81,7 @@ class Scene:
     happenings: tuple[ReplayEvent, ...]
     messages: pl.DataFrame
     attackers: tuple[int, ...] = ()
+    names: Mapping[int, str] = field(default_factory=dict)
 
     def inside(self) -> tuple[ReplayEvent, ...]:
         """Return the events within the window."""
@@ -110,6 +114,7 @@ def scene(replayed: Run, stretch: Stretch) -> Scene:
         tuple(h for h in found if h.time_ns <= stretch.to_ns),
         messages.sort("sent_ns", "source", "destination", "ended_ns"),
         tuple(sorted({*attacks["node"], *liars(scenario)})),
+        Names(scenario).by_number,
     )
 
 
@@ -145,16 +150,15 @@ def _views(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
 
 def _statements(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
     """Yield each proposal, vote and timeout at the time when its author first sends it."""
-    kinds: dict[str, Kind] = {"proposal": "proposed", "vote": "voted", "timeout": "timed_out"}
     own = pl.col("source") == pl.col("origin")
     first = (
         rows.frame("messages")
-        .filter(own, pl.col("kind").is_in(list(kinds)))
+        .filter(own, pl.col("kind").is_in(list(STATEMENTS)))
         .group_by("kind", "source", "epoch", "view")
         .agg(pl.col("sent_ns").min())
     )
     for r in first.iter_rows(named=True):
-        yield ReplayEvent(r["sent_ns"], kinds[r["kind"]], r["source"], r["epoch"], r["view"])
+        yield ReplayEvent(r["sent_ns"], STATEMENTS[r["kind"]], r["source"], r["epoch"], r["view"])
 
 
 def _chain(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
@@ -299,7 +303,7 @@ def cluster_lines(shown: Scene, nodes: Sequence[int]) -> tuple[ClusterViewLine, 
         for seen in instant:
             cluster.take(seen)
         for seen in instant:
-            key, text = _event(seen, together[seen.kind, time_ns, seen.note])
+            key, text = _event(seen, together[seen.kind, time_ns, seen.note], shown.names)
             if text and key not in told:
                 told[key] = None
                 if time_ns >= shown.stretch.from_ns:
@@ -308,15 +312,18 @@ def cluster_lines(shown: Scene, nodes: Sequence[int]) -> tuple[ClusterViewLine, 
     return tuple(lines)
 
 
-def _event(seen: ReplayEvent, nodes: Sequence[int]) -> tuple[tuple[object, ...], str]:
+def _event(
+    seen: ReplayEvent, nodes: Sequence[int], names: Mapping[int, str]
+) -> tuple[tuple[object, ...], str]:
     """Return a key that identifies an event, and its text, which is empty if it gets no line.
 
     `nodes` are the validators to which the same thing happens at the same time.
     """
-    named = f"validator{'s' if nodes[1:] else ''} {', '.join(map(str, nodes))}"
+    each = (cited(node, names) for node in nodes)
+    named = f"validator{'s' if nodes[1:] else ''} {', '.join(each)}"
     are = "are" if nodes[1:] else "is"
     place = (seen.kind, seen.epoch, seen.view)
-    who = "" if seen.node == NOBODY else f"validator {seen.node} "
+    who = "" if seen.node == NOBODY else f"validator {cited(seen.node, names)} "
     offence = seen.note.replace("_", " ")
     words = {
         "proposed": f"{who}proposes",

@@ -9,6 +9,8 @@ from typing import Any
 
 import polars as pl
 
+from sim.extras import missing_library
+
 
 def _supplying(method: Callable[..., Any]) -> Any:
     """Return a method of frames that also finds the columns that are left out."""
@@ -89,7 +91,5 @@ class ResultFrame(pl.DataFrame):
     def to_pandas(self, **options: Any) -> Any:
         """Return a pandas frame. Raises ModuleNotFoundError without pandas and PyArrow."""
         if missing := [name for name in ("pandas", "pyarrow") if find_spec(name) is None]:
-            raise ModuleNotFoundError(
-                f"to_pandas() needs {' and '.join(missing)}: pip install {' '.join(missing)}"
-            )
+            raise missing_library("to_pandas()", *missing)
         return super().to_pandas(**options)

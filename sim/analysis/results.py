@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
+from sim.analysis.formatting import brief
 from sim.analysis.stats.intervals import Interval, mean_interval, measured
 from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import ReplicateResult, Run, RunError, StoredResult, read_result
 from sim.record.metrics.asked import described
 from sim.record.metrics.catalogue import METRICS, RunMetric
+from sim.record.metrics.earlier_shares import with_share_ranges
 from sim.record.metrics.outcomes import FLOODS, GROUPS
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
 from sim.scenario.sections.checks import HONEST, MetricCheck, summary_name
 from sim.settings.errors import ScenarioErrors
-from sim.settings.quantities import AtLeast
+from sim.settings.quantities import Approximate, AtLeast
 
 Settings = tuple[tuple[str, str], ...]
 
@@ -51,10 +53,7 @@ class Results:
 
     def by_number(self, point: int, metric: str) -> dict[int, float | None]:
         """Return a metric of a point's complete replicates by number; None if unmeasured."""
-        return {
-            number: None if (value := result.metrics.get(metric)) is None else float(value)
-            for number, result in self.of_point(point).items()
-        }
+        return {n: result.metrics.get(metric) for n, result in self.of_point(point).items()}
 
     @property
     def has_attack_traffic(self) -> bool:
@@ -98,6 +97,11 @@ class PointRow:
     verdicts: Mapping[str, int]
     means: Mapping[str, Interval | None]
     unmeasured: Mapping[str, int]
+
+    @property
+    def runs_text(self) -> str:
+        """The number of complete replicates, followed by that of the missing ones: `8 (-2)`."""
+        return f"{self.replicates}" + (f" (-{self.missing})" if self.missing else "")
 
 
 def honest_first() -> list[RunMetric]:
@@ -155,6 +159,20 @@ def settings_text(settings: Sequence[tuple[str, str]]) -> str:
     return ", ".join(named) or "-"
 
 
+def point_labels(points: Sequence[Settings]) -> dict[Settings, str]:
+    """Return the `settings_text` of each point of a sweep, with classes and maps by their names."""
+    columns = [brief([value for _, value in column]) for column in zip(*points, strict=True)]
+    return {
+        point: settings_text([(path, columns[at][row]) for at, (path, _) in enumerate(point)])
+        for row, point in enumerate(points)
+    }
+
+
+def point_label(run: Run, point: int) -> str:
+    """Return the entry of `point_labels` for one point of a run."""
+    return point_labels(run.settings)[run.settings[point]]
+
+
 def is_single(run: Run) -> bool:
     """Return True if a run has one replicate of one point, and so nothing to average."""
     return len(run.settings) == 1 and run.manifest["replicates"] == 1 and len(run.replicates()) <= 1
@@ -168,12 +186,18 @@ def metrics_asked(scenario: Scenario) -> list[str]:
     return list(dict.fromkeys(named)) or list(_FLOOD_HEADLINES if is_flooded else HEADLINES)
 
 
+def stored_result(run: Run, point: int, replicate: int) -> StoredResult | None:
+    """Return `read_result` of a replicate, with the ranges that an earlier release left out."""
+    stored = read_result(run.folder(point, replicate))
+    return None if stored is None else with_share_ranges(run.path, stored)
+
+
 def stored_results(run: Run) -> list[StoredResult]:
     """Return the readable results of all replicates, including interrupted ones."""
     found = []
     for place in run.replicates():
         with suppress(RunError):
-            found.append(read_result(run.folder(*place)))
+            found.append(stored_result(run, *place))
     return [stored for stored in found if stored is not None]
 
 
@@ -183,7 +207,7 @@ def results_of(run: Run) -> Results:
     damaged = {}
     for place in run.replicates():
         try:
-            stored = read_result(run.folder(*place))
+            stored = stored_result(run, *place)
         except RunError as error:
             damaged[place] = str(error)
             continue
@@ -201,8 +225,9 @@ def overview(
 ) -> list[PointRow]:
     """Return a row for each point that the manifest names, in order, also of a run that died.
 
-    The replicates of a point are independent, so means have Student's t intervals. Under `until`
-    the number of replicates depends on their values; `sim.study.runner` limits that bias.
+    The replicates of a point are independent, so means have Student's t intervals, which the ranges
+    of estimates and lower bounds widen. Under `until` the number of replicates depends on their
+    values; `sim.study.runner` limits that bias.
     """
     names = [metric_of(name).name for name in metrics]
     results = results_of(run)
@@ -215,12 +240,21 @@ def overview(
         unmeasured = {}
         for name in names:
             there, unmeasured[name] = measured(results.values(point, name))
-            means[name] = mean_interval(there, confidence) if there else None
+            means[name] = _mean(there, confidence) if there else None
         most = max([wanted, *(number + 1 for number in whole)])
         rows.append(
             PointRow(point, settings, len(whole), most - len(whole), verdicts, means, unmeasured)
         )
     return rows
+
+
+def _mean(values: Sequence[float], confidence: float) -> Interval:
+    """Return the mean of a point. A single estimate has its range in place of an interval."""
+    mean = mean_interval(values, confidence)
+    only, *others = values
+    if others or not isinstance(only, Approximate):
+        return mean
+    return replace(mean, lower=only.least, upper=only.most)
 
 
 def shown_replicate(run: Run) -> StoredResult | None:

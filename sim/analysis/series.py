@@ -14,21 +14,25 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.directory import hot_hosts
-from sim.analysis.frames import bucket_limit_ns, in_real_units
+from sim.analysis.frames import in_real_units
 from sim.analysis.replicate import RunData
 from sim.analysis.stated_quorum import StatedQuorum
 from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import per_server, station_loads
 from sim.engine.validators.servers import Servers
-from sim.protocol.units import SECOND_NS
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded, RunError, read_result
 from sim.record.metrics.asked import metric_named
+from sim.record.metrics.histogram import LatencyHistogram, quantile_ns
+from sim.record.metrics.latencies import latencies_of_kind
 from sim.record.metrics.outcomes import Outcomes, Tables, has_attack_traffic, honest_tables
 from sim.settings.quantities import AtLeast
 from sim.world.chance import I64
 
 OF_ATTACKERS = " of attackers"
 """The ending of a kind of request that attacks sent."""
+_DISTRIBUTION_STEPS = 10_000
+"""The most rows of a distribution. Its plot reaches the 99.99th percentile."""
 _LANE_NAMES = {"batches": "transaction batches", "gateways": "messages, directory"}
 REGISTRY_EVENTS = {
     "read": "reads",
@@ -140,24 +144,33 @@ def block_latencies(data: RunData) -> pl.DataFrame:
 def latency_distribution(data: RunData) -> pl.DataFrame:
     """Return the cumulative distribution of latency for each kind of message.
 
-    `latency_s` is the upper limit of a bucket, `count` the messages in it, and `within_percent` the
-    share of the messages of that kind which took no longer. The attackers' requests come last,
-    under kinds such as `transaction of attackers`.
+    A row has the `count` of the messages that took from `least_s` to `latency_s`, as finely as the
+    run knows that. `within_percent` is the share of that kind which took no longer. The attackers'
+    requests come last, under kinds such as `transaction of attackers`.
     """
     if not data.has("latency"):
         return pl.DataFrame()
-    count = pl.col("count")
-    parts = [_honest(data)("latency")]
+    sources = [(_honest(data), "latency", "")]
     if data.has("attack_latency"):
-        parts.append(data.table("attack_latency").with_columns(pl.col("kind") + OF_ATTACKERS))
-    sums = (part.group_by("kind", "bucket").agg(count.sum()) for part in parts)
-    rows = pl.concat(each.collect(engine="streaming").sort("kind", "bucket") for each in sums)
-    return rows.select(
-        "kind",
-        latency_s=bucket_limit_ns(rows["bucket"]) / SECOND_NS,
-        count=count,
-        within_percent=(count.cum_sum() / count.sum() * 100).over("kind"),
-    )
+        sources.append((data.table, "attack_latency", OF_ATTACKERS))
+    parts = []
+    for tables, table, ending in sources:
+        kinds = tables(table).select("kind").unique().collect(engine="streaming")["kind"]
+        for kind in sorted(kinds):
+            latencies = latencies_of_kind(tables, table, kind)
+            parts.append(_cumulative(latencies).select(pl.lit(kind + ending).alias("kind"), "*"))
+    return pl.concat(parts) if parts else pl.DataFrame()
+
+
+def _cumulative(latencies: LatencyHistogram) -> pl.DataFrame:
+    """Return the rows of `latency_distribution` for one kind."""
+    ends_ns = {"least_s": latencies.least_ns, "latency_s": latencies.most_ns}
+    rows = pl.DataFrame({name: ns / SECOND_NS for name, ns in ends_ns.items()})
+    count = pl.col("count")
+    step = (count.cum_sum() * _DISTRIBUTION_STEPS - 1) // count.sum()
+    steps = rows.with_columns(count=latencies.counts).group_by(step=step, maintain_order=True)
+    merged = steps.agg(pl.min("least_s"), pl.max("latency_s"), count.sum()).drop("step")
+    return merged.with_columns(within_percent=count.cum_sum() / count.sum() * 100)
 
 
 def has_open_waits(data: RunData) -> bool:
@@ -181,21 +194,17 @@ def _pair_latencies(data: RunData) -> pl.DataFrame:
 def pair_quantiles(data: RunData, percent: int) -> pl.DataFrame:
     """Return a quantile of the latency of honest direct messages for each pair of regions.
 
-    The quantile is the upper limit of its bucket, and so at most 3.2 % too high.
+    The quantile is interpolated within its bucket, which is at most 3.2 % wide.
     """
     if not data.has("latency"):
         return pl.DataFrame()
     pair = ("source_region", "destination_region")
-    count = pl.col("count")
-    rows = (
-        _pair_latencies(data)
-        .sort("bucket")
-        .filter((100 * count.cum_sum() >= percent * count.sum()).over(*pair))
-        .group_by(*pair)
-        .agg(pl.col("bucket").min())
-        .sort(*pair)
-    )
-    return rows.select(*pair, latency_s=bucket_limit_ns(rows["bucket"]) / SECOND_NS)
+    rows = _pair_latencies(data).group_by(*pair).agg("bucket", "count").sort(*pair)
+    latencies_ns = [
+        quantile_ns(dict(zip(buckets, counts, strict=True)), percent * PPM // 100)
+        for buckets, counts in rows.select("bucket", "count").rows()
+    ]
+    return rows.select(*pair, latency_s=pl.Series(latencies_ns, dtype=pl.Int64) / SECOND_NS)
 
 
 def voting_weights(data: RunData) -> pl.DataFrame:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sim.analysis.compare import Difference, difference
-from sim.analysis.formatting import percent
+from sim.analysis.formatting import brief, percent
 from sim.analysis.results import (
     PointRow,
     Results,
@@ -18,9 +18,10 @@ from sim.analysis.results import (
     stored_scenario,
 )
 from sim.analysis.stats.intervals import Interval
-from sim.record.folder.runs import Run
+from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.catalogue import RunMetric
 from sim.scenario.model import Scenario
+from sim.scenario.rules.rulebook import hint
 from sim.scenario.sections.sweep import GridDesign, Sobol, Zip, value_text
 from sim.settings.quantities import DIMENSIONS, Dimension, QuantityError
 
@@ -54,6 +55,12 @@ class Axis:
     def name(self) -> str:
         """The setting's name in words."""
         return path_name(self.path)
+
+    @property
+    def ranks(self) -> list[int]:
+        """The ranks of the values in the order in which figures show them: numbers ascending."""
+        ranks = range(len(self.texts))
+        return list(ranks) if self.numbers is None else sorted(ranks, key=self.numbers.__getitem__)
 
     @property
     def label(self) -> str:
@@ -91,12 +98,75 @@ class Study:
             parts.append(f"{path_name(path)} {texts[point]}")
         return ", ".join(parts) or "all runs"
 
+    def point_names(self) -> tuple[str, list[str]]:
+        """Return the names of the settings that tell points apart, and each point's values.
+
+        A point of a zip is named by its first setting alone, unless that has a value twice.
+        """
+        paths = list(dict(self.rows[0].settings))
+        columns = [brief([dict(row.settings)[path] for row in self.rows]) for path in paths]
+        if len(self.axes) == 1 and len(set(columns[0])) == len(self.rows):
+            paths, columns = paths[:1], columns[:1]
+        values = ["; ".join(texts) for texts in zip(*columns, strict=True)]
+        return "; ".join(map(path_name, paths)), values or ["all runs"]
+
+    def arranged(self, x: str | None = None, series: str | None = None) -> list[int]:
+        """Return the positions in `axes` of a figure's x axis, of its series, and of the others.
+
+        Unless they are named, the x axis has numbers and the series have names, where the sweep has
+        such settings. Among several, the one with most values is taken. Raises RunError for a name
+        that is not that of one axis.
+        """
+        along, across = (None if name is None else self._axis_named(name) for name in (x, series))
+        if along is not None and along == across:
+            raise RunError(f"`x` and `series` both name {self.axes[along].path}")
+        free = [at for at in range(len(self.axes)) if at not in (along, across)]
+
+        def take(*, numbers: bool) -> int:
+            def merit(at: int) -> tuple[bool, bool, int]:
+                values = len(self.axes[at].texts)
+                return values > 1, (self.axes[at].numbers is not None) == numbers, values
+
+            return free.pop(free.index(max(free, key=merit)))
+
+        if along is None and not free:
+            raise RunError("no setting is left for the x axis: leave out `series`")
+        order = [take(numbers=True) if along is None else along]
+        if across is not None or free:
+            order.append(take(numbers=False) if across is None else across)
+        return order + free
+
+    def _axis_named(self, name: str) -> int:
+        """Return the position of an axis, by its path, an end of that, or its name in words."""
+        paths = [axis.path for axis in self.axes]
+        if name in paths:
+            return paths.index(name)
+        found = [
+            at
+            for at, axis in enumerate(self.axes)
+            if name == axis.name or axis.path.endswith(f".{name}") or axis.path == f"{name}.kind"
+        ]
+        if len(found) != 1:
+            advice = hint(name, paths, f"choose {' or '.join(paths)}")
+            raise RunError(f"{name!r} does not name one axis of the sweep; {advice}")
+        return found[0]
+
     def point(self, ranks: Sequence[int]) -> int:
         """Return the point at a place of the grid, by the rank of each axis's value."""
         place = 0
         for axis, rank in zip(self.axes, ranks, strict=True):
             place = place * len(axis.texts) + rank
         return place
+
+    def ranks(self, point: int) -> list[int]:
+        """Return the rank of each axis's value at a point. Raises RunError if there is none."""
+        if not 0 <= point < len(self.rows):
+            raise RunError(f"there is no point {point}; the last is {len(self.rows) - 1}")
+        ranks = []
+        for axis in reversed(self.axes):
+            point, rank = divmod(point, len(axis.texts))
+            ranks.append(rank)
+        return ranks[::-1]
 
     def mean(self, ranks: Sequence[int], metric: RunMetric) -> Interval | None:
         """Return the mean at a place of the grid."""
@@ -115,27 +185,6 @@ def path_name(path: str) -> str:
         section = [part for part in parts[:-1] if not part.isdigit()][-1:]
         return " ".join([*section, parts[-1]])
     return parts[-1]
-
-
-def brief(texts: Sequence[str]) -> list[str]:
-    """Shorten flat maps to the entries in which they differ: `{kind: edit, at: 10 s}` to `edit`.
-
-    Other values, and maps that could no longer be told apart, are returned unchanged.
-    """
-    inner = [text[1:-1] for text in texts]
-    flat = all(
-        text[:1] == "{" and text[-1:] == "}" and not set(inside) & set("{}[]")
-        for text, inside in zip(texts, inner, strict=True)
-    )
-    if not flat:
-        return list(texts)
-    split = [inside.split(", ") for inside in inner]
-    shared = set.intersection(*(set(parts) for parts in split))
-    kept = [
-        ", ".join(part.removeprefix("kind: ") for part in parts if part not in shared)
-        for parts in split
-    ]
-    return kept if len(set(kept)) == len(set(texts)) and all(kept) else list(texts)
 
 
 def axes_of(scenario: Scenario) -> tuple[Axis, ...]:
@@ -176,15 +225,10 @@ def _unit(dimension: Dimension, largest: int) -> tuple[str, float]:
 
 def against_first(study: Study, metric: RunMetric) -> list[Difference]:
     """Return paired differences of every other point to the first one, where both have a value."""
-    first = study.results.by_number(0, metric.name)
+    of_point = study.results.of_point
     found = (
         difference(
-            row.point,
-            row.settings,
-            metric,
-            first,
-            study.results.by_number(row.point, metric.name),
-            study.confidence,
+            row.point, row.settings, metric, of_point(0), of_point(row.point), study.confidence
         )
         for row in study.rows[1:]
     )

@@ -15,13 +15,16 @@ from sim.analysis.alert_credit import AlertCredit
 from sim.analysis.diagnosis import Cause
 from sim.analysis.diagnosis.recorded import shortest_pause_ns
 from sim.analysis.events import active_spans
-from sim.analysis.results import stored_scenario
+from sim.analysis.results import stored_result, stored_scenario
+from sim.analysis.story.victims import may_have_unserved_victims
 from sim.faults.effects import FaultEffect
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.metrics.recovery import served_again_ns, user_outages
+from sim.record.metrics.service import ServiceOutage
 from sim.record.metrics.unfinished import CommitWaits
 from sim.scenario.model import Scenario
+from sim.scenario.names import Names
 from sim.settings.user_code.own import is_own
 
 Rows: TypeAlias = list[dict[str, Any]]
@@ -38,7 +41,10 @@ _MAY_OFFEND = ("level_then_silence", "long_range", "adaptive_corruption")
 """The attacks that can lead to evidence although they do not declare `signs_twice`."""
 _OF_OFFENCES = ("offences_proved", "offences_punished", "proven_weight")
 """The alert metrics that only an accusation can raise."""
-_TEXTS = ("alert", "source", "kind", "validators", "other_alerts", "no_control")
+_TEXTS = (
+    *("alert", "source", "kind", "validators", "other_alerts", "no_control", "validator_names"),
+    *("recovery_unknown", "name"),
+)
 _CONTROLS_S = 30.0
 """The nominal CPU time that all control runs for one run or study may take."""
 _SECTIONS = {"adversary": "adversaries", "fault": "faults"}
@@ -63,14 +69,18 @@ class ThreatTimeline:
             there were too few commits.
         longest_gap_ns: The longest time without a commit after it began.
         recovered_ns: The end of the last stall of the chain or outage for the users, or 0 if there
-            was neither. None if one of them lasted until the run ended.
+            was neither. None if one of them lasted until the run ended, or if it is unknown.
         source: `adversary` or `fault`. `index` is its position in that list of the scenario.
         validators: The numbers of its attackers, or of the validators that it struck.
         shared_ns: From when another attack or fault was under way too, and may have caused the
-            network's events.
+            network's events. It is 0 if a gap or an outage had begun under an earlier one.
         other_alerts: The rules that fired before `alerted_ns`, but also fire without this one.
         no_control: Why no control run was made, as one of the diagnosis's obstacles. The first
             alert may then have another cause. It is empty if one was made, or no alert fired.
+        validator_names: `validators`, with the user's name in place of each number that has one.
+        recovery_unknown: `victims` if the attack aims at single users who were not all served. No
+            table says when they were served again. It is empty if `recovered_ns` is known.
+        name: The name that the scenario gives to the fault. It is empty if there is none.
     """
 
     attack_ns: int
@@ -90,6 +100,9 @@ class ThreatTimeline:
     shared_ns: int | None = None
     other_alerts: str = ""
     no_control: str = ""
+    validator_names: str = ""
+    recovery_unknown: str = ""
+    name: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +164,9 @@ def _timelines(
     outages = user_outages(
         partial(run.table, point=point, replicate=replicate), scenario.deadline_ns
     )
+    names = Names(scenario)
+    stored = stored_result(run, point, replicate)
+    metrics = {} if stored is None else stored.result.metrics
     starts_ns = [party.begin_ns for party in parties]
     credit = AlertCredit(run, point, replicate, starts_ns, end_ns, budget_s / len(parties))
     for party, evidence in zip(parties, _evidence_of(parties, table("evidence")), strict=True):
@@ -158,13 +174,38 @@ def _timelines(
         until_ns = min((at_ns for at_ns in later if at_ns >= party.end_ns), default=end_ns + 1)
         gaps = usual_ns, *_recovery(waits, party.begin_ns, until_ns, stall_ns)
         own = _timeline(party, evidence, rows, of_offences, until_ns, gaps, credit)
-        own = _with_users(own, served_again_ns(outages, party.begin_ns, until_ns))
+        # Requests that a later fault holds up were submitted before it, and so begin its outage.
+        its = [e for e in outages if e.end_ns <= until_ns or e.begin_ns < party.end_ns]
+        own = _with_users(own, served_again_ns(its, party.begin_ns, until_ns))
+        first_ns = _troubled_since_ns(waits, its, party.begin_ns)
+        over_ns = end_ns if own.recovered_ns is None else party.begin_ns + own.recovered_ns
+        last_ns = max(until_ns, over_ns)
+        attack = scenario.adversaries[party.index] if party.source == "adversary" else None
+        has_victims = may_have_unserved_victims(attack, metrics, scenario.deadline_ns)
+        if has_victims and own.recovered_ns is not None:
+            own = replace(own, recovered_ns=None, recovery_unknown="victims")
         beside = (
             max(0, each.begin_ns - party.begin_ns)
             for each in parties
-            if each is not party and each.end_ns > party.begin_ns and each.begin_ns < until_ns
+            if each is not party and each.end_ns > first_ns and each.begin_ns < last_ns
         )
-        yield replace(own, shared_ns=min(beside, default=None))
+        named = ", ".join(map(names.short, sorted(party.spans)))
+        own = replace(own, shared_ns=min(beside, default=None), validator_names=named)
+        yield replace(own, name=_given_name(scenario, party))
+
+
+def _given_name(scenario: Scenario, party: _Party) -> str:
+    return (scenario.faults[party.index].name or "") if party.source == "fault" else ""
+
+
+def _troubled_since_ns(waits: Waits, outages: Sequence[ServiceOutage], attack_ns: int) -> int:
+    """Return the earliest start of a wait for a commit, or of an outage, that an attack began in.
+
+    Both count for the attack as a whole, although what came before it may have caused them.
+    """
+    spans = [*waits, *((outage.begin_ns, outage.end_ns) for outage in outages)]
+    begun = (from_ns for from_ns, to_ns in spans if from_ns <= attack_ns <= to_ns)
+    return min(begun, default=attack_ns)
 
 
 def _with_users(timeline: ThreatTimeline, served_ns: int | None) -> ThreatTimeline:

@@ -26,6 +26,7 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
 from sim.scenario.geography import network_tables, peers_of
 from sim.scenario.model import Scenario
+from sim.scenario.names import cited, place_text
 from sim.scenario.sybils import count_newcomers
 from sim.world.cloud import tunnels
 from sim.world.network.graphs import LinkGraph
@@ -104,6 +105,8 @@ class ClassLoad:
     region: str
     by_region: tuple[tuple[str, int], ...] = ()
     """Sustained utilisation of the busiest station of each region, in millionths."""
+    node_name: str = ""
+    """The name of the validator `node`, if the user gave it one."""
 
     @property
     def name(self) -> str:
@@ -134,7 +137,8 @@ class ClassLoad:
         if self.lane == tunnels.LANE:
             # A tunnel that ends at a provider also starts at one.
             return self.region.partition("/" if ":" in self.station else ":")[0]
-        return f"validator {self.node} ({self.region})"
+        who = cited(self.node, {self.node: self.node_name})
+        return f"validator {who} ({place_text(self.region)})"
 
     @property
     def located(self) -> str:
@@ -203,6 +207,11 @@ def machine_loads(
     return _busiest_first(found)
 
 
+def _at(load: ClassLoad, account: MachineAccount, node: int) -> ClassLoad:
+    """Return a load with `node` as its busiest validator."""
+    return replace(load, node=node, region=account.regions[node], node_name=account.names.own(node))
+
+
 def _shows_more(leader_ppm: int, own_ppm: int) -> bool:
     """Return whether the leader's resource is busy, and clearly busier than any validator's own."""
     return leader_ppm >= min(max(PPM // 10, 1.2 * own_ppm), SATURATED_PPM) > own_ppm
@@ -222,7 +231,8 @@ def _load(account: MachineAccount, uses: list[ResourceUse]) -> ClassLoad:
         by_region = {}
     mean, sustained, peak = shares if top.lane == WHOLE else (min(PPM, each) for each in shares)
     where = top.node, account.regions[top.node], tuple(sorted(by_region.items()))
-    return ClassLoad(top.station, top.lane, mean, sustained, peak, *where)
+    name = account.names.own(top.node)
+    return ClassLoad(top.station, top.lane, mean, sustained, peak, *where, name)
 
 
 def _flow_loads(account: MachineAccount, loads: list[ClassLoad]) -> Iterator[ClassLoad]:
@@ -237,7 +247,8 @@ def _flow_loads(account: MachineAccount, loads: list[ClassLoad]) -> Iterator[Cla
             if (factor := rate / (peers * _tightest_flow(account, load.node))) > 1:
                 shares = load.mean_ppm, load.sustained_ppm, load.peak_ppm
                 mean, sustained, peak = (min(PPM, round(factor * share)) for share in shares)
-                yield ClassLoad("flow", load.lane, mean, sustained, peak, load.node, load.region)
+                flow = ClassLoad("flow", load.lane, mean, sustained, peak, -1, "")
+                yield _at(flow, account, load.node)
 
 
 def _tightest_flow(account: MachineAccount, node: int) -> int:
@@ -286,7 +297,7 @@ def cut_loads(account: MachineAccount, first: int | None = None) -> list[ClassLo
     senders = sides[submitted.index(max(submitted))]
     node = min(sender for sender, _ in nx.edge_boundary(links, senders))
     used_ppm = min(PPM, round(max(submitted) * PPM / bits_per_s))
-    return [ClassLoad("flow", CUT, used_ppm, used_ppm, used_ppm, node, account.regions[node])]
+    return [_at(ClassLoad("flow", CUT, used_ppm, used_ppm, used_ppm, -1, ""), account, node)]
 
 
 def per_server(rows: pl.DataFrame, station: str, lane: str, servers: Servers) -> pl.DataFrame:
@@ -318,7 +329,7 @@ def never_idle(
         means = waits.group_by("station", maintain_order=True).agg(pl.col("wait").mean())
         node = int(means["station"][means["wait"].arg_max() or 0])
         series = waits.filter(station=node)["wait"] // 1_000_000
-        name = replace(load, node=node, region=account.regions[node]).located
+        name = _at(load, account, node).located
         yield name, [wait for wait in series for _ in range(account.step_s)]
 
 

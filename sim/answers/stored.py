@@ -103,6 +103,15 @@ class StoredAnswer(Answer):
         raise AttributeError(f"this stored answer has no `{name}`{why}")
 
 
+def has_work_left(found: Answer, budget: str | None) -> bool:
+    """Return whether resuming a search, with a new budget or with none, runs anything."""
+    if not isinstance(found, StoredAnswer):
+        return False
+    if not found.is_complete:
+        return True
+    return budget is not None and bool((read_search(found.path) or {}).get("can_go_on"))
+
+
 def open_stored(folder: Path) -> StoredAnswer | None:
     """Return the answer in the folder of a search or an experiment, or None for another folder."""
     if (stored := read_search(folder)) is None:

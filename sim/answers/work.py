@@ -24,6 +24,7 @@ from sim.analysis.results import stored_results
 from sim.answers import stored
 from sim.answers.ahead import AHEAD, StudiesAhead, moved
 from sim.answers.answer import INCONCLUSIVE, Answer, summary_of
+from sim.answers.budget import TimeBudget
 from sim.answers.errors import OutOfTime, Problem, SearchInterrupted, Unworkable
 from sim.answers.request import write_request
 from sim.cgroups import cores
@@ -36,7 +37,7 @@ from sim.record.machine import versions
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import cpu_text, total_cpu_s
-from sim.settings.quantities import DURATION, QuantityError, Share
+from sim.settings.quantities import QuantityError, Share
 from sim.study.display import displayed
 from sim.study.progress import RunStatus, SearchStatus
 from sim.study.runner import StudyProgress, WorkerPool, pool_of, resume_study, run_study
@@ -98,7 +99,8 @@ def folder_for(out: str | os.PathLike[str], scenario: Scenario, stem: str, *aske
 class Work(ExitStack):
     """The means of one search, as a context. It raises Unworkable for wrong arguments.
 
-    `problems` are those that the caller has found in its other arguments.
+    `problems` are those that the caller has found in its other arguments. A budget in CPU time is
+    accepted only from a search that `counts_cpu`, and keeps `spent_cpu_s` up to date.
     """
 
     def __init__(
@@ -107,14 +109,19 @@ class Work(ExitStack):
         progress: SearchProgress,
         budget: str | None = None,
         problems: Iterable[Problem] = (),
+        *,
+        counts_cpu: bool = False,
     ) -> None:
         super().__init__()
         found = list(problems)
-        self.budget_s = inf
+        self.budget = TimeBudget()
         try:
-            self.budget_s = inf if budget is None else DURATION.parse(budget) / 1e9
+            self.budget = TimeBudget.parse(budget)
         except QuantityError:
-            found.append(("budget", f"{budget}: expected a time with its unit, such as '15 min'"))
+            examples = "'15 min' or '15 min CPU'" if counts_cpu else "'15 min'"
+            found.append(("budget", f"{budget}: expected a time with its unit, such as {examples}"))
+        if self.budget.is_cpu and not counts_cpu:
+            found.append(("budget", f"{budget}: only `explore` and `fuzz` take a CPU time"))
         if isinstance(workers, int) and workers < 0:
             found.append(("workers", "must not be negative"))
         if found:
@@ -122,8 +129,10 @@ class Work(ExitStack):
         self._workers = workers
         self._progress = progress
         self._budget = budget
-        self.deadline_s = time.time() + self.budget_s
+        self.deadline_s = inf if self.budget.is_cpu else time.time() + self.budget_s
         """The wall-clock time at which the budget ends, as `time.time` gives it."""
+        self.spent_cpu_s = 0.0
+        """The CPU time that counts against the budget: that of all workers in this call."""
         self.cpu_s = 0.0
         """The CPU time of the runs that the search has used, also of those that were stored."""
         self.callbacks = Callbacks()
@@ -153,8 +162,15 @@ class Work(ExitStack):
         return self
 
     @property
+    def budget_s(self) -> float:
+        """The seconds of the budget."""
+        return self.budget.seconds
+
+    @property
     def is_late(self) -> bool:
         """Whether the budget is spent."""
+        if self.budget.is_cpu:
+            return self.spent_cpu_s >= self.budget_s
         return time.time() >= self.deadline_s
 
     @property
@@ -411,11 +427,13 @@ class Work(ExitStack):
         figure: str | None = None,
         pdf: bool = False,
         is_complete: bool = True,
+        can_go_on: bool = False,
     ) -> _Found:
         """Store the frames, the figure and the card of an answer, and return it.
 
         `files` are others that the search has written. The figure is named after the main frame
         unless it is given a name, and is left out if that is empty or Matplotlib is missing.
+        A search that samples without end `can_go_on` with a new budget, even if it is complete.
         """
         from sim.plots.style import save_figure
 
@@ -432,6 +450,7 @@ class Work(ExitStack):
                 written += save_figure(answer.plot(), self.path, name, pdf=pdf)
         ending = {
             "state": "complete" if is_complete else "unfinished",
+            "can_go_on": can_go_on,
             "path": str(self.path),
             "cpu_s": round(self.cpu_s, 3),
             "shares": [key for key, value in answer.values().items() if isinstance(value, Share)],

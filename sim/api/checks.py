@@ -13,6 +13,7 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable
 from sim.analysis.diagnosis.conclusions import OBSTACLES
+from sim.analysis.diagnosis.wording import listed
 from sim.analysis.formatting import amount, join, plural
 from sim.analysis.message_trace import GLYPHS, Scene, Stretch, cluster_lines, scene
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
@@ -48,6 +49,7 @@ _LEGEND = (
     "was none). A dash means never.",
 )
 _SHARED = "*: another attack or fault was under way too, and may have caused it"
+_VICTIMS = "unknown: single victims went unserved, and a run does not record until when"
 _OF_THE_NETWORK = ("level_s", "longest_gap_s", "recovered_s")
 _RUN = ("scenario", "point", "replicate")
 _PARTY = ("source", "index", "kind")
@@ -216,15 +218,17 @@ class Replayed(Answer):
 
     def _messages(self) -> TextTable:
         messages = self.frame()
+        own = self.scene.names if self.scene else {}
         rows = [
             [
                 row["kind"].replace("_", " "),
                 f"{row['outcome']} {row['reason']}".strip().replace("_", " "),
                 f"{row['sent_ns'] / 1e9:.6f}",
                 *(
-                    str(row[name]) if row[name] >= 0 else ""
-                    for name in ("source", "destination", "view")
+                    own.get(row[end], str(row[end])) if row[end] >= 0 else ""
+                    for end in ("source", "destination")
                 ),
+                str(row["view"]) if row["view"] >= 0 else "",
                 f"{row['size_bytes']:,}",
                 f"{(row['ended_ns'] - row['sent_ns']) / 1e6:.3f}",
             ]
@@ -386,7 +390,9 @@ class Timeline(Answer):
             times = (self._time(row, column) for column in _TIMES.values())
             rows.append([*[self._name(row), row["alert"].replace("_", " ")][: len(labels)], *times])
         is_shared = any(cell.endswith("*") for row in rows for cell in row[len(labels) :])
-        notes = (*_LEGEND, *[_SHARED] * is_shared, *self._notes_on_alerts())
+        has_victims = any(self.data["recovery_unknown"])
+        marks = [_SHARED] * is_shared + [_VICTIMS] * has_victims
+        notes = (*_LEGEND, *marks, *self._notes_on_alerts())
         table = TextTable([*labels, *_TIMES], rows, len(labels), notes)
         title = f"timeline of {plural(len(rows), 'run')}"
         if self.data.n_unique([*_RUN, *_PARTY]) > self.data.n_unique(_RUN):
@@ -396,14 +402,20 @@ class Timeline(Answer):
 
     def _notes_on_alerts(self) -> Iterator[str]:
         """Yield which alerts did not count, and why some were not compared with a control run."""
-        named = (rule for rules in self.data["other_alerts"] for rule in rules.split(", "))
-        if others := ", ".join(dict.fromkeys(filter(None, named))).replace("_", " "):
-            yield f"Not counted, since they also fire without the attack or fault: {others}."
+        # Each row has its own control run, and an alert that one row lacks may count for another.
+        rows_of: dict[str, list[str]] = {}
+        for row in self.data.filter(pl.col("other_alerts") != "").iter_rows(named=True):
+            rows_of.setdefault(row["other_alerts"].replace("_", " "), []).append(self._name(row))
+        for others, names in rows_of.items():
+            rows = f" for {listed(names)}" if self.data.height > 1 else ""
+            yield f"Not counted{rows}, since they also fire without that attack or fault: {others}."
         for obstacle in filter(None, self.data["no_control"].unique(maintain_order=True)):
             why = OBSTACLES[obstacle]
             yield f"?: the alert may have another cause. There is no control run, because {why}."
 
     def _time(self, row: dict[str, Any], column: str) -> str:
+        if column == "recovered_s" and row["recovery_unknown"]:
+            return "unknown"
         if (time_s := row[column]) is None:
             return "-"
         if column == "alerted_s" and row["no_control"]:
@@ -419,10 +431,12 @@ class Timeline(Answer):
             str(row["point"]) if is_swept else "",
             f"r{row['replicate']}" if row["replicate"] else "",
         )
-        name = join(row["scenario"], *place, by=" ")
+        name = join(row["scenario"], *place, by=" ").replace("_", " ")
         own = self.data.filter(**{key: row[key] for key in _RUN})
         if own.n_unique(_PARTY) > 1:
             validators = row["validators"].split(", ")
-            whose = plural(len(validators), "validator") if validators[3:] else row["validators"]
-            name = join(f"{name}: {row['kind']}", whose and f"({whose})", by=" ")
-        return name.replace("_", " ")
+            named = row["validator_names"]
+            whose = plural(len(validators), "validator") if validators[3:] else named
+            what = join(row["kind"].replace("_", " "), row["name"] and f"“{row['name']}”", by=" ")
+            name = join(f"{name}: {what}", whose and f"({whose})", by=" ")
+        return name

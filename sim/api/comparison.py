@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import fields
+from dataclasses import fields, replace
 from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
 from sim.analysis import compare as comparisons
-from sim.analysis.results import settings_text
+from sim.analysis.card import TextTable
+from sim.analysis.markup.tables import latex_table, markdown_table
+from sim.analysis.results import point_labels
 from sim.answers.answer import INCONCLUSIVE, MET, Answer
 from sim.plots.simple import bars
 
@@ -42,11 +44,26 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
         """Return the frame with one row for each point and metric."""
         return {"differences": comparisons.Comparison.frame(self)}
 
+    def to_latex(self) -> str:
+        """Return the differences as a LaTeX table with their intervals. It needs no package."""
+        return latex_table(self._captioned())
+
+    def to_markdown(self) -> str:
+        """Return the differences as a Markdown table with their intervals."""
+        return markdown_table(self._captioned())
+
+    def _captioned(self) -> TextTable:
+        card = self.card()
+        return replace(self.whole_table(), title=card.title, notes=[*self.notes(), *self.caveats])
+
     def plot(self) -> Figure:
-        """Draw the first differences as shares of the means of A."""
+        """Draw the first differences as shares of the means of A, except those of lower bounds."""
+        labels = point_labels(self.runs[0].settings)
+        known = [row for row in self.differences if "> " not in row.marks]
         shares = {
-            f"{row.side}: {row.metric.title} {settings_text(row.settings)}": 100 * share
-            for row in self.differences[:_DRAWN]
+            f"{row.side}: {row.metric.title} {labels[row.settings]}": 100 * share
+            for row in known[:_DRAWN]
             if (share := row.relative) is not None
         }
-        return bars("Differences from A", "relative difference (%)", shares, "{:+.3g}")
+        left_out = "" if len(known) == len(self.differences) else "\n(without lower bounds)"
+        return bars(f"Differences from A{left_out}", "relative difference (%)", shares, "{:+.3g}")

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -17,9 +17,8 @@ import polars as pl
 from sim.answers.answer import Answer
 from sim.answers.errors import Problem, Unworkable
 from sim.answers.work import RESUMED, SearchProgress, Workers, folder_for
-from sim.api.running import ScenarioLike, run
+from sim.api.running import ScenarioLike
 from sim.api.scenarios import load_scenario
-from sim.engine.run import Progress
 from sim.experiments import protocols
 from sim.experiments.dht import dht_frame, plan_of
 from sim.experiments.dht_plots import dht_answer
@@ -36,16 +35,18 @@ from sim.experiments.recovery import (
     survivals_of,
 )
 from sim.experiments.recovery_card import recovery_answer
-from sim.experiments.targets import target_rows, targets_answer, write_machine
+from sim.experiments.scorecard.catalogue import limits_of
+from sim.experiments.targets import TOPOLOGY, check_targets
 from sim.experiments.work import ExperimentWork
 from sim.live import comparison
-from sim.live.plan import LiveHost, LivePlan, read_machines
+from sim.live.plan import LiveHost, LivePlan, read_machines, without_simulated_defaults
 from sim.record.folder.runs import Run, open_run
+from sim.record.folder.stored_scenario import recorded_scenario
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
+from sim.settings import spellings
 from sim.settings.document import written
 from sim.settings.fields import to_plain
-from sim.study.progress import RunStatus
 from sim.study.runner import WorkerPool
 
 __all__ = ["baselines", "dht", "phase", "published", "recovery", "run_live", "targets"]
@@ -104,8 +105,8 @@ def baselines(
 def dht(
     study: str,
     *,
-    nodes: int | None = None,
-    lookups: int | None = None,
+    nodes: int | str | None = None,
+    lookups: int | str | None = None,
     replicates: int | None = None,
     seed: int = 1,
     out: str | os.PathLike[str] = "results/dht",
@@ -120,6 +121,8 @@ def dht(
     `sim.experiments.measure_dht`. Each replicate is one job for a worker. The study "cost" measures
     this machine, so it takes neither `workers` nor a `budget`.
     """
+    nodes = None if nodes is None else spellings.count(nodes)
+    lookups = None if lookups is None else spellings.count(lookups)
     plan = plan_of(study, nodes, lookups, replicates, seed, settings)
     problems = _below(seed=(seed, 0))
     if study == "cost" and (budget or workers not in (None, 0, WorkerPool(), WorkerPool(count=0))):
@@ -208,44 +211,43 @@ def targets(
     agents: Run | ScenarioLike | None = None,
     dht: Run | ScenarioLike | None = None,
     *,
-    topology: ScenarioLike = "clouds/dr_five_regions_warm",
+    topology: ScenarioLike | None = None,
+    limits: Mapping[str, str | int] | None = None,
     out: str | os.PathLike[str] = "results",
+    workers: Workers = None,
     progress: SearchProgress = None,
 ) -> Answer:
-    """Check the performance targets of the Phase 7 design. The timings take about half a minute.
+    """Judge a network by the targets of the Phase 7 design, or by your own limits.
 
-    `agents` and `dht` are each a stored run, its folder, or a scenario that is simulated below
-    `out`, such as "million_agents" and "million_agents_dht". Rows without a run stay open. The
-    regions of `topology` are lost for the rows about recovery. The frame is that of
-    `sim.experiments.measure_targets`. The exit code is 1 if a target is missed, and otherwise 3 if
-    one is open. The timings need the machine to themselves, so there are no workers.
+    The frame "scorecard" has one row for each target, and the main frame has all their readings.
+    The exit code is 1 if a target that counts is missed, and otherwise 3 if one is undecided.
+
+    Args:
+        agents: A scenario such as "phase7", or a stored run or its folder. Without it, the targets
+            that need a run stay undecided.
+        dht: A second scenario or run, which only adds readings to the main frame.
+        topology: The scenario whose regions are lost. By default, that of `agents`. For a stored
+            run, this executes the user-defined classes that it holds.
+        limits: Limits by the key of their target, such as `{"recovery_time": "5 min"}`. The limit
+            "off" leaves a target out.
+        out: The folder of the runs. The answer and its page are stored in `targets` below it.
+        workers: The processes that make the runs side by side.
+        progress: False for no output, or a function that gets each line.
     """
-    lost = _scenario(topology)
-    sources = [_run_or_scenario(each) for each in (agents, dht)]
-    runs: list[Run | None] = []
-    with ExperimentWork(0, progress) as work:
-        stored = [str(each.path) if isinstance(each, Run) else each for each in sources]
-        folder = Path(out, "targets")
-        work.begin("targets", folder, topology=lost, agents=stored[0], dht=stored[1])
-        status = RunStatus()
-        rows = []
-
-        def report(now: Progress) -> None:
-            status(now)
-            work.status(status.line())
-
-        def simulated() -> Iterator[Run | None]:
-            for each in sources:
-                if isinstance(each, Scenario):
-                    each = run(each, work.path.parent, progress=report)
-                runs.append(each)
-            yield from runs
-
-        work.status("timing")
-        for row in target_rows(lost, simulated()):
-            rows.append(row)
-            work.say(f"{row.target}, {row.part}: {row.text(row.value)} {row.verdict}")
-        return work.conclude(rows, targets_answer, write_machine(work.path, *runs))
+    chosen = limits_of(limits)
+    given = [_run_or_scenario(each) for each in (agents, dht)]
+    sources = [each for each in given if each is not None]
+    if topology is not None or RESUMED.get():
+        lost = _scenario(topology)
+    elif sources:
+        lost = recorded_scenario(sources[0]) if isinstance(sources[0], Run) else sources[0]
+    else:
+        lost = load_scenario(TOPOLOGY)
+    with ExperimentWork(workers, progress) as work:
+        stored = [str(each.path) if isinstance(each, Run) else each for each in given]
+        asked = {"topology": lost, "agents": stored[0], "dht": stored[1], "limits": limits}
+        work.begin("targets", Path(out, "targets"), **asked)
+        return check_targets(work, sources, lost, chosen)
 
 
 def run_live(
@@ -274,7 +276,7 @@ def run_live(
     if RESUMED.get() and (hosts or save):
         problems.append("a stored request may not name hosts or a file to save; repeat its command")
     with ExperimentWork(0, progress, None, problems) as work:
-        loaded = _scenario(scenario)
+        loaded = without_simulated_defaults(_scenario(scenario))
         footer = ""
         machines = read_machines(Path(hosts)) if hosts else (LiveHost(),)
         tried = comparison.without_links(loaded) if links == "none" else loaded
@@ -289,9 +291,9 @@ def run_live(
         return work.finish(replace(live_answer(links, footer, both), path=work.path))
 
 
-def _scenario(source: ScenarioLike) -> Scenario:
+def _scenario(source: ScenarioLike | None) -> Scenario:
     """Load a scenario. A stored request may name only those whose code its user has allowed."""
-    if RESUMED.get() and not isinstance(source, Scenario):
+    if source is None or (RESUMED.get() and not isinstance(source, Scenario)):
         raise Unworkable(f"{source}: the stored request names neither a run nor a stored scenario")
     return load_scenario(source)
 

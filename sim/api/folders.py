@@ -12,7 +12,7 @@ from typing import Any
 from sim.analysis.frames import csv_text
 from sim.answers.answer import Answer
 from sim.answers.request import code_of_request, read_request
-from sim.answers.stored import StoredAnswer, open_stored, read_search
+from sim.answers.stored import StoredAnswer, has_work_left, open_stored, read_search
 from sim.answers.work import RESUMED, SearchProgress, Workers
 from sim.api.results import Result, open_run
 from sim.api.running import resume_study
@@ -64,13 +64,14 @@ def resume(
 ) -> Answer:
     """Continue any run, study, search or experiment, and return its answer.
 
-    One that is complete is returned as it is. Resuming executes the Python files and checkpoints in
-    the folder, so resume only folders that you trust.
+    One that is complete is returned as it is, but a new `budget` lets `explore` and `fuzz` sample
+    more. Resuming executes the Python files and checkpoints in the folder, so resume only folders
+    that you trust.
 
     Args:
         path: The folder that a command printed, or an answer.
-        budget: The further wall-clock time for a search, such as "10 min". The default is the
-            budget that it had.
+        budget: The further time for a search, such as "10 min". The default is the budget that it
+            had.
         workers: The number of worker processes, or a `WorkerPool`.
         progress: Whether to show the progress, or a function that takes the lines of a search.
 
@@ -80,7 +81,9 @@ def resume(
     found = open(path.path if isinstance(path, Answer) and path.path else path)
     if isinstance(found, Result) and found.state != "complete":
         return resume_study(found, workers=workers, progress=None if progress else False)
-    if not isinstance(found, StoredAnswer) or found.is_complete:
+    if not isinstance(found, StoredAnswer) or not has_work_left(found, budget):
+        if budget is not None:
+            log.warning("the budget is not used: this answer is final, so nothing is left to run")
         return found
     if (stored := read_search(found.path)) is None or found.kind not in _RESUMABLE:
         raise RunError(f"{found.path}: this search cannot be resumed; repeat its command")

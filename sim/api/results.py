@@ -18,8 +18,10 @@ from sim.analysis import compare as comparisons
 from sim.analysis import frames
 from sim.analysis.card import Card
 from sim.analysis.diagnosis import Diagnosis, diagnose
+from sim.analysis.markup.tables import latex_table, markdown_table
 from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import stored_results, stored_scenario
+from sim.analysis.story.means_table import means_table
 from sim.analysis.story.overview import default_metrics, result_card
 from sim.analysis.timeline import timeline_frame
 from sim.answers.answer import Answer
@@ -225,9 +227,19 @@ class Result(Answer, Run):
 
         Args:
             metrics: The names of metrics. By default they are those that the scenario expects.
-            confidence: The confidence of the interval from `lower` to `upper` (Student's t).
+            confidence: The confidence of the interval from `lower` to `upper` (Student's t). It
+                covers the error of a figure from a histogram, and for one replicate it is only that
+                error. A lower bound leaves `upper` infinite.
         """
         return frames.means_frame(self, _names(metrics) or default_metrics(self), confidence)
+
+    def to_latex(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> str:
+        """Return the `means` as a LaTeX table with units and intervals. It needs no package."""
+        return latex_table(means_table(self, _names(metrics), confidence))
+
+    def to_markdown(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> str:
+        """Return the `means` as a Markdown table with units and intervals."""
+        return markdown_table(means_table(self, _names(metrics), confidence))
 
     def plots(self) -> list[str]:
         """Return the names of the standard plots for which this result has data."""
@@ -242,6 +254,8 @@ class Result(Answer, Run):
         point: int = 0,
         replicate: int = 0,
         confidence: float = 0.95,
+        x: str | None = None,
+        series: str | None = None,
     ) -> Figure:
         """Draw a plot of one replicate, or a metric over the whole study; return the figure.
 
@@ -252,16 +266,22 @@ class Result(Answer, Run):
             kind: How to draw a metric: `curves` of means against a setting, a `heat_map` over two
                 settings, paired `differences` from the first point, the Sobol indices of
                 `sensitivity`, or the single `replicates`. The default suits the sweep.
-            point: The point of a sweep, for a plot of one replicate.
+            point: The point of a sweep, for a plot of one replicate. Curves and heat maps take from
+                it the values of the settings that are neither `x` nor `series`.
             replicate: The replicate of that point.
             confidence: The confidence of the intervals around a metric's means.
+            x: The swept setting on the x axis, such as `"validators.count"`. By default it is one
+                whose values are numbers.
+            series: The swept setting that has a curve for each value. By default it is one whose
+                values are names, such as `"protocol.kind"`.
 
         Raises:
             RunError: If there is no such plot, or the run has nothing to draw.
         """
         if not (name := name or next(iter(self.plots()), "")):
             return note("This run has recorded nothing to draw.", ax)
-        return catalogue.plot_of(self, name, point, replicate, confidence, kind).figure(ax)
+        found = catalogue.plot_of(self, name, point, replicate, confidence, kind, x, series)
+        return found.figure(ax)
 
     def plot_data(
         self,
@@ -271,9 +291,11 @@ class Result(Answer, Run):
         point: int = 0,
         replicate: int = 0,
         confidence: float = 0.95,
+        x: str | None = None,
+        series: str | None = None,
     ) -> pl.DataFrame:
         """Return the data that `plot` draws for the same arguments."""
-        return catalogue.plot_of(self, name, point, replicate, confidence, kind).frame()
+        return catalogue.plot_of(self, name, point, replicate, confidence, kind, x, series).frame()
 
     def save_plots(self, folder: str | os.PathLike[str]) -> list[Path]:
         """Write each of `plots()` to a folder as SVG, PNG, PDF and CSV; return the files."""
@@ -416,6 +438,8 @@ means = _function(Result.means)
 plot = _function(Result.plot)
 plot_data = _function(Result.plot_data)
 save_plots = _function(Result.save_plots)
+to_latex = _function(Result.to_latex)
+to_markdown = _function(Result.to_markdown)
 view = _function(Result.view)
 
 
@@ -481,6 +505,7 @@ def timeline(*results: ResultLike) -> pl.DataFrame:
     `recovered_s` (the chain committed and the users were served again) are about the whole network,
     so from `shared_s` on another attack or fault may have caused them. `usual_gap_s` and
     `longest_gap_s` are the longest times between two commits before any attack, and after this one.
+    If an attack's own victims went unserved, `recovered_s` is null and `recovery_unknown` says so.
 
     `alerted_s` is the first alert that a control run without the row's attack or fault does not
     fire, and `other_alerts` names the earlier ones that it fires too. A missed expectation is no

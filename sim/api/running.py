@@ -120,7 +120,8 @@ def sweep(
 
     Args:
         scenario: A scenario, the path of a file, a shipped name or a dict.
-        axes: The values of each setting, by its dotted path: `{"validators.count": [4, 7]}`.
+        axes: The values of each setting, by its dotted path: `{"validators.count": [4, 7]}`. None
+            leaves a setting out.
         replicates: The number of runs per point. By default it is the scenario's own.
         design: `grid` runs every combination of the values, `zip` takes the lists side by side,
             and `sobol` samples between two ends for each setting.

@@ -12,6 +12,7 @@ from sim.analysis.card import Card, Displayed, title_of
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
 from sim.scenario import model
+from sim.scenario.formats.filling import leave_out_defaults
 from sim.scenario.loading import load, removal
 from sim.scenario.loading.own import seen_from
 from sim.scenario.notes.outline import outline, size_of
@@ -47,8 +48,8 @@ class Scenario(model.Scenario, Displayed):
 
         `changes` maps dotted paths to values: `{"quorum.initial_level": 1, "faults.0.at": "3 s"}`.
         Top-level keys may be keyword arguments: `set(duration="20 s", seed=2)`. A dict or a list
-        replaces the whole setting at its path, and None restores the default. A protocol of your
-        own may be given as its class: `set(protocol=Mine)`.
+        replaces the whole setting at its path, and None restores the default, or switches an
+        optional part off. A protocol of your own may be given as its class: `set(protocol=Mine)`.
         """
         given = {**(changes or {}), **keys}
         return _public(load.from_values(removal.before_changes(self, given), given))
@@ -95,7 +96,7 @@ class Scenario(model.Scenario, Displayed):
 
         Expectations, faults, attacks and sweep axes that need what is removed are removed too. For
         example, the expectation that offenders are punished goes with the last attack. A removed
-        setting that has a default returns to it.
+        setting that has a default returns to it, and an optional part is switched off.
         """
         return _public(load.from_values(removal.without(self, paths)))
 
@@ -129,7 +130,8 @@ class Scenario(model.Scenario, Displayed):
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, model.Scenario):
             return NotImplemented
-        return _settings(self) == _settings(other)
+        unstated = {"defaulted": None}
+        return _settings(self) | unstated == _settings(other) | unstated
 
     def __hash__(self) -> int:
         return hash(self.digest)
@@ -181,7 +183,10 @@ def load_scenario(
     if isinstance(path, model.Scenario):
         if not overrides and seed is None and replicates is None:
             return _public(path)
-        path = to_plain(path)
+        texts = [overrides] if isinstance(overrides, str) else overrides
+        plain = to_plain(path)
+        leave_out_defaults(path, plain, [text.partition("=")[0] for text in texts])
+        path = plain
     if isinstance(path, Mapping):
         return _public(load.from_values(path, overrides, seed, replicates, run_code=run_code))
     assert not isinstance(path, model.Scenario)

@@ -19,23 +19,27 @@ from sim.experiments import bench as speeds
 from sim.experiments.base import PlainAnswer
 from sim.plots.simple import bars
 from sim.record.folder.store import write_text
+from sim.settings import spellings
 from sim.world.crypto import costs
 
 
 def bench(
-    agents: Sequence[int] = speeds.SIZES, seconds: int = 10, *, progress: SearchProgress = None
+    agents: Sequence[int | str] = speeds.SIZES,
+    seconds: int = 10,
+    *,
+    progress: SearchProgress = None,
 ) -> Answer:
     """Measure how many messages this machine simulates per CPU-second, and the memory needed.
 
     Args:
-        agents: The numbers of agents to measure.
+        agents: The numbers of agents to measure, such as 100_000 or "1M".
         seconds: The simulated seconds of each measurement.
         progress: False shows no progress. A function is called with a line for each figure.
     """
     figures = []
     with Work(0, progress) as work:
         work.status("measuring")
-        for figure in speeds.bench(agents, seconds):
+        for figure in speeds.bench([spellings.count(each) for each in agents], seconds):
             work.say(f"{figure.what}: {figure.value:,} {figure.unit}")
             figures.append(figure)
     table = TextTable(

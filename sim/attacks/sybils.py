@@ -43,6 +43,6 @@ class Newcomers(Ids):
 
 
 Attackers: TypeAlias = Annotated[
-    Ids | Sybils | Named | RunningVersion, ByKey("a selection of validators")
+    Ids | Sybils | Named | RunningVersion, ByKey("a selection of validators", takes_all=True)
 ]
 """The validators that an attack may control. `Sybils` precedes the other form with `stake`."""

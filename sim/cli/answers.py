@@ -15,9 +15,10 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from sim.analysis.card import Card, TextTable
-from sim.cli.exit_codes import INTERRUPTED, UsageError, command_line, print_error
+from sim.cli.exit_codes import INTERRUPTED, UsageError, print_error
 from sim.cli.scenarios import print_found
 from sim.cli.terminal import COLOURS, console, figures, print_data, print_hanging, table
+from sim.escapes import command_line
 from sim.study.progress import SearchStatus, live_line
 
 if TYPE_CHECKING:

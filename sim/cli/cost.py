@@ -11,7 +11,7 @@ import typer
 
 from sim.cli.answers import print_answer, print_card, print_table, screen_for
 from sim.cli.exit_codes import UsageError, with_exit_code
-from sim.cli.options import Csv, RowsJson, RunFolder, Whole
+from sim.cli.options import Csv, RowsJson, RunFolder, Whole, run_argument
 from sim.cli.table_keys import TableKeys, advice_as_options, table_keys
 from sim.cli.terminal import print_data
 
@@ -56,9 +56,7 @@ class By(StrEnum):
 @with_exit_code
 def cost(
     run: RunFolder,
-    other: Annotated[
-        Path | None, typer.Argument(metavar="[OTHER]", help="A second run, to compare with.")
-    ] = None,
+    other: Annotated[Path | None, run_argument("A second run, to compare with.", "[OTHER]")] = None,
     by: Annotated[By, typer.Option(help="Add up the lines in this way.")] = By.ITEM,
     prices: PriceFile = None,
     keys: TableKeys = None,

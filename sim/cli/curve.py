@@ -59,7 +59,7 @@ _Sizes = Annotated[
 def curve(
     scenarios: Annotated[
         list[str],
-        typer.Argument(metavar="SCENARIO...", help="Scenario files or names; one curve for each."),
+        options.scenario_argument("Scenario files or names; one curve for each.", "SCENARIO..."),
     ],
     vary: _Vary = None,
     label: _Labels = None,

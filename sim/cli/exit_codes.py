@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import errno
 import functools
-import shlex
 import sys
 from collections.abc import Callable
 from typing import ParamSpec
@@ -31,11 +30,6 @@ P = ParamSpec("P")
 
 class UsageError(Exception):
     """The user asked for something impossible; the text gives the reason and the remedy."""
-
-
-def command_line(*words: object) -> str:
-    """Return a command of this program, quoted for a shell."""
-    return shlex.join(["creto-sim", *map(str, words)])
 
 
 def invocation() -> list[str]:

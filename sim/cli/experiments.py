@@ -9,7 +9,7 @@ import typer
 
 import sim
 from sim.cli.answers import answer
-from sim.cli.exit_codes import UsageError, with_exit_code
+from sim.cli.exit_codes import with_exit_code
 from sim.cli.options import (
     Budget,
     Csv,
@@ -19,6 +19,8 @@ from sim.cli.options import (
     Scheduler,
     Seed,
     WorkerCount,
+    count_option,
+    scenario_argument,
     workers_of,
 )
 from sim.cli.scenarios import load
@@ -26,17 +28,6 @@ from sim.cli.scenarios import load
 app = typer.Typer()
 
 DataFolder = Annotated[Path, typer.Option(metavar="DIR", help="Folder for data and figures.")]
-
-_AGENTS_SCENARIO = "million_agents"
-_DHT_SCENARIO = "million_agents_dht"
-DhtScenario = Annotated[
-    str | None,
-    typer.Option(
-        metavar="SCENARIO",
-        help="Scenario whose agents are found through a DHT. Unless --run or another "
-        f"--scenario is given, the default is {_DHT_SCENARIO}.",
-    ),
-]
 
 
 def _shared(
@@ -59,9 +50,9 @@ def dht(
     ],
     out: DataFolder = Path("results/dht"),
     nodes: Annotated[
-        int | None, typer.Option(min=1000, help="Number of nodes, or the largest number.")
+        int | None, count_option("Number of nodes, or the largest number, such as 1M.", 1000)
     ] = None,
-    lookups: Annotated[int | None, typer.Option(min=100, help="Lookups per data point.")] = None,
+    lookups: Annotated[int | None, count_option("Lookups per data point.", 100)] = None,
     replicates: Annotated[int | None, typer.Option(min=1, help="Networks per data point.")] = None,
     seed: Annotated[int, typer.Option(min=0, help="Seed of ids, sources, keys and delays.")] = 1,
     k: Annotated[int | None, typer.Option("--k", help="Contacts per bucket, such as 20.")] = None,
@@ -126,62 +117,6 @@ def baselines(
     return answer(sim.baselines, sizes or (), delay_ms=delay, seed=seed, **shared)
 
 
-@app.command(epilog="Example: creto-sim targets --run results/million_agents/latest")
-@with_exit_code
-def targets(
-    scenario: Annotated[
-        str,
-        typer.Option("--scenario", metavar="SCENARIO", help="Scenario with a million agents."),
-    ] = _AGENTS_SCENARIO,
-    topology: Annotated[
-        str, typer.Option(metavar="SCENARIO", help="Scenario whose regions are lost.")
-    ] = "clouds/dr_five_regions_warm",
-    run: Annotated[
-        Path | None,
-        typer.Option(metavar="RUN", help="Use this stored run instead of --scenario."),
-    ] = None,
-    skip_agents: Annotated[
-        bool,
-        typer.Option("--skip-agents", help="Do not simulate agents or check their targets."),
-    ] = False,
-    out: Out = Path("results"),
-    dht_scenario: DhtScenario = None,
-    dht_run: Annotated[
-        Path | None,
-        typer.Option(metavar="RUN", help="Use this stored run instead of --dht-scenario."),
-    ] = None,
-    csv: Csv = False,
-    json: Json = False,
-) -> int:
-    """Check the performance targets of the Phase 7 design, row by row.
-
-    Each row says whether its value was measured on this machine or simulated. It also gives the
-    share of all lookups, signatures or records that the value describes, such as only the lookups
-    within one region. The command exits with 1 if a target is missed, and otherwise with 3 if one
-    could not be checked, which is shown as "open".
-    """
-    from sim.record.folder.runs import open_run
-
-    _refuse_clashes(
-        skip_agents, {"--run": run, "--dht-run": dht_run, "--dht-scenario": dht_scenario}
-    )
-    simulates = not skip_agents and run is None
-    if simulates and scenario == _AGENTS_SCENARIO and dht_run is None:
-        dht_scenario = dht_scenario or _DHT_SCENARIO
-    agents = load(scenario) if simulates else run and open_run(run.resolve())
-    routed = load(dht_scenario) if dht_scenario else dht_run and open_run(dht_run.resolve())
-    return answer(sim.targets, agents, routed, topology=load(topology), out=out, csv=csv, json=json)
-
-
-def _refuse_clashes(skip_agents: bool, sources: dict[str, object]) -> None:
-    """Raise UsageError for options of `targets` that exclude each other."""
-    given = [option for option, value in sources.items() if value is not None]
-    if given and skip_agents:
-        raise UsageError(f"{given[0]} and --skip-agents: give only one of them")
-    if {"--dht-run", "--dht-scenario"} <= set(given):
-        raise UsageError("--dht-run and --dht-scenario: give only one of them")
-
-
 @app.command(epilog="Example: creto-sim phase --validators 10 --runs 10 --workers 2")
 @with_exit_code
 def phase(
@@ -211,10 +146,8 @@ def phase(
 @app.command(epilog="Example: creto-sim recovery clouds/dr_two_regions_warm --draws 10000")
 @with_exit_code
 def recovery(
-    scenarios: Annotated[
-        list[str], typer.Argument(metavar="SCENARIO...", help="Topologies to compare.")
-    ],
-    draws: Annotated[int, typer.Option(min=1, help="Losses to draw per failure scope.")] = 2_000,
+    scenarios: Annotated[list[str], scenario_argument("Topologies to compare.", "SCENARIO...")],
+    draws: Annotated[int, count_option("Losses to draw per failure scope.", 1)] = 2_000,
     runs: Annotated[
         int,
         typer.Option(min=0, help="Check the estimate against this many simulated region losses."),

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 import sim
 from sim.cli.answers import answer
 from sim.cli.exit_codes import UsageError, with_exit_code
-from sim.cli.options import Budget, Csv, Json, Out, Scheduler, workers_of
+from sim.cli.options import Csv, Json, Out, Scheduler, WallOrCpuBudget, workers_of
 from sim.compiled.finder import prefer_interpreted
+
+if TYPE_CHECKING:
+    from sim.answers.answer import Answer
+    from sim.answers.work import SearchProgress
 
 app = typer.Typer()
 
+FIRST_BUDGET = "1 min CPU"
+"""What the command samples without a budget. Most known flaws are found in a tenth of this."""
 _OF_ONE_STRATEGY = ("faults", "views", "random", "monitors", "epoch_blocks")
 """The options that select the exhaustive or the random search alone."""
 SYMMETRIC = ("hotstuff", "pbft", "simplex", "streamlet", "tendermint")
@@ -61,7 +67,7 @@ def explore(
             help="Protocol: creto (also called core), pbft, ..., FILE.py:Class, or a scenario file."
         ),
     ] = "core",
-    budget: Budget = None,
+    budget: WallOrCpuBudget = None,
     nodes: Nodes = 4,
     faults: Annotated[int, typer.Option(min=0, max=20, help="Most faults per schedule.")] = 2,
     views: Views = 3,
@@ -87,14 +93,15 @@ def explore(
 ) -> int:
     """Search a protocol for forks, stalls and livelocks in a small network.
 
-    Start with --budget '2 min'. That time is divided among five strategies on all cores:
-    exhaustive, random, timed by the protocol's events, guided by new states, and from near misses.
-    The faults are partitions, lost and late messages, restarts, crashes, early timers and Byzantine
-    validators, as far as the protocol claims to tolerate them.
+    Start with --budget '2 min'. That time is divided among six strategies on all cores:
+    exhaustive, random, timed by the protocol's events, guided by new states, from near misses, and
+    with held messages. The faults are partitions, lost and late messages, restarts, crashes, early
+    timers and Byzantine validators, as far as the protocol claims to tolerate them.
 
-    Without --budget, or with --faults, --views, --monitors or --epoch-blocks, the search tries
-    every schedule of a few faults on one core, shortest first. One fault takes seconds, two take a
-    minute, and three take up to an hour.
+    With --faults, --views, --monitors or --epoch-blocks, the search tries every schedule of a few
+    faults on one core, shortest first. One fault takes seconds, two take minutes, and three take up
+    to an hour. Without these and without --budget, the other strategies get one CPU-minute, and
+    then every schedule of two faults is tried.
 
     The exit code is 1 if there is a counterexample, which is shown as text and saved as a picture
     and a scenario. It is 3 if the time ended before the first schedule, or if the exhaustive
@@ -111,11 +118,31 @@ def explore(
             option = others[0].replace("_", "-")
             raise UsageError(f"--mutants measures the default search: leave out --{option}")
         return answer(sim.mutants, protocol, csv=csv, json=json, **common)
-    asked: dict[str, Any] = {"nodes": nodes} if "nodes" in given else {}
-    if given.intersection(_OF_ONE_STRATEGY) or given.isdisjoint(("budget", "minutes")):
-        asked |= {"faults": faults, "views": views, "monitors": monitors}
+    sampled: dict[str, Any] = {"paced": paced, **common}
+    sampled |= {"nodes": nodes} if "nodes" in given else {}
+    bounds = {"faults": faults, "views": views, "monitors": monitors, "epoch_blocks": epoch_blocks}
+    if given.isdisjoint((*_OF_ONE_STRATEGY, "budget", "minutes")):
+        return answer(_sampled_then_exhausted, protocol, bounds, csv=csv, json=json, **sampled)
+    asked = sampled | bounds if given.intersection(_OF_ONE_STRATEGY) else sampled
     if random:
         asked["strategies"] = ["random"]
         minutes = minutes or 1
-    asked |= {"paced": paced, "epoch_blocks": epoch_blocks}
-    return answer(sim.explore, protocol, minutes, csv=csv, json=json, **common, **asked)
+    return answer(sim.explore, protocol, minutes, csv=csv, json=json, **asked)
+
+
+def _sampled_then_exhausted(
+    protocol: str, bounds: dict[str, Any], *, progress: SearchProgress, **asked: Any
+) -> Answer:
+    """Sample schedules of many faults, and then try all that stay within `bounds`."""
+    from sim.search.explore.programs.result import ProgramExplored
+    from sim.search.explore.workers import EXHAUSTIVE, STRATEGIES
+    from sim.search.protocols import scenario_of
+
+    sampling: dict[str, Any] = asked | {"budget": FIRST_BUDGET, "progress": progress}
+    if scenario_of(protocol).protocol.kind != "program":
+        sampling["strategies"] = [each for each in STRATEGIES if each != EXHAUSTIVE]
+    first = sim.explore(protocol, **sampling)
+    # A program has no exhaustive search.
+    if isinstance(first, ProgramExplored) or first.counterexample or first.interrupted:
+        return first
+    return sim.explore(protocol, progress=progress, **asked, **bounds)

@@ -11,7 +11,7 @@ import sim
 from sim.cli.answers import answer
 from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import FAILED, UsageError, print_error, with_exit_code
-from sim.cli.options import Csv, Json, Overrides, ReportFile, RunFolder, ScenarioFile
+from sim.cli.options import Csv, Json, Overrides, ReportFile, RunFolder, ScenarioFile, run_option
 from sim.cli.scenarios import load
 
 app = typer.Typer()
@@ -85,11 +85,10 @@ def export(
     overrides: Overrides = None,
     run: Annotated[
         Path | None,
-        typer.Option(
-            "--run",
-            metavar="RUN",
-            help="A run of the scenario, whose load checks the machines and sizes the tunnels. "
+        run_option(
+            "A run of the scenario, whose load checks the machines and sizes the tunnels. "
             "Default: three simulated seconds check the machines, if that is quick.",
+            "--run",
         ),
     ] = None,
     to: OldOut = None,

@@ -10,7 +10,17 @@ import typer
 import sim
 from sim.cli.answers import answer
 from sim.cli.exit_codes import MET, with_exit_code
-from sim.cli.options import Budget, Csv, Json, Out, ScenarioFile, Scheduler, WorkerCount, workers_of
+from sim.cli.options import (
+    Csv,
+    Json,
+    Out,
+    ScenarioFile,
+    Scheduler,
+    WallOrCpuBudget,
+    WorkerCount,
+    count_option,
+    workers_of,
+)
 from sim.cli.scenarios import find, ships
 from sim.cli.terminal import print_data
 
@@ -29,8 +39,8 @@ ProtocolOption = Annotated[
 @app.command(epilog="Example: creto-sim fuzz --runs 1000 --seed 7")
 @with_exit_code
 def fuzz(
-    runs: Annotated[int | None, typer.Option(min=1, help="Number of scenarios to run.")] = None,
-    budget: Budget = None,
+    runs: Annotated[int | None, count_option("Number of scenarios to run.", 1)] = None,
+    budget: WallOrCpuBudget = None,
     seed: Annotated[int, typer.Option(min=0, help="Seed of the random scenarios.")] = 1,
     first: Annotated[int, typer.Option(min=0, help="Number of the first scenario.")] = 0,
     workers: WorkerCount = None,

@@ -19,13 +19,13 @@ from sim.cli.exit_codes import (
     MET,
     USAGE,
     UsageError,
-    command_line,
     invocation,
     print_error,
     with_exit_code,
 )
 from sim.cli.scenarios import find, load
 from sim.cli.terminal import console
+from sim.escapes import command_line
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario

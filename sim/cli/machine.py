@@ -10,7 +10,7 @@ import typer
 import sim
 from sim.cli.answers import answer
 from sim.cli.exit_codes import FAILED, MET, UsageError, print_error, with_exit_code
-from sim.cli.options import Csv, Json
+from sim.cli.options import Csv, Json, count_option
 from sim.cli.terminal import console
 
 app = typer.Typer()
@@ -21,9 +21,7 @@ app = typer.Typer()
 def bench(
     agents: Annotated[
         list[int] | None,
-        typer.Option(
-            min=100, help="Number of agents to measure; repeatable. Default: 10k, 100k, 1M, 10M."
-        ),
+        count_option("Number of agents to measure; repeatable. Default: 10k, 100k, 1M, 10M.", 100),
     ] = None,
     seconds: Annotated[int, typer.Option(min=1, help="Simulated seconds per measurement.")] = 10,
     csv: Csv = False,

@@ -3,20 +3,75 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from sim.cli.exit_codes import UsageError
+from sim.cli.completion import run_names, scenario_names
+from sim.cli.exit_codes import USAGE, UsageError, print_error
+from sim.cli.stored_runs import run_folder
 
 if TYPE_CHECKING:
     from sim.study.runner import WorkerPool
 
+
+def _run_folders(context: typer.Context, given: Any) -> Any:
+    """Replace each name of a scenario in a parameter's value by the folder of its latest run."""
+    if given is None or context.resilient_parsing:  # The second: the shell is completing a word.
+        return given
+    try:
+        if isinstance(given, list | tuple):
+            return [run_folder(Path(each)) for each in given]
+        return run_folder(Path(given))
+    except UsageError as error:
+        print_error(f"creto-sim: {error}")
+        raise typer.Exit(USAGE) from None
+
+
+def run_argument(text: str, metavar: str = "RUN") -> Any:
+    """Declare an argument that takes the folder of a result, or a scenario for its latest run."""
+    return typer.Argument(
+        metavar=metavar, help=text, callback=_run_folders, autocompletion=run_names
+    )
+
+
+def run_option(text: str, *names: str) -> Any:
+    """Declare an option that takes what `run_argument` does."""
+    return typer.Option(
+        *names, metavar="RUN", help=text, callback=_run_folders, autocompletion=run_names
+    )
+
+
+def scenario_argument(text: str, metavar: str = "SCENARIO") -> Any:
+    """Declare an argument that takes a scenario, whose name the shell completes."""
+    return typer.Argument(metavar=metavar, help=text, autocompletion=scenario_names)
+
+
+def scenario_option(text: str, *names: str) -> Any:
+    """Declare an option that takes a scenario, whose name the shell completes."""
+    return typer.Option(*names, metavar="SCENARIO", help=text, autocompletion=scenario_names)
+
+
+def count_option(text: str, least: int) -> Any:
+    """Declare an option that takes a count, which may be written as `100k` or `2.5M`."""
+
+    def parse(value: int | str) -> int:
+        from sim.settings import spellings
+        from sim.settings.quantities import QuantityError
+
+        try:
+            count = spellings.count(value)
+        except QuantityError as error:
+            raise typer.BadParameter(str(error)) from None
+        if count < least:
+            raise typer.BadParameter(f"{value} is below the minimum, {least}")
+        return count
+
+    return typer.Option(metavar="COUNT", help=f"{text} At least {least}.", parser=parse)
+
+
 ScenarioFile = Annotated[
-    str,
-    typer.Argument(
-        metavar="SCENARIO", help="A scenario file, or a name that creto-sim list shows."
-    ),
+    str, scenario_argument("A scenario file, or a name that creto-sim list shows.")
 ]
 Overrides = Annotated[
     list[str] | None,
@@ -63,8 +118,18 @@ Budget = Annotated[
         "'10 min'. `creto-sim resume` continues it.",
     ),
 ]
+WallOrCpuBudget = Annotated[
+    str | None,
+    typer.Option(
+        metavar="TIME",
+        help="Time after which the search stops and says what it has tried: '10 min' on the wall "
+        "clock, or '10 min CPU' over all workers. `creto-sim resume` continues it.",
+    ),
+]
 Csv = Annotated[bool, typer.Option("--csv", help="Print the main data as CSV instead.")]
 Json = Annotated[bool, typer.Option("--json", help="Print the whole answer as JSON instead.")]
+Latex = Annotated[bool, typer.Option("--latex", help="Print the table as LaTeX instead.")]
+Markdown = Annotated[bool, typer.Option("--markdown", help="Print the table as Markdown instead.")]
 RowsJson = Annotated[bool, typer.Option("--json", help="Print the main data as JSON instead.")]
 Whole = Annotated[
     bool, typer.Option("--whole", help="With --json: print the whole answer, not only its rows.")
@@ -87,7 +152,10 @@ MetricNames = Annotated[
     ),
 ]
 Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Print only the path of the run.")]
-RunFolder = Annotated[Path, typer.Argument(metavar="RUN", help="A run directory.")]
+RunFolder = Annotated[Path, run_argument("A run directory, or a scenario for its latest run.")]
+ResultFolder = Annotated[
+    Path, run_argument("The folder of any result, or a scenario for its latest run.")
+]
 ReportFile = Annotated[
     Path | None,
     typer.Option("--out", "-o", metavar="FILE", help="File to write. Default: inside the run."),

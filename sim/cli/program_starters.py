@@ -5,6 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import NamedTuple
 
+from sim.extras import install_command
+
 
 class ProgramStarter(NamedTuple):
     """The templates of a program and its scenario, and the shell command that prepares it."""
@@ -41,5 +43,5 @@ STARTERS = {
     "etcd": ProgramStarter(
         "etcd.go", "go", "raft.yaml", f"GO111MODULE=off GOPATH=/usr/share/gocode {_GO}"
     ),
-    "pysyncobj": ProgramStarter("pysyncobj.txt", "py", "raft.yaml", "pip install pysyncobj"),
+    "pysyncobj": ProgramStarter("pysyncobj.txt", "py", "raft.yaml", install_command("pysyncobj")),
 }

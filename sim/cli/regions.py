@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 import typer
 
 from sim.cli.exit_codes import MET, UsageError, with_exit_code
+from sim.cli.options import scenario_option
 from sim.cli.scenarios import load
 from sim.cli.terminal import console, print_data, print_hanging, table
 
@@ -37,7 +38,7 @@ def regions(
         typer.Argument(metavar="[REGION]...", help="Show the round trips between these regions."),
     ] = None,
     scenario: Annotated[
-        str | None, typer.Option(help="Show the regions and latencies of this scenario.")
+        str | None, scenario_option("Show the regions and latencies of this scenario.")
     ] = None,
     edition: Annotated[
         int | None, typer.Option(help="Use the built-in latencies of 2024 or 2025.")

@@ -9,15 +9,16 @@ import typer
 
 from sim.analysis.formatting import plural
 from sim.cli.exit_codes import print_error, with_exit_code
-from sim.cli.options import ReportFile
+from sim.cli.options import ReportFile, ResultFolder
+from sim.extras import install_command
 
 app = typer.Typer()
 
 
-@app.command(epilog="Example: creto-sim report results/smoke/latest --figures figures")
+@app.command(epilog="Example: creto-sim report smoke --figures figures")
 @with_exit_code
 def report(
-    run: Annotated[Path, typer.Argument(metavar="RUN", help="The folder of any result.")],
+    run: ResultFolder,
     out: ReportFile = None,
     figures: Annotated[
         Path | None,
@@ -34,8 +35,12 @@ def report(
     no network and no scripts. Its other figures, and --figures, need the extra `report`.
     """
     from sim.api import folders
+    from sim.plots.style import can_draw
 
     page = folders.report(run, out)
     if figures is not None:
         print_error(f"{plural(len(folders.save_figures(run, figures)), 'file')} in {figures}")
+    elif not can_draw():
+        # The command has paths of this machine, which do not belong in a page that is sent on.
+        print_error(f"for all figures, install Matplotlib: {install_command('matplotlib')}")
     print(page)

@@ -10,8 +10,9 @@ import typer
 import sim
 from sim.cli import options
 from sim.cli.answers import answer
-from sim.cli.exit_codes import UsageError, command_line, with_exit_code
+from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.scenarios import load
+from sim.escapes import command_line
 
 app = typer.Typer()
 _TABLES = (".csv", ".tsv", ".xlsx", ".parquet")

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import sys
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from string import ascii_uppercase
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 from rich.console import Console
@@ -18,14 +19,16 @@ from sim.analysis.formatting import join, plural
 from sim.cli import options
 from sim.cli.answers import print_answer, print_card, print_table, screen_for
 from sim.cli.consent import NoCode, ask_for_consent
-from sim.cli.exit_codes import UsageError, command_line, print_error, with_exit_code
+from sim.cli.exit_codes import UsageError, print_error, with_exit_code
+from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_sentences
 from sim.cli.scenarios import find
+from sim.cli.screenful import print_parts
+from sim.cli.stored_runs import run_folder
 from sim.cli.terminal import COLOURS, console, print_data, print_hanging
 
 if TYPE_CHECKING:
     import polars as pl
 
-    from sim.monitor.verdict import VerdictLine
     from sim.record.folder.runs import Run
     from sim.scenario.model import Scenario
 
@@ -42,36 +45,45 @@ _Causes = Annotated[
         "and store the result with the run.",
     ),
 ]
-TROUBLE_STYLES = {
-    "forked": "red",
-    "halted": "red",
-    "stalled": "yellow",
-    "stranded": "red",
-    "unserved": "red",
-    "overloaded": "yellow",
-}
+_All = Annotated[
+    bool,
+    typer.Option("--all", help="Print all of a result, even if that takes more than a screen."),
+]
 
 
-def print_glance(screen: Console, run: sim.Result, scenario: Scenario | None) -> None:
-    """Print the answer of a run or study that has just ended, its troubles and its main figures."""
+class Spent(NamedTuple):
+    """The wall-clock time and the CPU time of some work."""
+
+    wall_ns: int = 0
+    cpu_ns: int = 0
+
+
+def print_glance(screen: Console, run: sim.Result, scenario: Scenario | None) -> Spent:
+    """Print the answer of a run or study that has just ended, its troubles and its main figures.
+
+    If the run is repeated to test causes, its verdict is printed before that. Return the time that
+    the answer took.
+    """
     from sim.analysis.results import is_single, shown_replicate
     from sim.analysis.story.answer import answer, answer_of
     from sim.analysis.story.headlines import Headlines
+    from sim.record.machine import cpu_time_ns
 
     if scenario is None or not any(result.tables for result in run.results):
-        return
+        return Spent()
+    wall_ns, cpu_ns = time.monotonic_ns(), cpu_time_ns()
+
+    def announce() -> None:
+        screen.out(f"{_verdict_text(run)}; now repeating the run to test the causes", style="bold")
+
     if is_single(run) and (stored := shown_replicate(run)) is not None:
-        lines = Headlines(run, scenario.points()[0].scenario, stored.result)
-        _print_answer(screen, answer_of(lines, stored))
-        _print_labelled(screen, lines.at_a_glance())
+        lines = Headlines(run, scenario.points()[0].scenario, stored.result, announce)
+        print_sentences(screen, run, answer_of(lines, stored))
+        print_labelled(screen, lines.at_a_glance())
     else:
-        _print_answer(screen, answer(run))
+        print_sentences(screen, run, answer(run, announce))
         print_study_troubles(screen, run, scenario)
-
-
-def _print_answer(screen: Console, sentences: Sequence[str]) -> None:
-    if sentences:
-        print_hanging(screen, "", " ".join(sentences), "bold")
+    return Spent(time.monotonic_ns() - wall_ns, cpu_time_ns() - cpu_ns)
 
 
 def print_study_troubles(screen: Console, run: Run, scenario: Scenario | None) -> None:
@@ -79,21 +91,16 @@ def print_study_troubles(screen: Console, run: Run, scenario: Scenario | None) -
     from sim.analysis.story.troubles import study_troubles
 
     if scenario is not None:
-        _print_labelled(screen, study_troubles(run, scenario))
+        print_labelled(screen, study_troubles(run, scenario))
 
 
-def _print_labelled(screen: Console, lines: Sequence[tuple[str, str]]) -> None:
-    for label, text in lines:
-        print_hanging(screen, f"{label:<14}", text, TROUBLE_STYLES.get(label))
-
-
-def print_verdict(screen: Console, outcome: sim.Result) -> None:
+def print_verdict(screen: Console, outcome: sim.Result, answering: Spent | None = None) -> None:
     """Print each expectation that was not met, a count of the others, and the verdict.
 
-    The last line has the time and memory that the run took, and its digest.
+    The last line has the time and memory that the run took, and its digest. The times include those
+    of `answering`, which may have repeated the run.
     """
     from sim.analysis.story.expectations import with_remarks
-    from sim.analysis.story.overview import ENDINGS
     from sim.monitor.verdict import tally
 
     verdict = outcome.verdict
@@ -106,20 +113,20 @@ def print_verdict(screen: Console, outcome: sim.Result) -> None:
     met = len(lines) - len(shown)
     if verdict.points and len(shown) > ROWS:
         shown = [line for line in shown if line.outcome == verdict.outcome][:ROWS]
-    _print_lines(screen, shown, wrapped=screen.is_terminal)
+    print_lines(screen, shown, wrapped=screen.is_terminal)
     if left := len(lines) - met - len(shown):
         screen.out(f"{plural(left, 'more line')} in summary.json", style="dim")
     if verdict.points:
         screen.out(f"points: {tally([each.outcome for each in verdict.points])}; the worst decides")
     count = f"met: {plural(met, 'other expectation' if shown else 'expectation')}"
     screen.out(join(count if met and not verdict.points else "", _THE_REST, by="; "))
-    ending = "" if outcome.state == "complete" else f" (the run {ENDINGS[outcome.state]})"
-    screen.out(f"verdict: {verdict.outcome}{ending}", style=f"bold {COLOURS[verdict.outcome]}")
+    screen.out(_verdict_text(outcome), style=f"bold {COLOURS[verdict.outcome]}")
+    wall_ns, cpu_ns = answering or Spent()
     peak_bytes = max((result.peak_memory_bytes for result in outcome.results), default=0)
     digest = outcome.digest or ""
     taken = join(
-        f"{outcome.wall_ns / 1e9:.1f} s wall clock",
-        f"{outcome.cpu_ns / 1e9:.1f} s of CPU",
+        f"{(outcome.wall_ns + wall_ns) / 1e9:.1f} s wall clock",
+        f"{(outcome.cpu_ns + cpu_ns) / 1e9:.1f} s of CPU",
         f"{peak_bytes / 2**20:,.0f} MiB of memory" if peak_bytes else "",
         f"run digest {digest[:16]}" if any(r.tables for r in outcome.results) else "",
         by=", ",
@@ -127,18 +134,15 @@ def print_verdict(screen: Console, outcome: sim.Result) -> None:
     screen.out(taken, style="dim")
 
 
-def _print_lines(screen: Console, lines: Sequence[VerdictLine], *, wrapped: bool) -> None:
-    """Print lines of a verdict, wrapped to the screen or whole for programs that read them.
+def _verdict_text(outcome: sim.Result) -> str:
+    """Return the verdict with its label, and with what a reader must not overlook beside it."""
+    from sim.analysis.story.overview import ENDINGS
+    from sim.analysis.story.poor_service import reservation
 
-    Wrapped lines have the titles of the metrics, and whole lines their names.
-    """
-    from sim.analysis.story.expectations import line_text
-
-    for line in lines:
-        if wrapped:
-            print_hanging(screen, f"{line.outcome}: ", line_text(line), COLOURS.get(line.outcome))
-        else:
-            screen.out(str(line))
+    verdict = outcome.verdict.outcome
+    but = reservation(verdict, [each.metrics for each in outcome.results])
+    ending = "" if outcome.state == "complete" else f" (the run {ENDINGS[outcome.state]})"
+    return join(f"verdict: {verdict}", but, by=", ") + ending
 
 
 def supervision_line(supervision: Mapping[str, int]) -> str:
@@ -161,7 +165,7 @@ def supervision_line(supervision: Mapping[str, int]) -> str:
 def show(
     scenario: Annotated[
         str,
-        typer.Argument(metavar="SCENARIO|RUN", help="A scenario, or the folder of a result."),
+        options.scenario_argument("A scenario, or the folder of a result.", "SCENARIO|RUN"),
     ],
     set_: options.Overrides = None,
     seed: options.Seed = None,
@@ -171,6 +175,8 @@ def show(
     csv: options.Csv = False,
     json: options.RowsJson = False,
     whole: options.Whole = False,
+    latex: options.Latex = False,
+    markdown: options.Markdown = False,
     table_: Annotated[
         str | None,
         typer.Option(
@@ -181,43 +187,77 @@ def show(
     ] = None,
     causes: _Causes = False,
     no_code: NoCode = False,
+    all_: _All = False,
 ) -> None:
     """Print the answer in the folder of any result, or a scenario with its defaults.
 
-    A run has its answer, all its figures and every expectation. A study has means over the
-    replicates of each point, with confidence intervals. --csv and --json print one row for each
-    replicate instead, with its settings and metrics; times are in seconds and shares in per cent. A
-    scenario is printed with its `extends` and overrides resolved.
+    A run has its answer, figures and expectations. A study has means over the replicates of each
+    point, with confidence intervals. Without --all, details that do not fit a screen are left out,
+    but never a warning or a missed expectation. --csv and --json print one row for each replicate,
+    with times in seconds and shares in per cent. --latex and --markdown print the table of a
+    study's means. A scenario is printed with its `extends` and overrides resolved.
     """
+    _check_one_form(latex, markdown, csv or json or whole)
     screen = screen_for(csv, json)
     if table_ is not None and (whole or not (csv or json)):
         raise UsageError("--table needs --csv or --json, without --whole")
+    if causes or no_code or csv or json or whole or latex or markdown:  # Only a result has these.
+        scenario = str(run_folder(Path(scenario)))
     if causes or no_code:
         _test_suspects(Path(scenario), test=causes, no_code=no_code)
-    if csv or json or whole or Path(scenario).is_dir() or Path(scenario).name == "latest":
-        found = sim.open(scenario)
-        # The folder of `resilience` holds an answer, and is also a study.
-        is_run = isinstance(found, sim.Result) or Path(scenario, "manifest.json").is_file()
-        run = sim.open_run(found.path or scenario) if is_run else None
-        if set_ or seed is not None or replicates is not None:
-            print_error("creto-sim: --set, --seed and --replicates are ignored for a result")
-        if metric and run is None:
-            raise UsageError(f"--metric is for runs and studies; this folder is of `{found.kind}`")
-        if whole:
-            print_answer(found, csv, True)
-        elif run is not None and (csv or json) and table_ != "resilience":
-            _print_frame(run.frame(table_, metrics=metric or (), empty=True), csv)
-        elif csv or json:
-            _print_frame(found.frame(table_), csv)
-        else:
-            if not isinstance(found, sim.Result):
-                print_card(screen, found.card())
-            if run is not None:
-                _show_run(run, metric or (), confidence)
+    is_folder = Path(scenario).is_dir() or Path(scenario).name == "latest"
+    is_result = is_folder or csv or json or whole or latex or markdown
+    if is_result and (set_ or seed is not None or replicates is not None):
+        print_error("creto-sim: --set, --seed and --replicates are ignored for a result")
+    if latex or markdown:
+        study = sim.open_run(scenario)
+        print_data((study.to_latex if latex else study.to_markdown)(metric or (), confidence))
+        return
+    if is_result:
+        form = {"csv": csv, "json": json, "whole": whole, "in_full": all_ or causes}
+        _show_folder(screen, scenario, metric or (), confidence, table_, **form)
         return
     from sim.scenario.loading.load import load_scenario
 
     _print_yaml(load_scenario(find(scenario), set_ or (), seed, replicates).to_yaml())
+
+
+def _check_one_form(latex: bool, markdown: bool, is_data: bool) -> None:
+    if latex + markdown + is_data > 1:
+        raise UsageError("--latex and --markdown exclude each other, --csv, --json and --whole")
+
+
+def _show_folder(
+    screen: Console,
+    folder: str,
+    metrics: Sequence[str],
+    confidence: float,
+    table: str | None,
+    *,
+    csv: bool,
+    json: bool,
+    whole: bool,
+    in_full: bool,
+) -> None:
+    """Print the result in a folder, in the form that the options of `show` ask for."""
+    found = sim.open(folder)
+    # The folder of `resilience` holds an answer, and is also a study.
+    is_run = isinstance(found, sim.Result) or Path(folder, "manifest.json").is_file()
+    run = sim.open_run(found.path or folder) if is_run else None
+    if metrics and run is None:
+        raise UsageError(f"--metric is for runs and studies; this folder is of `{found.kind}`")
+    if whole:
+        print_answer(found, csv, True)
+    elif run is not None and (csv or json) and table != "resilience":
+        _print_frame(run.frame(table, metrics=metrics, empty=True), csv)
+    elif csv or json:
+        _print_frame(found.frame(table), csv)
+    else:
+        from sim.cli.shown import card_parts, run_parts
+
+        parts = [] if isinstance(found, sim.Result) else [*card_parts(screen, found.card())]
+        parts += [] if run is None else run_parts(screen, run, metrics, confidence)
+        print_parts(screen, parts, in_full=in_full)
 
 
 def _print_yaml(text: str) -> None:
@@ -254,80 +294,43 @@ def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
     print_data(csv_text(frame) if csv else frame.write_json() + "\n")
 
 
-def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
-    from sim.analysis.results import is_single, readable_scenario
-    from sim.analysis.story.answer import answer
-    from sim.analysis.story.expectations import verdict_lines
-    from sim.analysis.story.overview import (
-        checkpoint_count,
-        first_directory_lines,
-        first_headlines,
-        left_out,
-        sobol_table,
-    )
-
-    screen = console()
-    screen.out(f"{run.path}: {run.state}, {run.verdict}")
-    _print_answer(screen, answer(run))
-    if "error" in run.manifest:
-        screen.out(run.manifest["error"])
-    if saved := checkpoint_count(run):
-        screen.out(f"{plural(saved, 'checkpoint')} to resume from")
-    if not is_single(run):
-        print_study_troubles(screen, run, readable_scenario(run))
-    if len(run.settings) == 1 and (lines := first_headlines(run)):
-        if not is_single(run):
-            screen.out("replicate 0:", style="dim")
-        _print_labelled(screen, lines)
-    for line in first_directory_lines(run) if len(run.settings) == 1 else ():
-        print_hanging(screen, "", line)
-    expectations = verdict_lines(run)
-    shown = expectations[:ROWS] if len(run.settings) > 1 else expectations
-    _print_lines(screen, shown, wrapped=True)
-    if left := len(expectations) - len(shown):
-        screen.out(f"{plural(left, 'more line')} in summary.json", style="dim")
-    # The table of a single run would only repeat the values of its expectations.
-    if metrics or not is_single(run) or run.state != "complete" or left_out(run):
-        print_points(screen, run, metrics, confidence)
-    if (indices := sobol_table(run, metrics, confidence)) is not None:
-        print_table(screen, indices, len(indices.heads))
-
-
 def print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
     """Print the means of each point, and what is missing from them."""
-    from sim.analysis.story.overview import ENDINGS, left_out, point_table
+    from sim.analysis.story.overview import point_table
 
     print_table(screen, point_table(run, metrics, confidence, ROWS), 4)
-    for line in left_out(run):
-        screen.out(line)
-    if ended := ENDINGS.get(run.state):
-        screen.out(f"the run {ended}; {command_line('resume', run.path)} runs what is missing")
+    print_gaps(screen, run)
 
 
 @app.command(epilog="Example: creto-sim compare results/a/latest results/b/latest")
 @with_exit_code
 def compare(
-    a: Annotated[Path, typer.Argument(metavar="A", help="A run or study.")],
-    b: Annotated[Path, typer.Argument(metavar="B", help="Another one.")],
+    a: Annotated[Path, options.run_argument("A run or study, or a scenario for its latest.", "A")],
+    b: Annotated[Path, options.run_argument("Another one.", "B")],
     more: Annotated[
         list[Path] | None,
-        typer.Argument(metavar="[C]...", help="Further ones, each compared with A."),
+        options.run_argument("Further ones, each compared with A.", "[C]..."),
     ] = None,
     metric: options.MetricNames = None,
     confidence: options.Confidence = 0.95,
     csv: options.Csv = False,
     json: options.RowsJson = False,
     whole: options.Whole = False,
+    latex: options.Latex = False,
+    markdown: options.Markdown = False,
 ) -> int:
     """Compare runs or studies with the same seed by their paired differences, point by point.
 
     The command warns if different versions of creto-sim made them. The exit code is 3 if they
     have no measured metric in common.
     """
+    _check_one_form(latex, markdown, csv or json or whole)
     screen = screen_for(csv, json)
     found = sim.compare(a, [b, *(more or ())], metric or (), confidence)
     card = found.card()
-    if csv or whole:
+    if latex or markdown:
+        print_data(found.to_latex() if latex else found.to_markdown())
+    elif csv or whole:
         print_answer(found, csv, whole)
     elif json:
         print_card(screen, Card(title="", warnings=card.warnings))

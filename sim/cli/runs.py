@@ -20,7 +20,6 @@ from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import (
     USAGE,
     UsageError,
-    command_line,
     invocation,
     print_error,
     with_exit_code,
@@ -32,7 +31,7 @@ from sim.cli.results import (
     supervision_line,
 )
 from sim.cli.scenarios import load, print_found, size_of
-from sim.escapes import printable
+from sim.escapes import command_line, printable
 from sim.study.progress import run_progress, study_progress
 
 if TYPE_CHECKING:
@@ -109,8 +108,8 @@ def run(
     with run_progress(screen, sparse=True) as status:
         recorded |= {"progress": status, "phase": status.phase, "started": introduce}
         result, code = _until_stopped(lambda: sim.run(loaded, out, **recorded))
-    print_glance(screen, result, loaded)
-    print_verdict(screen, result)
+    answering = print_glance(screen, result, loaded)
+    print_verdict(screen, result, answering)
     output.end(result)
     return code
 
@@ -161,7 +160,7 @@ def _refuse_too_large(scenario: Scenario) -> None:
 @app.command(epilog="Example: creto-sim resume results/million_agents/latest")
 @with_exit_code
 def resume(
-    run: Annotated[Path, typer.Argument(metavar="RUN", help="The folder of any result.")],
+    run: options.ResultFolder,
     workers: options.WorkerCount = None,
     scheduler: options.Scheduler = None,
     time_limit: options.TimeLimit = None,
@@ -181,13 +180,14 @@ def resume(
     from their checkpoints. A checkpoint can execute code, so resume only folders that you trust. A
     search repeats its stored request, and reuses every run that had finished.
     """
+    from sim.answers.stored import has_work_left
     from sim.record.folder.runs import check_resumable
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
     output = _Output(screen_for(csv, json), quiet, csv, json)
     opened = sim.open(run)
     if not isinstance(opened, sim.Result):
-        if isinstance(opened, sim.StoredAnswer) and not opened.is_complete:
+        if isinstance(opened, sim.StoredAnswer) and has_work_left(opened, budget):
             ask_for_consent(opened.path, no_code, of_search=True)
         return answer(sim.resume, run, budget=budget, workers=asked, csv=csv, json=json)
     if budget is not None:
@@ -238,8 +238,8 @@ def _supervise(
         print_error(own.partition("AuthorError: ")[2])
         screen.out(run.path)
         return USAGE
-    print_glance(screen, run, readable_scenario(run))
-    print_verdict(screen, run)
+    answering = print_glance(screen, run, readable_scenario(run))
+    print_verdict(screen, run, answering)
     if not is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
         print_points(screen, run, (), 0.95)
@@ -256,9 +256,10 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
     """
     from sim.engine.judging.untested import foreseen
     from sim.scenario.notes.data_notes import data_notes
+    from sim.scenario.notes.format_notes import format_notes
     from sim.scenario.notes.warnings import warnings_of
 
-    notes = [printable(note) for note in data_notes(scenario)]
+    notes = [printable(note) for note in (*data_notes(scenario), *format_notes(scenario))]
     warnings = [f"warning: {warning}" for warning in warnings_of(scenario)]
     warnings += [f"warning: {sentence}" for sentence in foreseen(scenario)]
     if not screen.is_terminal:

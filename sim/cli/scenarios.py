@@ -6,6 +6,8 @@ import json
 import os
 import re
 import shlex
+import shutil
+import sys
 from collections.abc import Sequence
 from importlib.util import find_spec
 from pathlib import Path
@@ -18,19 +20,20 @@ from rich.table import Table
 from rich.text import Text
 
 from sim.analysis.formatting import plural
+from sim.cli.completion import folder_names
 from sim.cli.exit_codes import (
     INCONCLUSIVE,
     MET,
     USAGE,
     UsageError,
-    command_line,
     print_error,
     with_exit_code,
 )
-from sim.cli.options import Overrides
+from sim.cli.options import Overrides, scenario_argument
 from sim.cli.program_starters import STARTERS
+from sim.cli.stored_runs import print_newest_runs, print_runs
 from sim.cli.terminal import console, print_data
-from sim.escapes import printable
+from sim.escapes import command_line, printable
 from sim.extras import install_command
 from sim.scenario.loading import library
 from sim.scenario.loading.library import (
@@ -111,9 +114,13 @@ def size_of(scenario: Scenario, *, needs: bool = True) -> str:
 def check(
     scenarios: Annotated[
         list[str],
-        typer.Argument(metavar="SCENARIO...", help="Files, or names that creto-sim list shows."),
+        scenario_argument("Files, or names that creto-sim list shows.", "SCENARIO..."),
     ],
     set_: Overrides = None,
+    upgrade: Annotated[
+        bool,
+        typer.Option("--upgrade", help="List the keys that `schema: creto-sim/2` would change."),
+    ] = False,
 ) -> int:
     """Check scenarios without running them, and estimate their CPU time and memory.
 
@@ -121,6 +128,7 @@ def check(
     already clear that a fault or attack would never take effect. If a scenario names classes of
     your own, checking it executes the code in their files.
     """
+    from sim.scenario.notes.format_notes import format_notes
     from sim.settings.errors import ScenarioErrors
 
     code = MET
@@ -132,9 +140,34 @@ def check(
             code = USAGE
             print_error(printable(str(error)))
             continue
-        found = _print_checked(screen, label(find(scenario)), loaded)
+        name = label(find(scenario))
+        found = _print_checked(screen, name, loaded)
+        if (
+            lines := _upgrade_lines(scenario, set_ or [], loaded)
+            if upgrade
+            else format_notes(loaded)
+        ):
+            screen.out(f"{name}: " + "\n".join(lines))
         code = code or found
     return code
+
+
+def _upgrade_lines(scenario: str, overrides: list[str], loaded: Scenario) -> list[str]:
+    """Load a scenario again in the second format, and say what differs or is then wrong."""
+    from sim.scenario.formats.defaults import SECOND_FORMAT
+    from sim.scenario.loading.load import load_scenario
+    from sim.scenario.notes.format_notes import upgrade_lines
+    from sim.settings.errors import ScenarioErrors
+
+    if loaded.schema_version == SECOND_FORMAT:
+        return [f"already has `schema: {SECOND_FORMAT}`"]
+    # The format goes first, since it decides what a `null` in the other overrides means.
+    others = [each for each in overrides if not each.startswith("schema=")]
+    try:
+        second = load_scenario(find(scenario), [f"schema={SECOND_FORMAT}", *others], run_code=False)
+    except ScenarioErrors as errors:
+        return [f"with `schema: {SECOND_FORMAT}`, it would have errors:", printable(str(errors))]
+    return upgrade_lines(loaded, second)
 
 
 def _print_checked(screen: Console, name: str, loaded: Scenario) -> int:
@@ -174,19 +207,33 @@ def list_(
         str | None,
         typer.Argument(
             metavar="DIR",
-            help="A folder of scenarios, or the name of a shipped folder such as threats. "
-            "Default: scenarios/, followed by the shipped scenarios.",
+            help="A folder of scenarios or of results, or the name of a shipped folder such as "
+            "threats. Default: scenarios/, the shipped scenarios, and the newest runs in results/.",
+            autocompletion=folder_names,
         ),
     ] = None,
 ) -> int:
-    """List scenarios with the question that each one answers."""
+    """List scenarios with their questions, and stored runs with their dates, verdicts and sizes."""
     screen = console()
     if folder is not None:
-        return _list(screen, find_folder(folder))
+        return _list_folder(screen, find_folder(folder))
     folders = [FOLDER] if files_of(FOLDER) else []
     if not FOLDER.is_dir() or not FOLDER.samefile(shipped()):
         folders.append(shipped())
-    return max(_list(screen, each) for each in folders)
+    code = max(_list(screen, each) for each in folders)
+    print_newest_runs(screen)
+    return code
+
+
+def _list_folder(screen: Console, folder: Path) -> int:
+    """Print the scenarios in a folder, and all runs in it."""
+    from sim.record.folder.listing import stored_runs
+
+    runs = stored_runs(folder)
+    # Each run holds a copy of its scenario, and must not pass for a folder of scenarios.
+    code = MET if runs and not files_of(folder) else _list(screen, folder)
+    print_runs(screen, runs)
+    return code
 
 
 def _list(screen: Console, folder: Path) -> int:
@@ -325,10 +372,10 @@ def new(
         text = network_text(
             file.parent, validators, latency, measures=measures, unit=unit, coordinates=places
         )
-        _write_new({file: text})
+        _write_new({file: text}, file)
         return _check_new(file)
     texts = {file: _notebook(file.stem)} if notebook else _scenario_files(file, protocol)
-    _write_new(texts)
+    _write_new(texts, None if notebook else file)
     step = _opening_step(file) if notebook else command_line("run", file)
     console().out(f"wrote {' and '.join(map(str, texts))}; next: {step}")
     return MET
@@ -336,7 +383,10 @@ def new(
 
 def _opening_step(notebook: Path) -> str:
     """Return the commands that open a notebook, and that first install JupyterLab if needed."""
-    step = shlex.join(["jupyter", "lab", str(notebook)])
+    # Under pipx and uv, a `jupyter` on the PATH belongs to an environment without this package.
+    is_own = Path(shutil.which("jupyter") or "").parent == Path(sys.executable).parent
+    jupyter = ["jupyter"] if is_own else [sys.executable, "-m", "jupyter"]
+    step = shlex.join([*jupyter, "lab", str(notebook)])
     if find_spec("jupyterlab") and find_spec("matplotlib"):
         return step
     return f"{install_command('jupyterlab', 'matplotlib')}, then {step}"
@@ -352,7 +402,7 @@ def _new_program(name: str, file: Path) -> int:
     """Write a program beside its scenario `file`, and print how to build and run it."""
     if (starter := STARTERS.get(name.lower())) is None:
         raise UsageError(f"--program {name}: expected one of {', '.join(STARTERS)}")
-    _write_new(texts := starter.texts(file))
+    _write_new(texts := starter.texts(file), file)
     steps = [f"cd {shlex.quote(str(file.parent))}"] * (file.parent != Path())
     steps += filter(None, [starter.build, command_line("run", file.name)])
     console().out(f"wrote {', '.join(map(str, texts))}; next: {' && '.join(steps)}")
@@ -375,15 +425,21 @@ def _check_new(file: Path) -> int:
     return MET
 
 
-def _write_new(texts: dict[Path, str]) -> None:
-    """Write all of some files, or raise UsageError if one of them exists."""
+def _write_new(texts: dict[Path, str], scenario: Path | None) -> None:
+    """Write all of some files, or raise UsageError if one of them exists.
+
+    The `scenario` among them gets a first line from which editors complete its keys.
+    """
+    from sim.scenario.schema import editor_comment
+
     for path in texts:
         if os.path.lexists(path):
             raise UsageError(f"{path}: already exists; name a new file")
         if not path.parent.exists():
             raise UsageError(f"{path.parent}: no such folder")
     for path, text in texts.items():
-        path.write_text(text, encoding="utf-8", newline="\n")
+        first_line = f"{editor_comment()}\n" if path == scenario else ""
+        path.write_text(first_line + text, encoding="utf-8", newline="\n")
 
 
 def _notebook(name: str) -> str:

@@ -1,7 +1,7 @@
 # A small network to start from. Times, rates and sizes are written with their unit.
 # creto-sim check FILE finds every mistake at once, creto-sim show FILE prints all settings with
 # their defaults, and creto-sim explain KEY describes one.
-schema: creto-sim/1
+schema: creto-sim/2           # realistic defaults
 title: My first network
 question: Do seven validators keep committing while one of them is down?
 seed: 1

@@ -10,7 +10,7 @@ import typer
 import sim
 from sim.cli.answers import print_answer, screen_for
 from sim.cli.exit_codes import UsageError, invocation, with_exit_code
-from sim.cli.options import Csv, Json, Out
+from sim.cli.options import Csv, Json, Out, run_argument
 from sim.cli.scenarios import files_in, find_folder, load
 from sim.cli.terminal import WIDE
 
@@ -24,7 +24,8 @@ app = typer.Typer()
 @with_exit_code
 def timeline(
     runs: Annotated[
-        list[Path] | None, typer.Argument(metavar="RUN...", help="Run directories.")
+        list[Path] | None,
+        run_argument("Run directories, or scenarios for their latest runs.", "RUN..."),
     ] = None,
     threats: Annotated[
         str | None,

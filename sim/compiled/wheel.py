@@ -21,7 +21,7 @@ from sim.compiled import cache
 from sim.compiled.build import BuildError, MissingTool, made_by
 from sim.extras import missing_library
 
-SCENARIOS = ("million_agents_under_fire", "million_agents_dht", "million_agents")
+SCENARIOS = ("phase7_under_fire", "million_agents_dht", "million_agents")
 """Running these compiles the kernels that the wheel holds; others compile on first use."""
 
 

@@ -14,6 +14,7 @@ from functools import cache, cached_property
 from typing import Any, TypeAlias
 
 from sim.docs.entries import code
+from sim.scenario.formats.defaults import DEFAULTS, SECOND_FORMAT
 from sim.scenario.model import Scenario
 from sim.scenario.schema import classes_in, committed_text
 from sim.settings.fields import yaml_key
@@ -24,6 +25,7 @@ OWN = "own"
 """Name of the kind that stands for a user-defined class."""
 _MOST_CHOICES = 16
 """Longer lists of names, such as those of the metrics, are left out of tables."""
+_SECOND_FORMAT_VALUES = {each.key: each.value for each in DEFAULTS}
 
 
 @dataclass(frozen=True, eq=False)
@@ -43,6 +45,14 @@ class DocumentedKey:
     @cached_property
     def path(self) -> str:
         return f"{self.parent.path}.{self.name}".lstrip(".") if self.parent else ""
+
+    @property
+    def setting(self) -> str:
+        """The path without the kinds, as `--set` names it."""
+        if self.parent is None:
+            return ""
+        outer = self.parent.setting
+        return outer if self.is_kind else f"{outer}.{self.name}".lstrip(".")
 
     @property
     def is_kind(self) -> bool:
@@ -93,6 +103,8 @@ class DocumentedKey:
             default = self.default.get(name, default)
         if len(self.maps) > 1 and len(owners) == 1 and name == next(iter(owners[0]["properties"])):
             text = f"{owners[0].get('description', '')} {text}"
+        if value := _SECOND_FORMAT_VALUES.get(f"{self.setting}.{name}"):
+            text += f" In `{SECOND_FORMAT}`, the default is {value}."
         return DocumentedKey(name, schema, self, owners[0], text, default, tuple(others))
 
     def descendants(self) -> Iterator[DocumentedKey]:
@@ -185,8 +197,8 @@ def _takes(schema: Schema, maps: str) -> str:
             return ("a list of two" if is_pair else "a list") + each
         case "object":
             return f"a map with names as its keys{each.replace('item', 'value', 1)}"
-        case "integer" | "number" as number:
-            what = "an integer" if number == "integer" else "a number"
+        case "integer" | ["integer", "string"] | "number" as number:  # The string is such as `1M`.
+            what = "a number" if number == "number" else "an integer"
             if "minimum" not in schema:
                 return what
             if schema["maximum"] >= 2**53:

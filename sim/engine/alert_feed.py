@@ -22,7 +22,7 @@ from sim.monitor.monitors import Monitors
 from sim.protocol.chain import Chain
 from sim.protocol.types import Block
 from sim.protocol.units import PPM
-from sim.record.metrics.histogram import bucket_edges
+from sim.record.metrics.histogram import LatencyHistogram, edges_of
 from sim.scenario.model import Scenario
 from sim.scenario.sections.alerts import block_interval_ns
 from sim.scenario.sections.protocols import may_idle
@@ -443,10 +443,12 @@ class AlertFeed:
         counts = columns["count"]
         for code in np.flatnonzero(np.bincount(kinds)):
             mine = kinds == code
-            below = np.bincount(buckets[mine], counts[mine]).cumsum()
+            sums = np.bincount(buckets[mine], counts[mine]).astype(np.int64)
+            used = np.flatnonzero(sums)
+            least_ns, most_ns = edges_of(used)
+            latencies = LatencyHistogram(least_ns, most_ns, sums[used])
             for name, ppm in (("p50", _P50_PPM), ("p99", _P99_PPM)):
-                rank = -(-int(below[-1]) * ppm // PPM)
-                latency_ns = bucket_edges(int(below.searchsorted(rank)))[1]
+                latency_ns = int(latencies.quantile_ns(ppm) or 0)
                 self.gauge(f"request_latency_{name}", latency_ns, KINDS[int(code)])
 
     def _agent_stations(self, columns: Mapping[str, Any]) -> None:

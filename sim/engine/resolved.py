@@ -168,6 +168,21 @@ def resolve(
     )
 
 
+def baseline_schedule(scenario: Scenario, chance: Chance) -> Callable[[int, int], int] | None:
+    """Return the scheduled leader by height and view; None without a built-in chained baseline."""
+    without = protocols.Creto | protocols.OwnProtocol | protocols.ProgramSettings
+    if isinstance(scenario.protocol, without):
+        return None
+    scenario = with_numbered_attackers(scenario, chance)
+    genesis = stakes(scenario.validators, chance)
+    regions = validator_regions(scenario)
+    census = Census(regions, genesis, genesis, chance, scenario.validators.labels)
+    sample = _replicas(scenario, census, chance)(0)
+    if not sample.chained:
+        return None
+    return lambda height, view: sample.electorate.leader(sample.rules.turn(view, height))
+
+
 def _replicas(scenario: Scenario, census: Census, chance: Chance) -> Callable[[int], Replica]:
     """Return a factory for the validators of a `Rules` protocol, with this replicate's leaders."""
     genesis = census.stakes

@@ -7,6 +7,7 @@ uses it to choose the place whose agents a run follows, and to scale that run to
 from __future__ import annotations
 
 from collections import Counter
+from functools import cached_property
 
 import numpy as np
 
@@ -37,6 +38,19 @@ class AgentExposure:
     def cut_off(self, lost: frozenset[int]) -> Counter[int]:
         """Return for each region how many agents have both gateways among the validators `lost`."""
         found: Counter[int] = Counter()
+        for region, gateways, agents in self._pairs:
+            if lost.issuperset(gateways):
+                found[region] += agents
+        return found
+
+    def serves_agents(self, validators: frozenset[int]) -> bool:
+        """Return whether one of some validators is the home gateway of any agent."""
+        return any(home in validators for _, (home, _), _ in self._pairs)
+
+    @cached_property
+    def _pairs(self) -> list[tuple[int, tuple[int, int], int]]:
+        """Each region with a pair of home and secondary gateway, and the agents that have it."""
+        found = []
         for region, agents in enumerate(self._model.placement):
             order = self._neighbours.order[region]
             own = self._neighbours.own[region]
@@ -47,8 +61,8 @@ class AgentExposure:
                 site = self._model.node_region[order[min(1, len(order) - 1)]]
                 pairs = [(order[0], g) for g in order if self._model.node_region[g] == site]
                 sizes = [len(range(i, agents, len(pairs))) for i in range(len(pairs))]
-            found[region] = sum(n for n, p in zip(sizes, pairs, strict=True) if lost >= set(p))
-        return +found
+            found += [(region, pair, n) for pair, n in zip(pairs, sizes, strict=True) if n]
+        return found
 
     def failover_ns(self, lost: frozenset[int]) -> int | None:
         """Return when 99 % of the agents that `lost` cuts off have moved; None if they never do."""

@@ -6,13 +6,14 @@ Intervals are 95 % Student's t intervals over the replicates. A single replicate
 from __future__ import annotations
 
 from functools import partial
-from math import isnan, log2
+from math import log2
 from typing import TYPE_CHECKING
 
 import numpy as np
 import polars as pl
 
 from sim.analysis.card import Card, TextTable
+from sim.analysis.formatting import plus_minus
 from sim.analysis.stats.intervals import Interval, mean_interval, paired_interval
 from sim.experiments.axes import plain_numbers
 from sim.experiments.base import PlainAnswer, short_table
@@ -55,13 +56,6 @@ def per_lookup(column: str) -> pl.Expr:
 
 SUCCESS = per_lookup("found") * 100
 DELAY_MS = pl.col("delay_ns") / pl.max_horizontal(pl.col("found"), 1) / MS
-
-
-def plus_minus(interval: Interval, digits: int = 2) -> str:
-    """Write a mean and half the width of its interval."""
-    if isnan(interval.lower):
-        return f"{interval.estimate:,.{digits}f}"
-    return f"{interval.estimate:,.{digits}f} ± {interval.half_width:.{digits}f}"
 
 
 def _caption(data: pl.DataFrame) -> str:

@@ -54,12 +54,27 @@ Survivals: TypeAlias = Mapping[Loss, LossSurvival]
 def lose_places(scenario: Scenario, scope: str) -> list[dict[str, Any]]:
     """Lose each zone, region or provider, and return the fields of each `LossSurvival`."""
     some = [place for place in places(scenario) if place.scope == scope]
-    crowded = None
-    if scenario.agents is not None:
-        agents = AgentExposure(scenario)
-        cut_off = {place: agents.cut_off(place.validators).total() for place in some}
-        crowded = max(some, key=cut_off.__getitem__) if any(cut_off.values()) else None
-    return [asdict(each) for each in Trials(scenario).survives_each(some, crowded=crowded)]
+    trials = Trials(scenario)
+    needed = [] if scenario.agents is None else _telling(AgentExposure(scenario), trials, some)
+    return [asdict(each) for each in trials.survives_each(some, needed=needed)]
+
+
+def _telling(agents: AgentExposure, trials: Trials, some: Sequence[Loss]) -> list[Loss]:
+    """Return the places from whose runs the agents' time at all others follows.
+
+    These are the one that cuts off most agents and, of those that cut off none, one that serves
+    agents and one that does not. Among equals, the heaviest is taken, since it is run anyway.
+    """
+    cut_off = {place: agents.cut_off(place.validators).total() for place in some}
+    kinds: dict[tuple[bool, bool], list[Loss]] = {}
+    for place in some:
+        if cut_off[place] or trials.expected(place).chain != HALTS:
+            kind = cut_off[place] > 0, agents.serves_agents(place.validators)
+            kinds.setdefault(kind, []).append(place)
+    return [
+        max(alike, key=lambda each: (cut_off[each], -trials.expected(each).left_ppm))
+        for alike in kinds.values()
+    ]
 
 
 def survivals_of(
@@ -119,12 +134,21 @@ class _Move(NamedTuple):
 
 
 def _moves(agents: AgentExposure, survivals: Survivals) -> dict[Loss, _Move]:
-    """Return each place's failover: from its run, or else scaled from the run with most agents."""
+    """Return each place's failover: from its run, or else scaled from the run with most agents.
+
+    Among equally crowded places that is the slowest run, so that one lucky run decides nothing.
+    """
     estimates = {place: agents.failover_ns(place.validators) for place in survivals}
-    largest = max(survivals, key=lambda place: survivals[place].agents_cut_off)
+    counts = {place: agents.cut_off(place.validators).total() for place in survivals}
+
+    def rank(place: Loss) -> tuple[bool, int, int]:
+        found = survivals[place]
+        return found.agents_cut_off > 0, counts[place], found.agents_recovery_ns or FOREVER_NS
+
+    largest = max(survivals, key=rank)
     moves = {}
     for place, found in survivals.items():
-        cut_off = agents.cut_off(place.validators).total()
+        cut_off = counts[place]
         back_ns = estimates[place] if cut_off else 0
         if found.agents_cut_off or found.load:
             back_ns = found.agents_recovery_ns
@@ -132,15 +156,20 @@ def _moves(agents: AgentExposure, survivals: Survivals) -> dict[Loss, _Move]:
             run_ns = survivals[largest].agents_recovery_ns
             back_ns = run_ns and back_ns * run_ns // estimate_ns
         elif not cut_off and found.chain == GOES_ON:
-            back_ns = _slowest_alike_ns(place, survivals)
+            back_ns = _slowest_alike_ns(agents, place, survivals)
         moves[place] = _Move(cut_off, back_ns)
     return moves
 
 
-def _slowest_alike_ns(place: Loss, survivals: Survivals) -> int | None:
-    """Return the agents' longest recovery in the runs of a scope in which all kept a gateway."""
-    runs = [found for each, found in survivals.items() if each.scope == place.scope and found.load]
-    times_ns = [found.agents_recovery_ns for found in runs if not found.agents_cut_off]
+def _slowest_alike_ns(agents: AgentExposure, place: Loss, survivals: Survivals) -> int | None:
+    """Return the agents' longest recovery in the runs in which all kept a gateway.
+
+    Only places that serve agents, or that serve none, as this one does, count if any was run.
+    """
+    runs = {each: run for each, run in survivals.items() if run.load and not run.agents_cut_off}
+    serves = agents.serves_agents(place.validators)
+    alike = [run for each, run in runs.items() if agents.serves_agents(each.validators) == serves]
+    times_ns = [run.agents_recovery_ns for run in alike or runs.values()]
     if None in times_ns:
         return None
     return max(filter(None, times_ns), default=0)
@@ -202,7 +231,8 @@ def measure_recovery(
         One row per loss, with the time of each stage of recovery and their sum `rto_ns`.
         `chain_lost_ns` and `records_lost_ns` are the age of the data that is lost. The latter is
         -1 if no copy is left. `rto_ns` describes the chain. `agents_cut_off` counts the agents
-        that lose both gateways, and `agents_rto_ns` is the time until agents are served again.
+        that lose both gateways, and `agents_rto_ns` is the time until agents are served again. If a
+        run cannot tell whether they are, they count as waiting for the lost validators.
     """
     named = by_name([scenario_of(each) for each in scenarios]).items()
     return pl.concat(recoveries(s, draws).with_columns(scenario=pl.lit(name)) for name, s in named)
@@ -233,15 +263,14 @@ def summary(rows: pl.DataFrame) -> RecoverySummary:
     The recovery time is that of the chain or of the agents, whichever is longer.
     """
     rto = [service_ns(row) for row in rows.iter_rows(named=True)]
-    records = pl.col("records_lost_ns")
-    in_rpo = rows.filter(records.is_between(0, RPO_NS), pl.col("chain_lost_ns") <= RPO_NS)
+    in_rpo = sum(map(_meets_rpo, rows.iter_rows(named=True)))
     return RecoverySummary(
         rows.filter(how=BY_ITSELF).height / rows.height,
         quantile(rto, 0.5),
         quantile(rto, 0.95),
         proportion_interval(sum(time <= RTO_NS for time in rto), rows.height),
         rpo_ns(rows),
-        proportion_interval(in_rpo.height, rows.height),
+        proportion_interval(in_rpo, rows.height),
     )
 
 
@@ -267,45 +296,81 @@ def _uncopied(scenario: Scenario, place: Loss) -> frozenset[int]:
 
 def rpo_ns(rows: pl.DataFrame) -> int | None:
     """Return the 95th percentile of the age of lost data, or None if too many have no copy."""
-    ages = rows.select("chain_lost_ns", "records_lost_ns").iter_rows()
-    found = quantile(
-        [FOREVER_NS if records < 0 else max(chain, records) for chain, records in ages], 0.95
-    )
+    found = quantile(lost_ages_ns(rows), 0.95)
     return None if found == FOREVER_NS else found
+
+
+def lost_ages_ns(rows: pl.DataFrame) -> list[int]:
+    """Return the age of the data that each loss takes, or FOREVER_NS if that has no copy."""
+    ages = rows.select("chain_lost_ns", "records_lost_ns").iter_rows()
+    return [FOREVER_NS if records < 0 else max(chain, records) for chain, records in ages]
 
 
 def meets(row: Mapping[str, int]) -> bool:
     """Return True if a recovery meets the RTO and RPO targets; without a copy it does not."""
+    return _meets_rto(row) and _meets_rpo(row)
+
+
+def _meets_rto(row: Mapping[str, int]) -> bool:
+    return service_ns(row) <= RTO_NS
+
+
+def _meets_rpo(row: Mapping[str, int]) -> bool:
     gone_ns = max(row["chain_lost_ns"], row["records_lost_ns"])
-    return service_ns(row) <= RTO_NS and row["records_lost_ns"] >= 0 and gone_ns <= RPO_NS
+    return row["records_lost_ns"] >= 0 and gone_ns <= RPO_NS
+
+
+BOTH_TARGETS = "both targets"
+_CRITERIA = {BOTH_TARGETS: meets, "the RTO": _meets_rto, "the RPO": _meets_rpo}
+"""Each criterion decides among the topologies that the earlier ones cannot tell apart."""
+_ALIKE = 0.02
+"""Shares that are known to lie within two percentage points need not be told apart."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ranking:
     """Topologies ranked by the share of one kind of outage that meets the RTO and RPO targets.
 
-    `best` has the first one and all others whose intervals overlap with its interval.
+    `best` has the first one and all others whose intervals overlap with its interval. Among several
+    such topologies, the share that meets the RTO decides in the same way, and then that of the RPO.
     """
 
     scope: str
     shares: tuple[tuple[str, Interval], ...]
     best: tuple[str, ...]
+    decided_by: str = BOTH_TARGETS
+    """The last criterion that has ruled out a topology."""
+    unresolved: tuple[str, ...] = ()
+    """Those of `best` that more draws may rule out."""
 
 
 def rankings(data: pl.DataFrame) -> list[Ranking]:
     """Rank the scenarios in a frame of `recoveries`, for each of zone, region and provider."""
-    found = []
-    for scope in SCOPES:
-        shares = []
-        for (name,), rows in data.filter(scope=scope).group_by("scenario", maintain_order=True):
-            met = sum(meets(row) for row in rows.iter_rows(named=True))
-            shares.append((str(name), proportion_interval(met, len(rows))))
-        shares.sort(key=lambda each: (-each[1].estimate, each[0]))
-        if shares:
-            least = shares[0][1].lower
-            best = tuple(name for name, share in shares if share.upper >= least)
-            found.append(Ranking(scope, tuple(shares), best))
-    return found
+    drawn = {scope: data.filter(scope=scope) for scope in SCOPES}
+    return [_ranking(scope, rows) for scope, rows in drawn.items() if rows.height]
+
+
+def _ranking(scope: str, drawn: pl.DataFrame) -> Ranking:
+    shares: dict[str, dict[str, Interval]] = {criterion: {} for criterion in _CRITERIA}
+    for (name,), rows in drawn.group_by("scenario", maintain_order=True):
+        for criterion, is_met in _CRITERIA.items():
+            met = sum(map(is_met, rows.iter_rows(named=True)))
+            shares[criterion][str(name)] = proportion_interval(met, rows.height)
+    names = sorted(shares[BOTH_TARGETS])
+    names.sort(key=lambda name: [-share[name].estimate for share in shares.values()])
+    best = names
+    decided_by = BOTH_TARGETS
+    behind = set[str]()
+    for criterion, share in shares.items():
+        first = max((share[name] for name in best), key=lambda each: each.estimate)
+        kept = [name for name in best if share[name].upper >= first.lower]
+        lower = (name for name in kept if share[name].estimate < first.estimate)
+        behind.update(name for name in lower if first.upper - share[name].lower > _ALIKE)
+        if kept != best:
+            best, decided_by = kept, criterion
+    ordered = tuple((name, shares[BOTH_TARGETS][name]) for name in names)
+    unresolved = tuple(name for name in best if name in behind)
+    return Ranking(scope, ordered, tuple(best), decided_by, unresolved)
 
 
 def chosen(ranked: Sequence[Ranking]) -> tuple[str, ...]:

@@ -15,16 +15,20 @@ from sim.analysis.formatting import time_text
 from sim.analysis.stats.intervals import Interval
 from sim.experiments.base import PlainAnswer
 from sim.experiments.recovery import (
+    BOTH_TARGETS,
     Ranking,
     Survivals,
     chosen,
     quantile,
     rankings,
+    recoveries,
     standing,
     summary,
 )
 from sim.plots.simple import bars
+from sim.protocol.units import SECOND_NS
 from sim.scenario.model import Scenario
+from sim.scenario.names import place_text, place_texts
 from sim.study.survival.outcomes import (
     FALLS_BEHIND,
     GOES_ON,
@@ -37,7 +41,7 @@ from sim.study.survival.outcomes import (
 )
 from sim.world.cloud.recovery import BY_ITSELF, BY_STANDBY
 
-_MINUTE_NS = 60 * 10**9
+_MINUTE_NS = 60 * SECOND_NS
 _MEANING = (
     "The RTO is the time until the network works again, and the RPO is the age of the newest data "
     'that survives. "by itself" is the share of losses after which the chain needs no help. '
@@ -106,13 +110,21 @@ def _tables(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> Ite
     """Yield the RTO and RPO by scope, and the parts of the RTO if the scenario has agents."""
     rows = []
     parts = []
+    lucky = _if_served_again(scenario, survivals, data)
     for lost in data.partition_by("scope"):
-        found = summary(lost)
         scope = lost["scope"][0]
-        rto = _minutes(found.rto_p50_ns), _minutes(found.rto_p95_ns), _share(found.meets_rto)
+        at_best = lucky.filter(scope=scope)
+        found, best = summary(lost), summary(at_best)
+        rto = [
+            _span(best.rto_p50_ns, found.rto_p50_ns),
+            _span(best.rto_p95_ns, found.rto_p95_ns),
+            _share(found.meets_rto, best.meets_rto),
+        ]
         rpo = "no copy" if found.rpo_p95_ns is None else _minutes(found.rpo_p95_ns)
         rows.append([scope, f"{found.unaided * 100:.0f} %", *rto, rpo, _share(found.meets_rpo)])
-        chain, agents = (_quantiles(lost[name], 0.5, 0.95) for name in ("rto_ns", "agents_rto_ns"))
+        chain = _quantiles(lost["rto_ns"], 0.5, 0.95)
+        times_ns = [each["agents_rto_ns"].to_list() for each in (at_best, lost)]
+        agents = [_span(*(quantile(each, level) for each in times_ns)) for level in (0.5, 0.95)]
         parts.append([scope, *chain, f"{max(lost['agents_cut_off']):,}", *agents])
     heads = ["lost", "by itself", "RTO p50", "p95", "in 30 min", "RPO p95", "in 15 min"]
     notes = [note for scope, *_ in rows for note in notes_on(survivals, scope)]
@@ -131,6 +143,14 @@ def _tables(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> Ite
         yield TextTable(heads, parts, 1, _sentences(notes), title)
 
 
+def _if_served_again(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> pl.DataFrame:
+    """Return the same losses as in `data`, with every recovery that is open turning out well."""
+    if not any(each.is_recovery_open for each in survivals.values()):
+        return data
+    lucky = {place: found.if_served_again() for place, found in survivals.items()}
+    return recoveries(scenario, data.height // data["scope"].n_unique(), lucky)
+
+
 def _sentences(notes: Sequence[str]) -> list[str]:
     """Return the notes as sentences, with their indentation unchanged."""
     return [re.sub(r"\w", lambda first: first[0].upper(), note, count=1) + "." for note in notes]
@@ -139,8 +159,9 @@ def _sentences(notes: Sequence[str]) -> list[str]:
 def _in_scope(survivals: Survivals, scope: str) -> dict[str, LossSurvival]:
     """Return the answers by the name of the place, the worst first."""
     found = {place.name: each for place, each in survivals.items() if place.scope == scope}
+    places = place_texts(found)
     return {
-        name: found[name]
+        places[name]: found[name]
         for name in sorted(found, key=lambda name: found[name].severity, reverse=True)
     }
 
@@ -166,7 +187,13 @@ def _headline(survivals: Survivals) -> str:
         words = "The chain continues if any one region is lost"
         is_confirmed = all(each.is_confirmed for each in found.values())
     else:
-        words = f"The chain {worst.verb} if the region {name} is lost"
+        alike = [place for place, each in found.items() if each.chain == worst.chain]
+        which = f"the region {name}"
+        if len(alike) == len(found) > 1:
+            which = "any one region"
+        elif alike[1:]:
+            which = f"one of {len(alike)} regions, such as {name},"
+        words = f"The chain {worst.verb} if {which} is lost"
         is_confirmed = worst.is_confirmed
     words += "." if is_confirmed else f" ({UNCONFIRMED})."
     if any(each.load == FALLS_BEHIND for each in found.values()):
@@ -176,6 +203,8 @@ def _headline(survivals: Survivals) -> str:
         words += " It is unclear whether the load is then carried."
     elif late := _served_late(found):
         words += f" Without {late[0]}, {_lateness(found[late[0]])}."
+    if any(each.is_recovery_open for each in found.values()):
+        words += " The runs cannot tell when the agents recover."
     if _with_unknown_load(found):
         words += " The load was not tested for every region."
     if slowest := _slowest_agents(found):
@@ -206,6 +235,8 @@ def notes_on(survivals: Survivals, scope: str) -> Iterator[str]:
         yield f"  without {_names(unsettled)}, it is unclear whether the load is carried: {why}"
     if late := _served_late(found):
         yield f"  without {_names(late)}, {_lateness(found[late[0]])}"
+    if open_ones := [name for name, each in found.items() if each.is_recovery_open]:
+        yield f"  without {_names(open_ones)}, {_open_recovery(found[open_ones[0]])}"
     if unknown := _with_unknown_load(found):
         yield f"  without {_names(unknown)}, no run tested whether the load is carried"
 
@@ -224,6 +255,14 @@ def _lateness(found: LossSurvival) -> str:
     return (
         f"the load is carried, but up to {found.unserved_ppm / 10_000:.0f} % of a region's "
         "requests keep missing `request_deadline`, so the agents do not count as recovered"
+    )
+
+
+def _open_recovery(found: LossSurvival) -> str:
+    when = "now and then" if found.is_intermittent else "at the end"
+    return (
+        f"requests still failed or were late {when}, so the run cannot tell whether the agents "
+        "recover before the lost validators are back; the RTO's range covers both cases"
     )
 
 
@@ -256,10 +295,24 @@ def _of_the_agents(
     elif agents.directory.registration_limits and (found.agents_back_ns or 0) > 2 * _MINUTE_NS:
         words += "; see `agents.directory.registration_limits`"
     yield words
+    yield from _after_failover(found, agents.directory.cache_ttl_ns)
     for name, each in _in_scope(survivals, scope).items():
         if each.cut_off_agents:
             apart = _moving(each.cut_off_agents, each.cut_off_agents_back_ns)
             yield f"if {name} is cut off and not down, {apart}"
+
+
+def _after_failover(found: LossSurvival, cache_ttl_ns: int) -> Iterator[str]:
+    """Yield why the agents' time is longer than their failover, if it clearly is."""
+    if found.agents_back_ns is None or found.served_again_ns is None or found.is_extrapolated:
+        return
+    later_ns = found.served_again_ns - found.agents_back_ns
+    if later_ns > SECOND_NS:
+        words = (
+            f"their time is {_minutes(found.served_again_ns)}, as requests still fail afterwards"
+        )
+        caches = "; caches may keep their old gateways for `agents.directory.cache_ttl`"
+        yield words + (caches if later_ns <= cache_ttl_ns else "")
 
 
 def _slowest_agents(found: Mapping[str, LossSurvival]) -> tuple[str, LossSurvival] | None:
@@ -285,22 +338,36 @@ def _names(places: Sequence[str]) -> str:
 
 
 def _doubts(survivals: Mapping[str, Survivals]) -> str:
-    """Name the topologies whose rank rests on a halt that is not certain."""
-    names = [
-        n for n, found in survivals.items() if any(e.chain == MAY_HALT for e in found.values())
-    ]
-    return f" A loss may halt {' or '.join(names)}, which is counted as a halt." if names else ""
+    """Name the topologies whose rank rests on a halt or on a wait that is not certain."""
+    words = ""
+    answers = {name: found.values() for name, found in survivals.items()}
+    if names := [n for n, found in answers.items() if any(e.chain == MAY_HALT for e in found)]:
+        words += f" A loss may halt {' or '.join(names)}, which is counted as a halt."
+    if names := [n for n, found in answers.items() if any(e.is_recovery_open for e in found)]:
+        words += (
+            f" The runs cannot tell when the agents of {' or '.join(names)} recover, so the "
+            "ranking takes the longer time."
+        )
+    return words
 
 
 def _choice(ranked: Sequence[Ranking]) -> str:
     """Return which topology to choose."""
     best = chosen(ranked)
-    if len(best) == 1:
-        return f"Choose {best[0]}. Whichever place is lost, no other meets both targets more often."
-    if best:
-        return f"Choose {' or '.join(best)}. To tell them apart, raise --draws."
-    first = ", ".join(f"{' or '.join(each.best)} for a {each.scope}" for each in ranked)
-    return f"No topology is best for every loss. Choose {first}."
+    if not best:
+        first = ", ".join(f"{' or '.join(each.best)} for a {each.scope}" for each in ranked)
+        return f"No topology is best for every loss. Choose {first}."
+    words = f"Choose {' or '.join(best)}."
+    if len(best) > 1:
+        if any(name in each.unresolved for each in ranked for name in best):
+            return f"{words} To tell them apart, raise --draws."
+        return f"{words} They meet the targets about equally often, so compare their times."
+    words += " Whichever place is lost, no other meets both targets more often."
+    if tied := [each for each in ranked if each.decided_by != BOTH_TARGETS]:
+        words += (
+            f" Among equals, it meets {tied[0].decided_by} most often if a {tied[0].scope} is lost."
+        )
+    return words
 
 
 def _beside_model(
@@ -310,7 +377,12 @@ def _beside_model(
     how = BY_STANDBY if region in standing(scenario) else BY_ITSELF
     drawn = data.filter(scenario=name, scope="region", how=how, place=region)["rto_ns"]
     predicted = " to ".join(_quantiles(drawn, 0.005, 0.995)) if len(drawn) else "no recovery"
-    return [name, region, "not back" if waited_ns < 0 else _minutes(waited_ns), predicted]
+    return [
+        name,
+        place_text(region),
+        "not back" if waited_ns < 0 else _minutes(waited_ns),
+        predicted,
+    ]
 
 
 def _quantiles(times_ns: pl.Series, *levels: float) -> list[str]:
@@ -324,5 +396,11 @@ def _minutes(time_ns: int) -> str:
     return time_text(time_ns) if time_ns else "0 s"
 
 
-def _share(interval: Interval) -> str:
-    return f"{100 * interval.lower:.1f}-{100 * interval.upper:.1f} %"
+def _span(least_ns: int, most_ns: int) -> str:
+    """Format a duration, or the range in which it lies."""
+    return " to ".join(dict.fromkeys(map(_minutes, sorted((least_ns, most_ns)))))
+
+
+def _share(interval: Interval, at_best: Interval | None = None) -> str:
+    upper = max(interval.upper, (at_best or interval).upper)
+    return f"{100 * interval.lower:.1f}-{100 * upper:.1f} %"

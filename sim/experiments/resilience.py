@@ -33,6 +33,7 @@ from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult
 from sim.scenario.files.roster import RosterPlacement
 from sim.scenario.model import Scenario
+from sim.scenario.names import place_texts
 from sim.scenario.notes.data_notes import latency_warnings
 from sim.scenario.notes.stake_notes import stake_warnings
 from sim.scenario.sections.validators import DEALT_STAKES
@@ -255,7 +256,10 @@ class Resilience(Answer):
         from sim.plots.resilience import plot_resilience
 
         share = self._trials.stated_quorum.share or self.quorum_weight / self.total_weight
-        return plot_resilience(self.frame(), 100 * (1 - share), self._caption())
+        frame = self.frame()
+        places = place_texts(frame.filter(by=REGION)["group"])
+        named = frame.with_columns(pl.col("group").replace(places))
+        return plot_resilience(named, 100 * (1 - share), self._caption())
 
     def card(self) -> Card:
         """Return the answer, the table of losses, and what to keep in mind about them."""
@@ -336,6 +340,8 @@ class Resilience(Answer):
         first = group.validators[0]
         if grouping.by == VALIDATOR and roster is not None and group.name == str(first):
             return f"{first} ({roster.entries[first].line})"
+        if grouping.by == REGION:
+            return place_texts(each.name for each in grouping.groups).get(group.name, group.name)
         return group.name
 
     def _answer(self, grouping: Grouping) -> str:
@@ -503,6 +509,7 @@ class Resilience(Answer):
             "The load is not carried": lambda e: e.load == FALLS_BEHIND,
             "It is unclear whether the load is carried": lambda e: e.load == UNSETTLED,
             "The load is carried, but requests keep being late": lambda e: e.is_served_late,
+            "Requests still fail or are late now and then": lambda e: e.is_intermittent,
             "Agents had no gateway yet when the run ended": lambda e: e.are_agents_waiting,
         }
         for words, applies in troubles.items():

@@ -178,9 +178,10 @@ class TimedFault(Fault):
     other faults are added or removed. Default: the fault's position when sorted by `at`."""
     at_ns: Instant
     """Time at which the fault starts. With `every`, the start of the period in which it can
-    occur."""
+    occur. It may also be called `start`."""
     until_ns: Instant | None = None
-    """Time at which the fault ends at the latest. Default: the end of the run."""
+    """Time at which the fault ends at the latest. It may also be called `end`. Default: the end of
+    the run."""
     every: Distribution | None = None
     """Distribution of the time from `at`, or from the end of one occurrence, to the start of the
     next. Default: the fault occurs once."""

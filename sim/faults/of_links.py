@@ -192,8 +192,8 @@ class LinkDelay(LinkFault):
 class LinkDuplication(LinkFault):
     """Messages arrive twice. Gateways drop the second copy of agents' traffic.
 
-    Shows in the results as more messages delivered than offered, and as duplicates that vote
-    collectors reject.
+    Shows in the results as more `consensus_messages`, and as duplicates that vote collectors
+    reject.
     """
 
     verdict: ClassVar[str] = DUPLICATE

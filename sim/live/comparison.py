@@ -21,6 +21,7 @@ from sim.engine.clients.clients import ClientPayload
 from sim.engine.events.row_stream import RowStream
 from sim.engine.genesis import validator_regions
 from sim.engine.probe import Probe
+from sim.engine.recording.fine_latency import record_client_latencies
 from sim.live.launch import run_live
 from sim.live.plan import LiveError, LivePlan, obstacles
 from sim.live.process import PACE_NS, ProcessReport
@@ -91,11 +92,16 @@ class _ComparisonRows(NullRecorder):
         self.rows: dict[str, list[dict[str, Any]]] = defaultdict(list)
 
     def keeps(self, table: str) -> bool:
-        return table in ("blocks", "ending", "latency", "traffic")
+        return table in ("blocks", "ending", "fine_latency", "latency", "traffic")
 
     def append_row(self, *table: Any, **values: Any) -> None:
         if self.keeps(table[0]):
             self.rows[table[0]].append(values)
+
+    def append(self, *rows: Any, **values: Any) -> None:
+        name, columns = rows
+        if self.keeps(name):
+            self.rows[name] += pl.DataFrame(dict(columns)).to_dicts()
 
     def table(self, name: str) -> pl.LazyFrame:
         return pl.LazyFrame(self.rows[name], schema=table_of(name).schema)
@@ -211,6 +217,7 @@ def commit_transactions(
             at_ns, height, refs = carried.pop()
             clients.commit(Block(0, 0, height, 0, b"", QC(0, 0, b"", 0), None, refs), at_ns)
         clients.close_second(second_ns)
+    record_client_latencies(rows, clients, scenario.record.step_s)
 
 
 def real(scenario: Scenario, reports: Sequence[ProcessReport]) -> Figures:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from sim.live.node import HOST
-from sim.live.plan import NO_IDLE_PERIODS, SIMULATED_CLIENTS, LiveError
+from sim.live.plan import NO_IDLE_PERIODS, SIMULATED_CLIENTS, LiveError, without_simulated_defaults
 from sim.scenario.model import Scenario
 from sim.scenario.sections.dissemination import Star
 from sim.scenario.sections.protocols import may_idle
@@ -50,6 +50,7 @@ class Address(NamedTuple):
 
 def only_simulated(scenario: Scenario) -> list[str]:
     """Return the keys of a scenario that a deployed validator cannot honour."""
+    scenario = without_simulated_defaults(scenario)
     stated = {key: getattr(scenario, key) for key in _ABSENT}
     stated["validators.candidates"] = scenario.validators.candidates
     stated["validators.changes"] = scenario.validators.changes

@@ -15,6 +15,7 @@ from sim.engine.validators.processes import KEPT_A_VALIDATOR
 from sim.faults.base import Fault, TimedFault
 from sim.faults.effects import FaultEffect, FaultEffects, stated_effects, with_own_classes
 from sim.live.node import HOST
+from sim.scenario.formats.filling import switched_off
 from sim.scenario.model import Scenario
 from sim.scenario.sections.protocols import may_idle
 from sim.world.crypto.ed25519 import Ed25519Suite
@@ -70,6 +71,11 @@ def signer_of(scenario: Scenario) -> RealSigner:
     is_short = scenario.signatures and scenario.signatures.kind == "ed25519"
     chosen = Ed25519Suite() if is_short else suite(scenario.crypto.suite)
     return RealSigner(chosen, size, scenario.seed, remembered=KEPT_A_VALIDATOR * size)
+
+
+def without_simulated_defaults(scenario: Scenario) -> Scenario:
+    """Return a scenario without the defaults of its format that real processes cannot honour."""
+    return switched_off(scenario, ("network.connections", "clients.costs"))
 
 
 def obstacles(scenario: Scenario) -> Iterator[str]:

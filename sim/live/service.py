@@ -56,6 +56,7 @@ from sim.protocol.validator import Validator
 from sim.protocol.words import Certificate
 from sim.scenario.model import Scenario
 from sim.settings.user_code import own_state
+from sim.world.agents.kinds import NEVER
 from sim.world.chance import Chance
 from sim.world.crypto.signing import Signatures
 from sim.world.payload import Payload
@@ -76,6 +77,12 @@ _REPORT_EVERY_S = 10
 
 
 class _Clients(ClientPayload):
+    """Offers only full batches, because each process would cut an unfilled one elsewhere."""
+
+    def __init__(self, *parts: Any, **options: Any) -> None:
+        super().__init__(*parts, **options)
+        self._handed = [int(NEVER)] * len(self._handed)
+
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         ready_ns = super().ready_ns(validator, refs, now_ns + CLOCK_SKEW_NS)
         return now_ns if ready_ns == now_ns + CLOCK_SKEW_NS else ready_ns

@@ -21,6 +21,7 @@ from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.types import Block, BlockId, EpochParameters, PayloadRef
 from sim.protocol.units import SECOND_NS
 from sim.protocol.words import Word
+from sim.scenario.names import cited
 from sim.settings.quantities import DURATION
 
 K = TypeVar("K")
@@ -34,6 +35,8 @@ _SHOWN: tuple[type, ...] = (*get_args(Observation), VoteMessage, TimeoutMessage,
 
 _ID_DIGITS = 8
 """The number of hex digits of an id that are printed."""
+_VALIDATOR_KEYS = ("validator", "other_validator", "offender")
+"""The facts of a proof that are numbers of validators."""
 _WHOLE_ID = 64
 """The number of hex digits of a complete id."""
 
@@ -61,18 +64,30 @@ class Violation:
     count: int = 1
     worst: Violation | None = None
     """The worst of all its violations, if the monitor can rank them. It is not stored."""
+    names: Mapping[int, str] = field(default_factory=dict, compare=False)
+    """The user's names of the validators, by number. They are not stored either."""
+
+    def named(self, names: Mapping[int, str]) -> Violation:
+        """Return the violation so that its text calls validators by their names."""
+        return replace(self, worst=self.worst and self.worst.named(names), names=names)
 
     def row(self) -> dict[str, Any]:
         """Return the row for the table `violations`."""
         row = asdict(self) | {"proof": json.dumps(self.proof, sort_keys=True)}
-        del row["worst"]
+        del row["worst"], row["names"]
         return row
 
     def __str__(self) -> str:
-        where = "" if self.node == NOBODY else f", validator {self.node}"
+        where = "" if self.node == NOBODY else f", validator {cited(self.node, self.names)}"
         times = "" if self.count == 1 else f" ({self.count} times)"
         when = DURATION.approximate(self.time_ns)
-        return f"{self.monitor} broken at {when}{where}{times}: {_facts(self.proof)}"
+        proof = {
+            key: cited(value, self.names)
+            if key in _VALIDATOR_KEYS and type(value) is int
+            else value
+            for key, value in self.proof.items()
+        }
+        return f"{self.monitor} broken at {when}{where}{times}: {_facts(proof)}"
 
 
 def _facts(proof: Mapping[str, Any]) -> str:

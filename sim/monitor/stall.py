@@ -15,6 +15,7 @@ from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Ballot, BlockWord, Certificate, Word
 
 Namer: TypeAlias = Callable[[bytes], str]
+Citer: TypeAlias = Callable[[int], str]
 NOT_RECEIVED = "no validator has received more than"
 _MOST_GROUPS = 4
 """The number of different views or locks that are listed."""
@@ -28,40 +29,46 @@ def short_name(block: bytes) -> str:
     return f"block {block.hex()[:8]}"
 
 
-def explain_stall(cores: Mapping[int, Any], name: Namer = short_name) -> list[str]:
+def explain_stall(
+    cores: Mapping[int, Any], name: Namer = short_name, cite: Citer = str
+) -> list[str]:
     """Return clauses that say where validators stand, what they are locked on and what is missing.
 
     `cores` has the state machines of the honest validators that are running, by id. `name` names a
-    block, given its id.
+    block, given its id, and `cite` a validator.
     """
     if not cores:
         return ["no honest validator is running"]
     if all(hasattr(core, "whereabouts") for core in cores.values()):
-        return _grouped(((me, core.whereabouts()) for me, core in cores.items()), "is", "are")
-    found = _grouped(((me, _view(core)) for me, core in cores.items()), "is", "are")
+        return _grouped(((me, core.whereabouts()) for me, core in cores.items()), "is", "are", cite)
+    found = _grouped(((me, _view(core)) for me, core in cores.items()), "is", "are", cite)
     if all(isinstance(core, Replica) for core in cores.values()):
         locks = [(me, text) for me, core in cores.items() for text in _locks(core, name)]
-        short = [*_unproposed(cores), *_unvoted(cores), *_short_quorums(cores, name)]
+        short = [*_unproposed(cores), *_unvoted(cores), *_short_quorums(cores, name, cite)]
     else:
         locks = [(me, _highest_certificate(core, name)) for me, core in cores.items()]
         short = [_short_of_timeouts(cores)]
-    return [*found, *_grouped(locks, "is", "are"), *filter(None, short)]
+    return [*found, *_grouped(locks, "is", "are", cite), *filter(None, short)]
 
 
-def _listed(ids: Iterable[int]) -> str:
+def _listed(ids: Iterable[int], cite: Citer) -> str:
     ordered = sorted(ids)
     more = f" and {len(ordered) - _MOST_IDS} more" if len(ordered) > _MOST_IDS else ""
     noun = "validators" if len(ordered) > 1 else "validator"
-    return f"{noun} {', '.join(map(str, ordered[:_MOST_IDS]))}{more}"
+    return f"{noun} {', '.join(map(cite, ordered[:_MOST_IDS]))}{more}"
 
 
-def _grouped(facts: Iterable[tuple[int, str]], singular: str, plural: str) -> list[str]:
+def _grouped(
+    facts: Iterable[tuple[int, str]], singular: str, plural: str, cite: Citer
+) -> list[str]:
     """Join the validators of which the same is true into one clause, the largest groups first."""
     groups: dict[str, list[int]] = {}
     for me, text in facts:
         groups.setdefault(text, []).append(me)
     largest = sorted(groups.items(), key=lambda group: -len(group[1]))
-    found = [f"{_listed(ids)} {plural if ids[1:] else singular} {text}" for text, ids in largest]
+    found = [
+        f"{_listed(ids, cite)} {plural if ids[1:] else singular} {text}" for text, ids in largest
+    ]
     rest = len(found) - _MOST_GROUPS
     return [*found[:_MOST_GROUPS], f"{rest} smaller groups differ"] if rest > 1 else found
 
@@ -139,7 +146,7 @@ def _unvoted(cores: Mapping[int, Replica]) -> Iterator[str]:
         )
 
 
-def _short_quorums(cores: Mapping[int, Replica], name: Namer) -> Iterator[str]:
+def _short_quorums(cores: Mapping[int, Replica], name: Namer, cite: Citer) -> Iterator[str]:
     """Describe, for each phase, the last view in which it has failed to reach its quorum."""
     slots: dict[tuple[Any, int, int], list[Word]] = {}
     current = min(core.view for core in cores.values())
@@ -159,14 +166,14 @@ def _short_quorums(cores: Mapping[int, Replica], name: Namer) -> Iterator[str]:
         phase, view, _ = slot
         if phase in told or (view >= current and reached[phase] >= _HABIT):
             continue
-        if text := _shortfall(cores, slots[slot], name):
+        if text := _shortfall(cores, slots[slot], name, cite):
             told.add(phase)
             yield text
         else:
             reached[phase] += 1
 
 
-def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer) -> str:
+def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer, cite: Citer) -> str:
     """Describe how the honest messages of one phase and view miss their quorum, if they do."""
     phase = type(words[0])
     view = words[0].view
@@ -185,7 +192,7 @@ def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer) -> 
         voters.setdefault(word.value if is_vote else YES, []).append(word.by)
     subjects = {value: f" for {name(value)}" for value in voters} | {NIL: " for nil", YES: ""}
     parts = [
-        f"weight {weigh(ids):,}{subjects[value]} ({_listed(ids)})"
+        f"weight {weigh(ids):,}{subjects[value]} ({_listed(ids, cite)})"
         for value, ids in list(voters.items())[:_MOST_GROUPS]
     ]
     text = f"{phase.__name__} of {_place(view, height)} needs weight {needed:,}"
@@ -194,7 +201,7 @@ def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer) -> 
     if max(map(weigh, voters.values())) >= needed > received:
         return f"{text}, but {NOT_RECEIVED} {received:,}"
     silent = {me for me in cores if weigh([me])} - {word.by for word in words}
-    return f"{text}, but nothing from {_listed(silent)}" if silent else text
+    return f"{text}, but nothing from {_listed(silent, cite)}" if silent else text
 
 
 # The main protocol

@@ -7,7 +7,7 @@ A verdict has one line per expectation, and the worst line determines its outcom
 - missed: a metric is outside its expected bounds, or a pause that ended was too long.
 - inconclusive: the run ended early, or there was nothing to measure.
 - not tested: the run finished, but the situation that the expectation is about never arose,
-  or a fault or an attack had no effect.
+  a fault or an attack had no effect, or a histogram is too coarse to tell.
 - met: everything else. For several replicates, the verdict gives a confidence bound, not a proof.
 """
 
@@ -36,7 +36,7 @@ from sim.scenario.sections.checks import (
     summary_name,
     traits_of,
 )
-from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast, Between
+from sim.settings.quantities import DURATION, SHARE, SIZE, Approximate, AtLeast, Between
 
 NOT_TESTED = "not tested"
 OUTCOMES = ("met", NOT_TESTED, "inconclusive", "missed", "violated")
@@ -421,6 +421,10 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     found = f"> {figure}" if isinstance(value, AtLeast) else figure
     low = at_least is not None and value < at_least
     high = at_most is not None and value > at_most
+    if complete and isinstance(value, Approximate) and is_too_close(check, value):
+        least, most = (_text(check, end, digits=6) for end in (value.least, value.most))
+        found = f"between {least} and {most}, and the histogram cannot tell more exactly"
+        return VerdictLine(words, NOT_TESTED, found)
     if isinstance(value, Between):
         found = f"between {figure} and {_text(check, value.most, digits=6)}"
         if complete and at_least is not None and value.most < at_least:
@@ -449,6 +453,16 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     if grows and not low and at_most is None:
         return VerdictLine(words, "met", f"{found} so far")
     return VerdictLine(words, "inconclusive", f"{found} so far")
+
+
+def is_too_close(check: MetricCheck, value: int | None) -> bool:
+    """Return whether the range of an estimate has values that meet a check and values that miss."""
+    if not isinstance(value, Approximate):
+        return False
+    at_least, at_most = bounds(check)
+    holds_lower = at_least is not None and value.least < at_least <= value.most
+    holds_upper = at_most is not None and value.least <= at_most < value.most
+    return holds_lower or holds_upper
 
 
 def _text(check: MetricCheck, value: int, digits: int | None = None) -> str:

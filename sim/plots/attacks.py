@@ -13,7 +13,7 @@ from sim.analysis.events import disturbances
 from sim.analysis.formatting import rounded
 from sim.analysis.replicate import RunData
 from sim.plots.over_time import EVENT_COLOURS
-from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
+from sim.plots.style import COLOURS, FAINT, HATCHED, INK, literal, new_figure, style
 from sim.protocol.units import PPM
 from sim.record.folder.runs import Run, RunError, restored_metrics
 from sim.settings.quantities import AtLeast
@@ -255,6 +255,9 @@ def attacks(table: pl.DataFrame, seed: int | str) -> Figure:
             values = rows[prefix + column].fill_null(0).to_numpy() / unit
             bars = axis.barh(places + shift, values, 0.36, color=COLOURS[colour], label=label)
             axis.bar_label(bars, _bar_labels(rows, prefix + column, unit), padding=2, size=7.5)
+            for bar, row in zip(bars, rows.iter_rows(named=True), strict=True):
+                if _is_bound(row, prefix + column):
+                    bar.set(edgecolor=COLOURS[colour], **HATCHED)
         axis.set(title=words, xlim=(0, 1.15 * max(1.0, axis.dataLim.x1)))
         axis.grid(visible=False, axis="y")
     names = [literal(name.replace("_", " ")) for name in rows["attack"]]
@@ -271,8 +274,12 @@ def _bar_labels(rows: pl.DataFrame, column: str, unit: float) -> list[str]:
     labels = []
     for row in rows.iter_rows(named=True):
         text = "" if row[column] is None else rounded(row[column] / unit, 3)
-        labels.append(f"> {text}" if column in (row.get("lower_bounds") or "").split() else text)
+        labels.append(f"> {text}" if _is_bound(row, column) else text)
     return labels
+
+
+def _is_bound(row: dict[str, Any], column: str) -> bool:
+    return column in (row.get("lower_bounds") or "").split()
 
 
 def _size(count: int, validators: int, weight_percent: float) -> str:

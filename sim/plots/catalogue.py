@@ -67,7 +67,7 @@ RUN_PLOTS = REPORT_PLOTS | {
 """All plots of one replicate. Their functions take a `RunData`."""
 METRIC_PLOTS = {
     "curves": PlotKind(of_study.curves, study_frames.means, "a grid or a zip, and a value"),
-    "heat_map": PlotKind(of_study.heat_map, study_frames.means, "a grid of two settings"),
+    "heat_map": PlotKind(of_study.heat_map, study_frames.means, "a grid of two or more settings"),
     "differences": PlotKind(of_study.differences, study_frames.differences, "points that differ"),
     "sensitivity": PlotKind(of_study.sensitivity, study_frames.indices, "a Sobol sweep"),
     "replicates": PlotKind(of_study.replicates, study_frames.values, "a value of the metric"),
@@ -103,12 +103,27 @@ def plot_of(
     replicate: int = 0,
     confidence: float = 0.95,
     kind: str | None = None,
+    x: str | None = None,
+    series: str | None = None,
 ) -> Plot:
     """Return a plot by its name: one of `RUN_PLOTS`, `verdicts`, or that of a metric.
 
     `kind` is one of `METRIC_PLOTS`. It may also follow the metric's name after an underscore; by
-    default it suits the sweep. Raises RunError for any other name or kind.
+    default it suits the sweep. `x` and `series` name swept settings. Raises RunError for any other
+    name or kind, and for settings that the plot has no use for.
     """
+    plot = _plot_named(run, name, point, replicate, confidence, kind)
+    if plot.kind in (METRIC_PLOTS["curves"], METRIC_PLOTS["heat_map"]):
+        draw = partial(plot.kind.draw, x=x, series=series, point=point)
+        return plot._replace(kind=plot.kind._replace(draw=draw))
+    if x is not None or series is not None:
+        raise RunError("`x` and `series` apply to the curves and the heat map of a swept metric")
+    return plot
+
+
+def _plot_named(
+    run: Run, name: str, point: int, replicate: int, confidence: float, kind: str | None
+) -> Plot:
     if kind is not None and (kind not in METRIC_PLOTS or name in (*RUN_PLOTS, "verdicts")):
         raise RunError(f"`kind` applies to metrics, and is one of {', '.join(METRIC_PLOTS)}")
     if name in RUN_PLOTS:

@@ -10,6 +10,7 @@ from sim.analysis.cost.difference import CostDifference
 from sim.analysis.cost.lines import ITEMS
 from sim.analysis.formatting import compact
 from sim.plots.style import COLOURS, literal, new_figure, style
+from sim.scenario.names import place_texts
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -26,7 +27,8 @@ _COLOUR = dict(zip(ITEMS, (*COLOURS, *_MORE_COLOURS), strict=True))
 def bill(found: MonthlyCosts) -> Figure:
     """Draw a bill by item, and by region with the same colours. Assumed prices are hatched."""
     by_item = found.grouped("item")
-    by_region = list(found.grouped("region").items())
+    regions = found.grouped("region")
+    by_region = [(place, regions[region]) for region, place in place_texts(regions).items()]
     if len(by_region) > _MOST_REGIONS:
         rest = by_region[_MOST_REGIONS - 1 :]
         others = (f"{len(rest)} other regions", [line for _, lines in rest for line in lines])

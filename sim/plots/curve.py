@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from math import isnan
+from math import isfinite, isnan
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from sim.analysis.formatting import compact, thousands
@@ -21,6 +21,8 @@ _LEGEND_CHARACTERS = 60
 """The characters that fit into a row of the legend, where a marker counts as six."""
 _RANGE: dict[str, Any] = {"lw": 4, "alpha": 0.3, "solid_capstyle": "butt", "zorder": 1}
 """The look of the band that shows the range of a knee."""
+_BOUND: dict[str, Any] = {"marker": r"$\uparrow$", "ms": 7, "mew": 0.2, "ls": "none"}
+"""The look of a latency that is only a lower bound."""
 
 
 class Mark(NamedTuple):
@@ -30,6 +32,8 @@ class Mark(NamedTuple):
     ms: float
     per_s_range: tuple[float, float]
     ms_range: tuple[float, float]
+    is_bound: bool = False
+    """Whether the latency is only a lower bound."""
 
 
 class Line(NamedTuple):
@@ -58,7 +62,8 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
     columns = max(1, _LEGEND_CHARACTERS // (6 + max(map(len, [*labels, "measured"]))))
     entries = len(labels) + 1 + any(line.is_measured and not line.label for line in lines)
     ranges = [line.knee_range for line in lines if line.knee_range]
-    entries += bool(ranges)
+    has_bounds = any(mark.is_bound for line in lines for mark in line.marks)
+    entries += bool(ranges) + has_bounds
     rows = -(-entries // columns)
     figure, (axes,) = new_figure("", size=(COLUMN_INCHES, 2.2 + 0.13 * rows), ax=ax)
     highest = max((mark.ms for line in lines for mark in line.marks), default=1.0)
@@ -71,6 +76,8 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
         axes.plot([], [], marker="o", ms=3.8, mew=0.8, label="measured", **key)
     if any(line.knee and not line.is_measured for line in lines):
         axes.plot([], [], marker="o", ms=8, mew=0.7, label="knee", **key)
+    if has_bounds:
+        axes.plot([], [], color=COLOURS[-1], label="lower bound", **_BOUND)
     if ranges:
         axes.plot([], [], color=COLOURS[-1], label="range of knee", **_RANGE)
     rates = [mark.per_s for line in lines for mark in line.marks]
@@ -109,7 +116,12 @@ def _draw(axes: Axes, line: Line, scale: float) -> None:
         axes.plot(x, y, marker=marker, color=colour, label=label, **hollow)
     else:
         dashes = ("-", "--", ":")[line.look // len(COLOURS) % 3]
-        axes.plot(x, y, marker=marker, color=colour, label=label, ms=2.6, lw=1.1, ls=dashes)
+        values = [at for at, mark in enumerate(line.marks) if not mark.is_bound]
+        solid: dict[str, Any] = {"ms": 2.6, "lw": 1.1, "ls": dashes, "markevery": values}
+        axes.plot(x, y, marker=marker, color=colour, label=label, **solid)
+        for mark in line.marks:
+            if mark.is_bound:
+                axes.plot(mark.per_s, mark.ms / scale, color=colour, **_BOUND)
         if line.knee:
             ring: dict[str, Any] = {"marker": "o", "ms": 8, "mfc": "none", "mew": 0.7}
             axes.plot([line.knee.per_s], [line.knee.ms / scale], color=colour, **ring)
@@ -117,7 +129,7 @@ def _draw(axes: Axes, line: Line, scale: float) -> None:
             height = (line.knee or line.marks[-1]).ms / scale
             axes.plot(line.knee_range, [height, height], color=colour, **_RANGE)
     for mark in line.marks:
-        if not isnan(mark.ms_range[0]):
+        if isfinite(mark.ms_range[1]):
             low, high = (end / scale for end in mark.ms_range)
             axes.vlines(mark.per_s, low, high, color=colour, alpha=0.5, lw=0.7)
         if not isnan(mark.per_s_range[0]):

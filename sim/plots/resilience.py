@@ -9,7 +9,7 @@ import polars as pl
 
 from sim.analysis.formatting import rounded
 from sim.escapes import printable
-from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
+from sim.plots.style import COLOURS, FAINT, HATCHED, INK, literal, new_figure, style
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -82,10 +82,12 @@ def _draw_losses(left: Axes, right: Axes, rows: Sequence[Mapping[str, Any]]) -> 
             value = row[column]
             colour = _REST if y else COLOURS[-1]
             colour = colour if row["chain"] == "goes on" else _LOST
+            is_bound = axes is right and row["p50_is_bound"]
             if value:
-                axes.barh(y, value, 0.65, color=colour)
+                look = {"edgecolor": colour, **HATCHED} if is_bound else {"color": colour}
+                axes.barh(y, value, 0.65, **look)
             text = rounded(value, 3) if value else row["chain"] if axes is left else ""
-            if value and axes is right and row["p50_is_bound"]:
+            if value and is_bound:
                 text = f"> {text}"
             if value and loaded and axes is left:
                 text += f" ({rounded(row['transactions_per_s'], 3)} tx/s)"

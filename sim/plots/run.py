@@ -18,7 +18,17 @@ from sim.analysis.formatting import compact, thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.stats.intervals import F64
 from sim.plots.over_time import EVENT_COLOURS, figure_over_time
-from sim.plots.style import COLOURS, INK, draw_heat_map, legend_beside, literal, new_figure, style
+from sim.plots.style import (
+    COLOURS,
+    INK,
+    draw_heat_map,
+    legend_beside,
+    literal,
+    new_figure,
+    shortened,
+    style,
+)
+from sim.scenario.names import Names, place_text, place_texts
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -164,8 +174,10 @@ def latency(data: RunData, ax: Axes | None = None) -> Figure | None:
         is_attack = name != part["kind"][0]
         label = f"{name} of\nattackers" if is_attack else name
         label += f" ({compact(int(part['count'].sum()))})"
-        x, y = [part["ms"][0], *part["ms"]], [0, *part["within_percent"]]
-        axis.step(x, y, where="post", color=colour, ls="--" if is_attack else "-", label=label)
+        # Inside a row, the latencies are taken to be spread evenly.
+        x = np.column_stack((part["least_s"] * 1e3, part["ms"])).ravel()
+        y = np.repeat([0, *part["within_percent"]], 2)[1:-1]
+        axis.plot(x, y, color=colour, ls="--" if is_attack else "-", label=label)
     # The axis covers each kind from its 0.1th to its 99.99th percentile.
     within = pl.col("within_percent")
     ends = rows.filter(within > 0.1, within.shift(fill_value=0).over("kind") < 99.99)["ms"]
@@ -230,10 +242,12 @@ def stations(data: RunData, ax: Axes | None = None) -> Figure | None:
     axis.plot(loads["mean_percent"], places, "|", color=INK, ms=7, label="mean of all")
     axis.plot(peak, places, "o", color=COLOURS[1], ms=2.5, label=f"busiest {data.step_name}")
     axis.set_yticks(places, loads["resource"], fontsize=6.5)
+    names = Names(data.scenario)
     for place, load in zip(places, loads.iter_rows(named=True), strict=True):
-        region = literal(load["region"].split(":")[-1])
+        region = place_text(load["region"]).split(":")[-1]
+        who = shortened(names.own(load["validator"])) or f"no. {load['validator']}"
         axis.annotate(
-            f"{load['sustained_percent']:.1f} %, no. {load['validator']}, {region}",
+            literal(f"{load['sustained_percent']:.1f} %, {who}, {region}"),
             (1, place), (3, 0), xycoords=("axes fraction", "data"), textcoords="offset points",
             va="center", fontsize=6,
         )  # fmt: skip
@@ -304,7 +318,7 @@ def _region_pairs(data: RunData, ax: Axes | None, percent: int, title: str) -> F
     figure, (axis,) = new_figure(data.caption, size=(4.7, 4.2), ax=ax)
     unit, size, form = next(each[1:] for each in _CELL_UNITS if np.nanmax(grid) >= each[0])
     draw_heat_map(figure, axis, grid / size, form)
-    names = [literal(region.split(":")[-1]) for region in regions]
+    names = [literal(place.split(":")[-1]) for place in place_texts(regions).values()]
     axis.set_xticks(range(len(regions)), names, rotation=90, fontsize=6)
     axis.set_yticks(range(len(regions)), names, fontsize=6)
     axis.set(xlabel="receiver's region", ylabel="sender's region", title=f"{title} ({unit})")

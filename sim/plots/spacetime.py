@@ -10,7 +10,7 @@ import polars as pl
 from sim.analysis.formatting import thousands
 from sim.analysis.message_trace import NOBODY, ReplayEvent, Scene
 from sim.monitor.base import kind_of
-from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
+from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, shortened, style
 from sim.protocol.messages import Message
 
 if TYPE_CHECKING:
@@ -80,7 +80,11 @@ def draw(
     _heights(axis, shown.inside(), rank)
     _rules(axis, shown.inside())
     step = max(1, len(nodes) // 30)
-    names = [f"{node} (attacker)" if node in shown.attackers else str(node) for node in nodes]
+    names = [
+        literal(f"{node} {shortened(shown.names.get(node, ''))}".strip())
+        + (" (attacker)" if node in shown.attackers else "")
+        for node in nodes
+    ]
     axis.set_yticks(range(0, len(nodes), step), names[::step])
     axis.set(ylim=(len(nodes) - 0.4, -0.6 - 0.9 * step), ylabel="validator")
     axis.set(xlabel="simulated time (ms)", title="Messages between validators")

@@ -5,13 +5,15 @@ Each function takes optionally the caller's axes, and returns None if there is n
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from itertools import pairwise
-from math import isnan
-from typing import TYPE_CHECKING, Any
+from math import inf, isinf, isnan, nan
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
+from sim.analysis.compare import Difference
 from sim.analysis.formatting import capitalised, metric_label, multiple, thousands
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.stats.sensitivity import Sensitivity, sobol_of
@@ -23,12 +25,16 @@ from sim.plots.style import (
     MARKERS,
     draw_curve,
     draw_heat_map,
+    drawn_ends,
     legend_beside,
     literal,
+    make_room,
     new_figure,
     style,
+    wrapped,
 )
 from sim.record.metrics.catalogue import RunMetric
+from sim.settings.quantities import AtLeast
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -38,65 +44,115 @@ MOST_LINES = 6
 """The most curves that can be told apart in one plot."""
 MOST_BARS = 16
 """The most rows with which a plot can be read."""
+_LEFT = 4
+_RIGHT = 5
+_UP = 6
+"""Matplotlib's carets, which are the heads of arrows."""
+_OPEN: dict[str, Any] = {"linestyle": ":", "linewidth": 1, "ms": 5, "clip_on": False}
+"""The look of an arrow from a bound to the edge of the plot: the value lies anywhere along it."""
+_BY_OPEN_ENDS = ("o", "|", "none")
+"""The marker of an estimate whose interval is unbounded on no side, on one, or on both."""
 _DODGE = 0.012
 """The horizontal distance between neighbouring curves, as a share of the x axis."""
+_DODGE_OF_NAMES = 0.1
+"""The horizontal distance between neighbouring series, as a share of that between two names on the
+x axis. Six series stay near their name."""
 
 
 @style()
-def curves(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
-    """Draw a metric's means with their intervals against the setting that has the most values.
+def curves(
+    study: Study,
+    metric: RunMetric,
+    ax: Axes | None = None,
+    x: str | None = None,
+    series: str | None = None,
+    point: int = 0,
+) -> Figure | None:
+    """Draw a metric's means with their intervals against one setting, in series of another.
 
-    There is one curve for each value of the next setting. Further settings are held at their first
-    value, which the title says.
+    `Study.arranged` chooses the two. Further settings keep their values at `point`, which the title
+    says. Lines join only numbers, and a lower bound is an arrow.
     """
     if not study.axes or all(row.means[metric.name] is None for row in study.rows):
         return None
-    order = sorted(range(len(study.axes)), key=lambda i: -len(study.axes[i].texts))
+    order = study.arranged(x, series)
     along = study.axes[order[0]]
     across = study.axes[order[1]] if len(order) > 1 else None
+    is_numeric = along.numbers is not None
     places = along.numbers or tuple(float(i) for i in range(len(along.texts)))
     scale, unit = _scale(study, metric)
+    ranks = study.ranks(point)
     figure, (axes,) = new_figure(study.caption, ax=ax)
-    labels = [None] if across is None else [literal(text) for text in across.texts]
-    open_ends = []
-    for rank, (label, colour) in enumerate(zip(labels[:MOST_LINES], COLOURS, strict=False)):
-        ranks = [0] * len(study.axes)
+    shown = [0] if across is None else across.ranks[:MOST_LINES]
+    dodge = _dodge(along) if len(shown) > 1 else 0
+    bounds = []
+    for look, rank in enumerate(shown):
+        label = None
         if across is not None:
             ranks[order[1]] = rank
+            label = wrapped(across.texts[rank])
         points = []
-        shift = _dodge(places, rank, min(len(labels), MOST_LINES))
+        shift = dodge * (look - (len(shown) - 1) / 2)
         for step, place in enumerate(places):
             ranks[order[0]] = step
-            mean = study.mean(ranks, metric)
-            if mean is not None:
+            if (mean := _mean(study, study.point(ranks), metric)) is not None:
                 points.append((place + shift, mean))
-                if study.results.mark(study.point(ranks), metric.name):
-                    open_ends.append((place + shift, mean.estimate / scale))
-        draw_curve(axes, points, colour, label, scale, MARKERS[rank])
-    if open_ends:
-        look: dict[str, Any] = {"color": FAINT, "mfc": "none", "ms": 8, "mew": 0.6}
-        axes.plot(*zip(*open_ends, strict=True), "o", label="lower bound", **look)
+        bounds += [(at, m.estimate / scale, COLOURS[look]) for at, m in points if m.upper == inf]
+        draw_curve(axes, points, COLOURS[look], label, scale, MARKERS[look], joined=is_numeric)
+    for at, least, colour in bounds:
+        axes.plot(at, least, "_", color=colour, ms=6, clip_on=False, zorder=3)
     _label_x_axis(axes, along, places)
-    if _dodge(places, 0, len(labels)):
+    if dodge and is_numeric:
         axes.set_xlabel(f"{axes.get_xlabel()}; curves are shifted slightly apart")
     low, high = axes.get_ylim()
     # No metric is negative, although the interval of a mean may reach below 0.
     low = 0 if low < 0.5 * high else low
-    fixed = [f"{study.axes[i].name} {study.axes[i].texts[0]}" for i in order[2:]]
-    if len(labels) > MOST_LINES:
-        fixed.append(f"first {MOST_LINES} of {len(labels)} curves")
-    axes.set(ylim=(low, high + 0.05 * (high - low)), ylabel=_label(metric, unit))
-    axes.set_title(_title(metric) + literal(f"\n({', '.join(fixed)})" if fixed else ""))
-    if across is not None or open_ends:
+    top = high + (0.1 if bounds else 0.05) * (high - low)
+    axes.set(ylim=(low, top), ylabel=_label(metric, unit))
+    for at, least, colour in bounds:
+        axes.plot([at, at], [least, top], marker=_UP, markevery=[1], color=colour, **_OPEN)
+    if bounds:
+        axes.plot([], [], marker=_UP, color=COLOURS[6], ls="none", label="lower bound")
+    notes = _held(study, order, point)
+    if across is not None and len(across.texts) > MOST_LINES:
+        notes.append(f"first {MOST_LINES} of {len(across.texts)} curves")
+    axes.set_title(_noted(_title(metric), notes))
+    if across is not None or bounds:
         legend_beside(axes, None if across is None else across.name)
+    return _finished(figure, ax)
+
+
+def _mean(study: Study, point: int, metric: RunMetric) -> Interval | None:
+    """Return a point's mean. A lower bound has no upper end, even if it is of one replicate."""
+    mean = study.rows[point].means[metric.name]
+    is_bound = study.results.is_lower_bound(point, metric.name)
+    return replace(mean, upper=inf) if mean and is_bound else mean
+
+
+def _held(study: Study, order: Sequence[int], point: int) -> list[str]:
+    """Name the values at `point` of the settings for which a figure has no room."""
+    ranks = study.ranks(point)
+    return [f"{study.axes[at].name} {study.axes[at].texts[ranks[at]]}" for at in order[2:]]
+
+
+def _noted(title: str, notes: Sequence[str]) -> str:
+    return "\n".join([title, *(wrapped(f"({note})") for note in notes)])
+
+
+def _finished(figure: Figure, ax: Axes | None) -> Figure:
+    """Return a figure with room for its texts. The size of the caller's own figure stays."""
+    if ax is None:
+        make_room(figure)
     return figure
 
 
-def _dodge(places: Sequence[float], rank: int, curves: int) -> float:
-    """Return a small horizontal shift for one of several curves, so that none hides another."""
-    if _is_logarithmic(places):
+def _dodge(along: Axis) -> float:
+    """Return the horizontal distance between neighbouring series, so that none hides another."""
+    if along.numbers is None:
+        return _DODGE_OF_NAMES
+    if _is_logarithmic(along.numbers):
         return 0
-    return (rank - (curves - 1) / 2) * (max(places) - min(places)) * _DODGE
+    return (max(along.numbers) - min(along.numbers)) * _DODGE
 
 
 def _is_logarithmic(places: Sequence[float]) -> bool:
@@ -104,103 +160,168 @@ def _is_logarithmic(places: Sequence[float]) -> bool:
 
 
 @style()
-def heat_map(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
-    """Draw the means over a grid of two settings; None for any other sweep."""
-    if len(study.axes) != 2 or any(not 2 <= len(a.texts) <= MOST_BARS for a in study.axes):
+def heat_map(
+    study: Study,
+    metric: RunMetric,
+    ax: Axes | None = None,
+    x: str | None = None,
+    series: str | None = None,
+    point: int = 0,
+) -> Figure | None:
+    """Draw the means over a grid of two settings, with `series` as rows; None for other sweeps.
+
+    Further settings keep their values at `point`, which the title says.
+    """
+    if len(study.axes) < 2:
         return None
-    down, along = study.axes
+    # Just two axes of the same sort keep the order of the sweep, unless the user chooses.
+    sorts = {axis.numbers is None for axis in study.axes}
+    is_alike = len(study.axes) == 2 and len(sorts) == 1
+    order = [1, 0] if is_alike and not (x or series) else study.arranged(x, series)
+    along, down = (study.axes[at] for at in order[:2])
+    if any(not 2 <= len(axis.texts) <= MOST_BARS for axis in (along, down)):
+        return None
     grid = np.full((len(down.texts), len(along.texts)), np.nan)
-    for place in np.ndindex(*grid.shape):
-        mean = study.mean(place, metric)
-        if mean is not None:
-            grid[place] = mean.estimate
+    ranks = study.ranks(point)
+    bounds = []
+    for row, column in np.ndindex(*grid.shape):
+        ranks[order[0]] = along.ranks[column]
+        ranks[order[1]] = down.ranks[row]
+        if (mean := _mean(study, study.point(ranks), metric)) is not None:
+            grid[row, column] = mean.estimate
+            bounds += [(row, column)] if mean.upper == inf else []
     if np.isnan(grid).all():
         return None
     scale, unit = _scale(study, metric)
     figure, (axes,) = new_figure(study.caption, ax=ax)
     digits = ",.0f" if np.nanmax(np.abs(grid)) / scale >= 100 else ".3g"
-    draw_heat_map(figure, axes, grid / scale, digits, origin="lower")
-    for place, cell in zip(np.ndindex(*grid.shape), axes.texts[-grid.size :], strict=True):
-        if study.results.mark(study.point(place), metric.name) == "> ":
-            cell.set_text(f"> {cell.get_text()}")
-    axes.set_xticks(range(len(along.texts)), map(literal, along.texts), rotation=_slant(along))
-    axes.set_yticks(range(len(down.texts)), map(literal, down.texts))
+    draw_heat_map(figure, axes, grid / scale, digits, "lower", bounds)
+    _name_ticks(axes, along)
+    axes.set_yticks(range(len(down.texts)), [wrapped(down.texts[rank]) for rank in down.ranks])
     axes.set(xlabel=literal(along.name), ylabel=literal(down.name))
-    axes.set_title(_label(metric, unit, _title(metric)))
-    return figure
+    notes = _held(study, order, point) + (["hatched: lower bounds"] if bounds else [])
+    axes.set_title(_noted(_label(metric, unit, _title(metric)), notes))
+    return _finished(figure, ax)
 
 
 @style()
 def met(study: Study, ax: Axes | None = None) -> Figure | None:
     """Draw the share of runs that met their expectations, with exact binomial intervals."""
-    rows = list(shares_met(study).items())[:MOST_BARS]
-    if len(rows) < 2:
+    shares = shares_met(study)
+    if len(shares) < 2:
         return None
-    points, shares = zip(*rows, strict=True)
-    figure, axes = _points(study, points, shares, [COLOURS[0]] * len(rows), 0.01, ax)
-    left_out = f" (first {len(rows)} of {len(study.rows)} points)"
-    title = "Verdicts" + (left_out if len(study.rows) > len(rows) else "")
-    axes.set(xlim=(-3, 103), xlabel="runs that met the expectations (%)", title=title)
-    return figure
+    rows = [_Row(point, share, COLOURS[0]) for point, share in shares.items()]
+    figure, axes = _points(study, rows, "Verdicts", 0.01, ax)
+    axes.set(xlim=(-3, 103), xlabel="runs that met the expectations (%)")
+    return _finished(figure, ax)
 
 
 @style()
 def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
     """Draw the paired differences between each point and the first one."""
-    rows = against_first(study, metric)[:MOST_BARS]
-    if not rows or not any(row.difference.estimate for row in rows):
+    found = against_first(study, metric)
+    if all(each.is_equal for each in found):
         return None
     scale, unit = _scale(study, metric)
-    colours = [COLOURS[1] if row.clear else COLOURS[6] for row in rows]
-    found = [row.difference for row in rows]
-    figure, axes = _points(study, [row.point for row in rows], found, colours, scale, ax)
-    axes.axvline(0, color=FAINT, linewidth=0.8)
-    axes.set_xlabel(_label(metric, unit, "paired difference to the first point"))
-    axes.set_title(_title(metric))
+    rows = [
+        _Row(each.point, _difference(study, each), COLOURS[1] if each.clear else COLOURS[6])
+        for each in found
+    ]
+    figure, axes = _points(study, rows, _title(metric), scale, ax, with_zero=True)
+    first = wrapped(study.point_names()[1][0])
+    axes.set_xlabel(f"{_label(metric, unit, 'paired difference')} to the first point:\n{first}")
     axes.locator_params(axis="x", nbins=5)
-    return figure
+    return _finished(figure, ax)
+
+
+def _difference(study: Study, found: Difference) -> Interval:
+    """Return a difference. That of a single pair is open on the side of each lower bound."""
+    if found.difference.n > 1 or found.is_equal:
+        return found.difference
+    lower = -inf if study.results.is_lower_bound(0, found.metric.name) else nan
+    upper = inf if study.results.is_lower_bound(found.point, found.metric.name) else nan
+    return replace(found.difference, lower=lower, upper=upper)
 
 
 @style()
 def replicates(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
     """Draw the value of a metric in each replicate, and its mean with the interval, by point."""
-    means = {row.point: mean for row in study.rows[:MOST_BARS] if (mean := row.means[metric.name])}
-    if not means:
+    means = {row.point: _mean(study, row.point, metric) for row in study.rows}
+    rows = [_Row(point, mean, COLOURS[0]) for point, mean in means.items() if mean]
+    if not rows:
         return None
     scale, unit = _scale(study, metric)
-    figure, axes = _points(study, [*means], [*means.values()], [COLOURS[0]] * len(means), scale, ax)
-    for place, point in enumerate(reversed(means)):
-        values = [v / scale for v in study.results.values(point, metric.name) if v is not None]
-        axes.plot(values, [place - 0.25] * len(values), "|", color=COLOURS[6], ms=6)
-    is_bound = any(study.results.mark(point, metric.name) == "> " for point in means)
-    axes.set_xlabel(f"{_label(metric, unit)}; dot: mean, ticks: replicates")
-    axes.set_title(_title(metric) + (" (lower bounds)" if is_bound else ""))
-    return figure
+
+    def draw_values(axes: Axes, point: int, place: float) -> None:
+        for value in study.results.values(point, metric.name):
+            if value is not None:
+                marker = "4" if isinstance(value, AtLeast) else "|"  # "4" points to the right.
+                axes.plot(value / scale, place - 0.25, marker, color=COLOURS[6], ms=6)
+
+    figure, axes = _points(study, rows, _title(metric), scale, ax, beside=draw_values)
+    axes.set_xlabel(f"{_label(metric, unit)}\ndot: mean, ticks: replicates")
+    return _finished(figure, ax)
+
+
+class _Row(NamedTuple):
+    """One row of a figure: the estimate of a point."""
+
+    point: int
+    found: Interval
+    colour: str
 
 
 def _points(
     study: Study,
-    points: Sequence[int],
-    found: Sequence[Interval],
-    colours: Sequence[str],
+    rows: Sequence[_Row],
+    title: str,
     scale: float,
     ax: Axes | None,
+    *,
+    with_zero: bool = False,
+    beside: Callable[[Axes, int, float], None] | None = None,
 ) -> tuple[Figure, Axes]:
-    """Draw one row for each point: an estimate divided by `scale`, with its interval."""
-    figure, (axes,) = new_figure(
-        study.caption, size=(4.7, max(2.2, 0.9 + 0.2 * len(points))), ax=ax
-    )
-    places = np.arange(len(points))[::-1]
-    for place, each, colour in zip(places, found, colours, strict=True):
-        if not isnan(each.lower):
-            ends = [each.lower / scale, each.upper / scale]
+    """Draw the first rows, each with an estimate divided by `scale` and with its interval.
+
+    A bound has no dot, but an arrow to the edge. `beside` draws more for a point at its place.
+    """
+    notes = [f"first {MOST_BARS} of {len(rows)} rows"] if len(rows) > MOST_BARS else []
+    rows = rows[:MOST_BARS]
+    settings, names = study.point_names()
+    labels = [wrapped(names[row.point]) for row in rows]
+    lines = 1 + max(label.count("\n") for label in labels)
+    height = max(2.2, 1.1 + (0.09 + 0.11 * lines) * len(rows))
+    figure, (axes,) = new_figure(study.caption, size=(4.7, height), ax=ax)
+    places = list(reversed(range(len(rows))))
+    for place, (point, found, colour) in zip(places, rows, strict=True):
+        if not isnan(found.lower):
+            ends = [end / scale for end in drawn_ends(found)]
             axes.plot(ends, [place, place], color=colour, linewidth=2, alpha=0.45)
-        axes.plot(each.estimate / scale, place, "o", color=colour, ms=4)
-    words = [study.words(point) for point in points]
-    names = [text if len(text) <= 44 else f"{text[:41]}..." for text in words]
-    axes.set_yticks(places, map(literal, names), fontsize=6.5)
-    axes.set_ylim(-0.7, len(points) - 0.3)
+        marker = _BY_OPEN_ENDS[isinf(found.lower) + isinf(found.upper)]
+        axes.plot(found.estimate / scale, place, marker=marker, color=colour, ms=4)
+        if beside is not None:
+            beside(axes, point, place)
+    if with_zero:
+        axes.axvline(0, color=FAINT, linewidth=0.8)
+    if any(isinf(row.found.lower) or isinf(row.found.upper) for row in rows):
+        _draw_open_ends(axes, rows, places, scale)
+        notes.append("arrows: only a bound is known")
+    axes.set_yticks(places, labels, fontsize=6.5)
+    axes.set_ylabel(wrapped(settings), fontsize=6.5)
+    axes.set(ylim=(-0.7, len(rows) - 0.3), title=_noted(title, notes))
     return figure, axes
+
+
+def _draw_open_ends(axes: Axes, rows: Sequence[_Row], places: Sequence[int], scale: float) -> None:
+    """Draw an arrow from each estimate to the edge of every side on which it is unbounded."""
+    axes.margins(x=0.12)
+    left, right = axes.get_xlim()
+    axes.set_xlim(left, right)
+    for place, (_, found, colour) in zip(places, rows, strict=True):
+        for end, edge, head in ((found.lower, left, _LEFT), (found.upper, right, _RIGHT)):
+            if isinf(end):
+                span = [found.estimate / scale, edge]
+                axes.plot(span, [place] * 2, marker=head, markevery=[1], color=colour, **_OPEN)
 
 
 @style()
@@ -244,18 +365,15 @@ def draw_indices(
         xlabel="share of the variance", title=literal(f"What matters for {metric_label(metric)}")
     )
     legend_beside(axes)
-    return figure
+    return _finished(figure, ax)
 
 
 def _label_x_axis(axes: Axes, axis: Axis, places: Sequence[float]) -> None:
     """Label the x axis; values that span two decades are drawn on a logarithmic scale."""
     axes.set_xlabel(literal(axis.label))
     if axis.numbers is None:
-        slant = _slant(axis)
-        side = "right" if slant else "center"
-        axes.set_xticks(
-            places, map(literal, axis.texts), rotation=slant, ha=side, rotation_mode="anchor"
-        )
+        _name_ticks(axes, axis)
+        axes.set_xlim(-0.5, len(places) - 0.5)
         return
     ordered = sorted(places)
     # Every value gets a tick if that leaves room for the numbers.
@@ -269,8 +387,12 @@ def _label_x_axis(axes: Axes, axis: Axis, places: Sequence[float]) -> None:
         )
 
 
-def _slant(axis: Axis) -> int:
-    return 30 if max(len(text) for text in axis.texts) * len(axis.texts) > 40 else 0
+def _name_ticks(axes: Axes, axis: Axis) -> None:
+    """Write the values of an axis below the places 0, 1 and so on; slanted if they are long."""
+    slant = 30 if max(len(text) for text in axis.texts) * len(axis.texts) > 40 else 0
+    side = "right" if slant else "center"
+    labels = [wrapped(axis.texts[rank]) for rank in axis.ranks]
+    axes.set_xticks(range(len(labels)), labels, rotation=slant, ha=side, rotation_mode="anchor")
 
 
 def _scale(study: Study, metric: RunMetric) -> tuple[float, str]:

@@ -7,11 +7,12 @@ pyplot, so they change no global state.
 from __future__ import annotations
 
 import io
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from importlib.util import find_spec
-from math import isnan
+from math import ceil, inf, isfinite, isnan, nan
 from pathlib import Path
+from textwrap import fill
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 
+_LONGEST_NAME = 24
 COLOURS = ("#2F86C8", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#8A8A8A")
 """The colour-blind safe palette of Okabe and Ito (2008). Black and yellow are left out because they
 vanish on dark and light paper, and the blue is lighter for dark paper."""
@@ -36,6 +38,16 @@ FAINT = "#0a0b0c"
 _CAPTION_INCHES = 0.1
 """Room for the caption below the axes."""
 _DPI = 160
+_LABEL_CHARACTERS = 36
+"""The length of a line in the label of a row or a curve."""
+_LEAST_AXES_INCHES = (2.4, 1.2)
+"""The width and the height below which labels may not squeeze the axes."""
+_MARGIN_INCHES = 0.1
+"""The layout's padding on both sides together."""
+_COLOUR_BAR_INCHES = 0.65
+_HATCH_GREY = "#BBBBBB"
+HATCHED: dict[str, Any] = {"facecolor": "none", "hatch": "////", "linewidth": 0.5}
+"""The look of a cell or a bar that shows a lower bound."""
 _WITHOUT_DATE = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
 _STYLE = Path(__file__).with_name("house.mplstyle")
 
@@ -68,6 +80,42 @@ def literal(text: str) -> str:
     Matplotlib reads dollar signs as a formula, and omits legend labels that start with `_`.
     """
     return " " * text.startswith("_") + text.replace("$", r"\$")
+
+
+def shortened(name: str) -> str:
+    """Cut a name that would crowd out its figure, such as the address of a validator."""
+    return name if len(name) <= _LONGEST_NAME else f"{name[: _LONGEST_NAME - 3]}..."
+
+
+def wrapped(text: str) -> str:
+    """Return a user's text as a `literal` label, in several lines if it is long."""
+    return literal(fill(text, _LABEL_CHARACTERS, break_on_hyphens=False))
+
+
+def make_room(figure: Figure) -> None:
+    """Enlarge a figure of one plot until its title, labels and legend fit.
+
+    The layout only shrinks the axes, and lets texts that are longer than those run off the page.
+    """
+    axes, *colour_bars = figure.axes
+    inner = axes.get_window_extent()
+    outer = axes.get_tightbbox(for_layout_only=True)
+    assert outer is not None
+    # Matplotlib has no public accessor for a title on the left.
+    title = axes._left_title.get_window_extent()  # type: ignore[attr-defined]
+    texts_width = max(title.width, axes.xaxis.label.get_window_extent().width)
+    texts_height = axes.yaxis.label.get_window_extent().height
+    if (legend := axes.get_legend()) is not None:
+        texts_height = max(texts_height, legend.get_window_extent().height)
+    least_width, least_height = _LEAST_AXES_INCHES
+    width = max(least_width, texts_width / figure.dpi) + (outer.width - inner.width) / figure.dpi
+    height = max(least_height, texts_height / figure.dpi)
+    height += (outer.height - inner.height) / figure.dpi
+    width += _MARGIN_INCHES + _COLOUR_BAR_INCHES * len(colour_bars)
+    height += _MARGIN_INCHES + _CAPTION_INCHES
+    # Tenths of an inch keep the size the same where fonts are measured slightly differently.
+    needed = [ceil(10 * inches) / 10 for inches in (width, height)]
+    figure.set_size_inches(*np.maximum(figure.get_size_inches(), needed))
 
 
 def new_figure(
@@ -145,14 +193,26 @@ def draw_curve(
     label: str | None = None,
     scale: float = 1.0,
     marker: str = "o",
+    *,
+    joined: bool = True,
 ) -> None:
-    """Draw estimates divided by `scale` against x, with error bars where they have intervals."""
+    """Draw estimates divided by `scale` against x, with error bars where they have intervals.
+
+    An estimate without an upper end is only a lower bound, so the curve has a gap there.
+    """
     points = sorted(points, key=lambda point: point[0])
-    estimates = [found.estimate / scale for _, found in points]
-    axes.plot([x for x, _ in points], estimates, marker=marker, ms=3, color=colour, label=label)
-    known = [(x, found) for x, found in points if not isnan(found.lower)]
-    lower, upper = ([getattr(i, end) / scale for _, i in known] for end in ("lower", "upper"))
-    axes.vlines([x for x, _ in known], lower, upper, color=colour, alpha=0.5, linewidth=1.2)
+    estimates = [nan if found.upper == inf else found.estimate / scale for _, found in points]
+    look: dict[str, Any] = {"ms": 3} if joined else {"ms": 4, "linestyle": "none"}
+    axes.plot([x for x, _ in points], estimates, marker=marker, color=colour, label=label, **look)
+    known = [(x, *drawn_ends(found)) for x, found in points if not isnan(found.lower)]
+    lower, upper = ([row[end] / scale for row in known] for end in (1, 2))
+    axes.vlines([row[0] for row in known], lower, upper, color=colour, alpha=0.5, linewidth=1.2)
+
+
+def drawn_ends(found: Interval) -> tuple[float, float]:
+    """Return the ends of an error bar, which stops at the estimate on an unbounded side."""
+    lower, upper = (end if isfinite(end) else found.estimate for end in (found.lower, found.upper))
+    return lower, upper
 
 
 def draw_points(
@@ -163,17 +223,37 @@ def draw_points(
     axes.errorbar(x, y, yerr=bars, color=colour, label=label, **look)
 
 
-def draw_heat_map(figure: Figure, axes: Axes, grid: F64, form: str, origin: Any = "upper") -> None:
-    """Draw a grid of values with a colour bar. `form` is the format of the number in each cell."""
-    image = axes.imshow(grid, cmap="cividis", aspect="auto", origin=origin)
-    middle = (np.nanmax(grid) + np.nanmin(grid)) / 2
+def draw_heat_map(
+    figure: Figure,
+    axes: Axes,
+    grid: F64,
+    form: str,
+    origin: Any = "upper",
+    bounds: Collection[tuple[int, ...]] = (),
+) -> None:
+    """Draw a grid of values with a colour bar. `form` is the format of the number in each cell.
+
+    The cells at `bounds` hold lower bounds. They are hatched, and have no colour on the scale.
+    """
+    from matplotlib.patches import Rectangle
+
+    known = grid.copy()
+    for row, column in bounds:
+        known[row, column] = nan
+        axes.add_patch(Rectangle((column - 0.5, row - 0.5), 1, 1, ec=_HATCH_GREY, **HATCHED))
+    image = axes.imshow(known, cmap="cividis", aspect="auto", origin=origin)
+    has_values = not np.isnan(known).all()
+    middle = (np.nanmax(known) + np.nanmin(known)) / 2 if has_values else nan
     for (row, column), value in np.ndenumerate(grid):
         text = "-" if isnan(value) else format(value, form)
-        colour = "black" if isnan(value) or value >= middle else "white"
+        colour = "white" if known[row, column] < middle else "black"
         cell = axes.text(column, row, text, ha="center", va="center", fontsize=5.5, color=colour)
         cell.set_in_layout(False)
+        if (row, column) in bounds:
+            cell.set(text=f"> {text}", bbox={"facecolor": "white", "linewidth": 0, "pad": 1.5})
     axes.grid(visible=False)
-    figure.colorbar(image, ax=axes, shrink=0.8, pad=0.02)
+    if has_values:
+        figure.colorbar(image, ax=axes, shrink=0.8, pad=0.02)
 
 
 def save_figure(

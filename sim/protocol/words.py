@@ -10,7 +10,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable
 from types import UnionType
-from typing import Any, ClassVar, NamedTuple, TypeAlias, get_args, get_origin
+from typing import Any, ClassVar, NamedTuple, TypeAlias
 
 from sim.protocol.types import Block, ValidatorId, digest
 
@@ -196,11 +196,12 @@ def fits(value: Any, holds: Any) -> bool:
     """Return whether a value has the type that a class of messages declares in `holds`."""
     if type(value) is holds or (value is None and holds is None):
         return True
-    kinds = get_args(holds)
-    if get_origin(holds) is UnionType:
-        return any(fits(value, kind) for kind in kinds)
-    if get_origin(holds) is not tuple or type(value) is not tuple:
+    # `typing.get_origin` and `get_args` would take most of the time of this function.
+    if type(holds) is UnionType:
+        return any(fits(value, kind) for kind in holds.__args__)
+    if type(value) is not tuple or getattr(holds, "__origin__", None) is not tuple:
         return False
+    kinds = holds.__args__
     if kinds[-1] is Ellipsis:
         kinds = kinds[:1] * len(value)
     return len(kinds) == len(value) and all(map(fits, value, kinds))

@@ -8,13 +8,15 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 
 from sim.attacks.kinds import Attack
 from sim.faults.effects import with_own_classes
 from sim.faults.kinds import AnyFault
 from sim.scenario.files.placing import complete_validators
+from sim.scenario.formats import filling
+from sim.scenario.formats.defaults import FIRST_FORMAT
 from sim.scenario.rules.applied import broken_rules
 from sim.scenario.rules.rulebook import inside
 from sim.scenario.sections.alerts import Alerts, block_interval_ns, rules_in_force
@@ -32,13 +34,14 @@ from sim.scenario.sections.checks import DEADLINE_NS, Check, DurationCheck, Safe
 from sim.scenario.sections.lockstep import Lockstep
 from sim.scenario.sections.protocols import CRETO, Clients, OwnMonitor, Protocol
 from sim.scenario.sections.recording import STANDARD, Record
-from sim.scenario.sections.sweep import Sweep, set_path, value_text, values_at
+from sim.scenario.sections.sweep import LEFT_OUT, Sweep, set_path, value_text, values_at
 from sim.scenario.sections.until import Until
 from sim.settings.alerting import AlertRule
 from sim.settings.document import written
 from sim.settings.errors import Finding, Path
 from sim.settings.fields import Count, Derived, Text, duration, settings, to_plain, yaml_key
 from sim.settings.reading import read_fields
+from sim.settings.variants import stale_defaults
 from sim.world.agents.settings import Agents
 from sim.world.cloud.settings import Clouds
 from sim.world.compliance.settings import Compliance
@@ -53,8 +56,9 @@ DURATION_NS = 60_000_000_000
 class Scenario:
     """One question, and everything that a run needs to answer it."""
 
-    schema_version: Literal["creto-sim/1"] = "creto-sim/1"
-    """Version of the file format. A file that states none has version `creto-sim/1`."""
+    schema_version: Literal["creto-sim/1", "creto-sim/2"] = FIRST_FORMAT
+    """Version of the file format. `creto-sim/2` differs only in having more realistic defaults. A
+    file that states none has the version of the file that it extends, or else `creto-sim/1`."""
     name: Annotated[
         str, Text(60, r"[a-z0-9][a-z0-9_-]*", "a name of lower-case letters, digits, _ and -")
     ]
@@ -133,10 +137,16 @@ class Scenario:
     expect: tuple[Check, ...] = ()
     """Expectations. The verdict is `met` if all of them hold. If there are none, two are assumed:
     safety holds, and `longest_commit_gap` is at most ten times `consensus.timer_max` or the
-    duration, whichever is shorter. A chain that halts misses the second one."""
+    duration, whichever is shorter. A chain that halts misses the second one, and one that ends in a
+    shorter stall leaves it not tested."""
     sweep: Sweep | None = None
     """Settings that take several values. Each combination that is run is a point of the sweep.
     Default: no sweep."""
+    defaulted: tuple[Annotated[str, Text(100, what="a key")], ...] | None = field(
+        default=None, compare=False
+    )
+    """The keys whose values are defaults of `creto-sim/2`. It is filled in when a file is loaded,
+    so that a sweep chooses these values anew for each point. Default: none."""
 
     def __post_init__(self) -> None:
         if not self.expect or isinstance(self.expect, Derived):
@@ -147,8 +157,20 @@ class Scenario:
     @property
     def digest(self) -> str:
         """Return the SHA-256 (hex) of every field, defaults included."""
-        text = json.dumps(to_plain(self), separators=(",", ":"), default=str)
+        plain = to_plain(self)
+        plain.pop("defaulted", None)  # A value means the same whether it was stated or not.
+        text = json.dumps(plain, separators=(",", ":"), default=str)
         return hashlib.sha256(text.encode()).hexdigest()
+
+    @property
+    def computed_keys(self) -> tuple[str, ...]:
+        """The keys that are not written. The first format has no default that adapts."""
+        return ("defaulted",) if self.schema_version == FIRST_FORMAT else ()
+
+    @property
+    def null_keys(self) -> tuple[str, ...]:
+        """The dotted keys that are written as `null`, because they would be on if left out."""
+        return tuple(filling.null_keys(filling.sections_of(self)))
 
     @property
     def deadline_ns(self) -> int:
@@ -167,7 +189,7 @@ class Scenario:
         """Return the name of each item that a shortened run ends too early for, by its path."""
         if self.shortened_from_ns is None:
             return {}
-        sections = {yaml_key(item.name): getattr(self, item.name) for item in fields(self)}
+        sections = filling.sections_of(self)
         values = dict(inside((), self))
         names = {}
         for path, _ in broken_rules(sections):
@@ -183,7 +205,7 @@ class Scenario:
 
     def plain_points(self) -> list[dict[str, Any]]:
         """Return the plain YAML values of each point, unchecked."""
-        base = to_plain(replace(self, sweep=None))
+        base = _base_of_points(self)
         return [_changed(base, values)[0] for values in _values_by_point(self)]
 
     def points(self) -> tuple[Point, ...]:
@@ -225,8 +247,8 @@ _LAST_CHECKED: list[tuple[Scenario, _Checked]] = []
 def checked_points(scenario: Scenario) -> _Checked:
     """Return the valid points of a sweep, and the others with what is wrong with them.
 
-    Only the sections that the sweep varies are read again; the rules between sections run for every
-    point. Raise QuantityError if the path of a setting leads nowhere.
+    In the first format, only the sections that the sweep varies are read again. In the second, they
+    may change the defaults of others. Raise QuantityError if the path of a setting leads nowhere.
     """
     for known, checked in _LAST_CHECKED:
         if known is scenario:
@@ -236,10 +258,17 @@ def checked_points(scenario: Scenario) -> _Checked:
     points = []
     wrong = []
     varied = {path.partition(".")[0] for path, _ in scenario.sweep.axes}
-    base = {key: section for key, section in to_plain(rest).items() if key in varied}
+    is_first_format = scenario.schema_version == FIRST_FORMAT
+    whole = _base_of_points(scenario)
+    base = {key: section for key, section in whole.items() if key in varied}
     for index, values in enumerate(_values_by_point(scenario)):
-        plain, paths = _changed(base, values)
-        valid, findings = validate(plain, rest)
+        plain, paths = _changed(base if is_first_format else whole, values)
+        if not is_first_format:
+            valid, findings = validate(plain)
+        elif varied <= plain.keys():
+            valid, findings = validate(plain, rest)
+        else:  # The point leaves out a whole section, which `rest` would supply again.
+            valid, findings = validate(_changed(whole, values)[0])
         if valid is None:
             wrong.append(WrongPoint(index, paths, findings))
         else:
@@ -250,6 +279,14 @@ def checked_points(scenario: Scenario) -> _Checked:
     return checked
 
 
+def _base_of_points(scenario: Scenario) -> dict[str, Any]:
+    """Return the plain values that the points of a sweep change."""
+    plain: dict[str, Any] = to_plain(replace(scenario, sweep=None))
+    if scenario.sweep is not None and scenario.schema_version != FIRST_FORMAT:
+        filling.leave_out_defaults(scenario, plain, [path for path, _ in scenario.sweep.axes])
+    return plain
+
+
 def _values_by_point(scenario: Scenario) -> list[dict[str, Any]]:
     sweep = scenario.sweep
     return [{}] if sweep is None else [values_at(sweep, ranks) for ranks in sweep.indices()]
@@ -258,7 +295,15 @@ def _values_by_point(scenario: Scenario) -> list[dict[str, Any]]:
 def _changed(base: dict[str, Any], values: Mapping[str, Any]) -> tuple[dict[str, Any], list[Path]]:
     """Return a copy of plain values that is changed at some paths, and these paths."""
     plain = _copied(base)
-    return plain, [set_path(plain, path, _copied(value)) for path, value in values.items()]
+    for path, kind in values.items():
+        *section, last = path.split(".")
+        for key in stale_defaults(Scenario, base, section, kind) if last == "kind" else ():
+            set_path(plain, ".".join([*section, key]), LEFT_OUT)
+    paths = []
+    for path, value in values.items():
+        is_off = value == LEFT_OUT and filling.is_switch(base.get("schema"), path)
+        paths.append(set_path(plain, path, None if is_off else _copied(value)))
+    return plain, paths
 
 
 def _copied(plain: Any) -> Any:
@@ -275,8 +320,10 @@ def validate(
 
     If `rest` is given, it supplies the sections that `plain` lacks.
     """
-    valid, findings = read_fields(Scenario, plain, rest)
+    valid, findings = read_fields(Scenario, filling.with_required_keys(plain), rest)
     findings += complete_validators(plain, valid)
+    if rest is None:
+        filling.fill_defaults(plain, valid)
     findings += _broken_rules(valid)
     if findings:
         return None, findings
@@ -285,7 +332,7 @@ def validate(
 
 def own_fault_findings(scenario: Scenario) -> list[Finding]:
     """Apply the rules again, now that the classes of the user's faults say what these do."""
-    valid = {yaml_key(item.name): getattr(scenario, item.name) for item in fields(Scenario)}
+    valid = filling.sections_of(scenario)
     return _broken_rules(valid | {"faults": with_own_classes(scenario.faults)})
 
 

@@ -79,10 +79,13 @@ class AmbiguousScalar(str):
 
 @dataclass(slots=True)
 class YamlNode:
-    """A value with its place. For a map, `keys` holds the places of the keys."""
+    """A value with its place. For a map, `keys` holds the places of the keys.
+
+    The content is None for a null to which its field has given a meaning.
+    """
 
     place: SourcePlace
-    content: Scalar | RefusedValue | list[YamlNode] | dict[str, YamlNode]
+    content: Scalar | RefusedValue | list[YamlNode] | dict[str, YamlNode] | None
     keys: dict[str, SourcePlace] = field(default_factory=dict)
 
     def plain(self) -> Any:
@@ -478,6 +481,10 @@ def written(plain: object) -> str:
         style = None if value.isprintable() and reads_as_text(value) else '"'
         return representer.represent_scalar("tag:yaml.org,2002:str", value, style=style)
 
+    def null(representer: Any, value: None) -> Any:
+        return representer.represent_scalar("tag:yaml.org,2002:null", "null")
+
+    Representer.add_representer(type(None), null)
     Representer.add_representer(Decimal, decimal)
     Representer.add_representer(str, text)
     Representer.add_multi_representer(str, lambda each, value: text(each, str(value)))

@@ -12,7 +12,8 @@ import typing
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields
 from decimal import Decimal
-from functools import cache
+from functools import cache, reduce
+from operator import getitem
 from typing import Any, TypeVar, dataclass_transform
 
 from sim.settings import quantities, spellings
@@ -185,6 +186,8 @@ class Count(Marker):
     maximum: int
 
     def spelled(self, value: Scalar) -> Scalar:
+        if isinstance(value, str) and (short := spellings.short_count(value)) is not None:
+            return short
         number = spellings.number(value) if isinstance(value, str) else value
         if not isinstance(number, Decimal):
             return value
@@ -450,6 +453,10 @@ class Choice:
         )
 
 
+ALL = "all"
+"""The word that selects all validators, agents or DHT nodes."""
+
+
 @dataclass(frozen=True, eq=False)
 class ByKey(Choice):
     """In `Annotated[A | B, ByKey("a thing")]`, selects the class whose first key is in the map.
@@ -461,6 +468,8 @@ class ByKey(Choice):
     what: str
     choose: Callable[[Mapping[str, Any]], type[Any] | None] | None = None
     keys: tuple[str, ...] = ()
+    takes_all: bool = False
+    """Whether the word `all` may stand for the map `{share: 100 %}`."""
 
     def kinds_of(self, union: Any) -> Mapping[str, Any]:
         kinds = typing.get_args(union)
@@ -475,7 +484,8 @@ class ByKey(Choice):
 
     def __get_pydantic_core_schema__(self, source: Any, handler: Any) -> Any:
         keys = ", ".join(f"`{key}`" for key in self.keys or self.kinds_of(source))
-        return self._schema(source, handler, "key", f"expected {self.what}: one of {keys}")
+        word = f"; or the word `{ALL}`" if self.takes_all else ""
+        return self._schema(source, handler, "key", f"expected {self.what}: one of {keys}{word}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -571,7 +581,8 @@ def to_plain(value: Any, annotation: Any = None) -> Any:
     """Return the YAML values of settings, without the optional parts that are absent.
 
     Values are str, int, bool, Decimal, list and dict. `annotation` is that of the field that holds
-    `value`. Settings leave out their `computed_keys`, whose values are read from a file.
+    `value`. Settings leave out their `computed_keys`, whose values are read from a file. They
+    state their `null_keys`, which are dotted paths, as None.
     """
     marker = marker_of(annotation, Marker)
     if marker is not None:
@@ -580,11 +591,15 @@ def to_plain(value: Any, annotation: Any = None) -> Any:
         kind: Any = type(value)
         found = {yaml_key(item.name): getattr(value, item.name) for item in fields(kind)}
         computed = getattr(value, "computed_keys", ())
-        return {
+        plain = {
             key: to_plain(found[key], members_of(kind)[key])
             for key in sorted(found, key=lambda key: key != "kind")
             if found[key] is not None and key not in computed
         }
+        for path in getattr(value, "null_keys", ()):
+            *outer, last = path.split(".")
+            reduce(getitem, outer, plain)[last] = None
+        return plain
     if isinstance(value, Derived):
         return []
     if isinstance(value, tuple):

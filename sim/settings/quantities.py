@@ -6,7 +6,7 @@ This module defines the units that a scenario may use, and the integer base unit
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
 from fractions import Fraction
@@ -88,7 +88,13 @@ class Dimension:
         return min(texts, key=lambda text: ("." in text, len(text)))
 
     def approximate(self, value: int, digits: int = 6) -> str:
-        """Return a text with `digits` significant digits, in the largest decimal unit that fits."""
+        """Return a text with `digits` significant digits, in the largest decimal unit that fits.
+
+        An estimate that is not known to so many digits is given as its range.
+        """
+        return " to ".join(self._rounded(each, digits) for each in shown_values(value, digits))
+
+    def _rounded(self, value: int, digits: int) -> str:
         rounded = round(value, min(0, digits - len(str(abs(value)))))
         scales = [
             (scale, unit) for unit, scale in self.units.items() if set(str(scale)) <= set("01/")
@@ -269,6 +275,50 @@ class Between(AtLeast):
         value = super().__new__(cls, least)
         value.most = most
         return value
+
+
+class Approximate(int):
+    """An estimate of a value that is only known to lie from `least` to `most`, both included."""
+
+    least: int
+    most: int
+
+    def __new__(cls, estimate: int, least: int = 0, most: int = 0) -> Approximate:
+        value = super().__new__(cls, estimate)
+        value.least = least
+        value.most = most
+        return value
+
+
+def estimated(estimate: int, least: int, most: int) -> int:
+    """Return an `Approximate`, or a plain integer if its range holds only one value."""
+    return estimate if least == most else Approximate(estimate, least, most)
+
+
+def shown_values(value: int, digits: int) -> tuple[int, ...]:
+    """Return a value, or the ends of its range if it may be off by more than its last digit."""
+    if isinstance(value, Approximate):
+        last_digit = 10 ** max(0, len(str(abs(value))) - digits)
+        if max(value - value.least, value.most - value) > last_digit:
+            return value.least, value.most
+    return (int(value),)
+
+
+def range_of(value: float) -> tuple[float, float]:
+    """Return the least and the most that the true value of a metric can be."""
+    if isinstance(value, Approximate):
+        return value.least, value.most
+    if isinstance(value, Between):
+        return value, value.most
+    return value, (float("inf") if isinstance(value, AtLeast) else value)
+
+
+def highest(values: Sequence[int]) -> int:
+    """Return the highest of some metrics, with the range that their own ranges leave it."""
+    least, most = (max(ends) for ends in zip(*map(range_of, values), strict=True))
+    if most == float("inf"):
+        return AtLeast(least)
+    return estimated(int(max(values)), int(least), int(most))
 
 
 class Share(float):

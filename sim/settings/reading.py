@@ -22,6 +22,7 @@ from sim.settings.fields import (
     without_none,
     yaml_key,
 )
+from sim.settings.other_keys import key_hint
 from sim.settings.quantities import QuantityError
 from sim.settings.spellings import hint
 
@@ -139,7 +140,6 @@ def _unknown_key(kind: Any, location: tuple[str | int, ...]) -> Finding:
     *outer, key = location
     for step in outer:
         kind = kinds_of(kind)[str(step)[len(TAG) :]] if _is_tag(step) else item_of(kind, step)
-    known = list(members_of(without_none(kind)))
-    near = hint(str(key), known, f"known: {', '.join(known)}", cutoff=0.6)
+    near = key_hint(without_none(kind), str(key))
     path = tuple(step for step in outer if not _is_tag(step))
     return (*path, Key(key)), f"`{key}` is not known here; {near}"

@@ -51,7 +51,8 @@ class CountShare:
     """A share of the number of genesis validators, drawn at random in each replicate."""
 
     share_ppm: Annotated[int, share()]
-    """Share of the number of validators, rounded down."""
+    """Share of the number of validators, rounded down. The selection `all` is short for
+    `{share: 100 %}`."""
 
 
 @settings
@@ -146,7 +147,7 @@ DrawnShare: TypeAlias = CountShare | StakeShare | WeightShare
 Ranked: TypeAlias = ByStake | ByWeight | Heaviest | Lightest
 Located: TypeAlias = InRegion | InZone | OfProvider
 Named: TypeAlias = Ids | Random | ByCount | DrawnShare | Ranked | Located | WithLabel
-Selection: TypeAlias = Annotated[Named, ByKey("a selection of validators")]
+Selection: TypeAlias = Annotated[Named, ByKey("a selection of validators", takes_all=True)]
 
 
 @settings
@@ -240,11 +241,11 @@ class NearKey:
 
 AgentSelection: TypeAlias = Annotated[
     AgentIds | RandomAgents | AgentShare | InRegion | AtGateways,
-    ByKey("a selection of agents"),
+    ByKey("a selection of agents", takes_all=True),
 ]
 NodeSelection: TypeAlias = Annotated[
     RandomAgents | AgentShare | InRegion | AtGateways | NearKey,
-    ByKey("a selection of DHT nodes"),
+    ByKey("a selection of DHT nodes", takes_all=True),
 ]
 
 

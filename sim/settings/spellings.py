@@ -11,6 +11,7 @@ import difflib
 import re
 from collections.abc import Iterable
 from decimal import Decimal
+from fractions import Fraction
 
 from sim.settings.quantities import DURATION, Dimension, QuantityError
 
@@ -97,6 +98,9 @@ _PARTS = re.compile(
     re.ASCII,
 )
 _SCIENTIFIC = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)[eE]([-+]?[0-9]{1,2})", re.ASCII)
+_MULTIPLES = {"k": 10**3, "K": 10**3, "thousand": 10**3, "M": 10**6, "million": 10**6}
+SHORT_COUNT = rf"^[0-9]+(\.[0-9]+)? ?({'|'.join(_MULTIPLES)})$"
+"""The pattern of a count such as `2.5M`, for the JSON Schema."""
 
 
 def folded(word: str) -> str:
@@ -143,6 +147,40 @@ def number(text: str) -> Decimal | None:
     if found is None:
         return None
     return -found if sign == "-" else found
+
+
+def short_count(text: str) -> int | None:
+    """Return the count that a text such as `100k` or `2.5M` spells, or None for another text.
+
+    Raises QuantityError if it is ambiguous, or not a whole number.
+    """
+    typed = unwrapped(text)
+    parts = _PARTS.fullmatch(typed) if len(typed) <= MAX_LENGTH else None
+    if parts is None or parts["unit"] not in (*_MULTIPLES, "m"):
+        return None
+    if parts["unit"] == "m":
+        # In Kubernetes, 2000m is two.
+        raise QuantityError("`m` is ambiguous: millions are `M`, and a count has no thousandths")
+    found = number(parts["number"])
+    if found is None:
+        return None
+    exact = Fraction(found) * _MULTIPLES[parts["unit"]]
+    if exact.denominator != 1:
+        raise QuantityError(f"`{typed}` is not a whole number")
+    return int(exact)
+
+
+def count(value: int | str) -> int:
+    """Return an argument such as 5000, "5000" or "5k" as an integer. Raises QuantityError."""
+    if not isinstance(value, str):
+        return value
+    if (short := short_count(value)) is not None:
+        return short
+    # An argument is no YAML, so a leading zero does not mean octal.
+    found = number(re.sub("^0+(?=[0-9])", "", value))
+    if found is None or found != found.to_integral_value():
+        raise QuantityError(f"`{value}` is not a whole number, such as 5000, 5k or 2.5M")
+    return int(found)
 
 
 def _unsigned(text: str) -> Decimal | None:

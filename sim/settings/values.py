@@ -31,9 +31,9 @@ def tree_of(
     """Return the tree of dicts, lists and scalars, with every node at `place`.
 
     Tuples, ranges, NumPy values, paths, timedeltas, data frames, graphs, settings objects and
-    classes are accepted too. None in a dict is YAML's null. A value that no file could hold is
-    reported in `errors` under `path`. Raises ScenarioErrors beyond the limits on depth and size
-    that files have, and for a class whose source cannot be collected.
+    classes are accepted too. None in a dict or in a sweep is YAML's null. A value that no file
+    could hold is reported in `errors` under `path`. Raises ScenarioErrors beyond the limits on
+    depth and size that files have, and for a class whose source cannot be collected.
     """
     count = 0
 
@@ -43,6 +43,8 @@ def tree_of(
         if len(path) >= MAX_DEPTH or count > MAX_NODES:
             limit = f"{MAX_NODES:,} values" if count > MAX_NODES else f"{MAX_DEPTH} levels"
             raise ScenarioErrors([place.error(f"the scenario has more than {limit}")])
+        if value is None and path and str(path[0]).partition(".")[0] == "sweep":
+            return YamlNode(place, NullValue("None"))
         if isinstance(value, type):
             value = _named(value, place, path)
         elif (file := frame_input(value)) is not None:

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from math import ceil
+from statistics import fmean
 
 from sim.analysis.stats.intervals import mean_interval, measured
 from sim.engine.lifecycle.own_code import installed_kinds
@@ -21,6 +22,7 @@ from sim.record.folder.runs import ReplicateResult, StoredResult
 from sim.record.folder.writer import RunWriter
 from sim.scenario.model import Scenario
 from sim.scenario.sections.until import LEAST_PILOT, Until
+from sim.settings.quantities import range_of
 from sim.settings.user_code.own import installed_digest
 from sim.study.dask_cluster import DaskSlots
 from sim.study.memory_budget import MemoryBudget
@@ -269,8 +271,7 @@ def next_target(values: Sequence[float | None], until: Until) -> int | None:
         return None
     needed: float = n
     if len(there) >= LEAST_PILOT:
-        interval = mean_interval(there, until.confidence_ppm / PPM)
-        ratio = interval.relative_width / (until.relative_width_ppm / PPM)
+        ratio = _excess_width(there, until)
         if ratio <= 1:
             return None
         needed = min(n * ratio * ratio, until.max_replicates)
@@ -279,3 +280,19 @@ def next_target(values: Sequence[float | None], until: Until) -> int | None:
         needed = n * LEAST_PILOT / len(there)
     least = n + ceil(n * _LEAST_GROWTH)
     return min(until.max_replicates, max(ceil(needed), least))
+
+
+def _excess_width(values: Sequence[float], until: Until) -> float:
+    """Return by what factor more replicates still have to narrow the interval of the mean.
+
+    They do not narrow the part that comes from the ranges of estimates and lower bounds. If that
+    alone is too wide, the wanted width is out of reach, and only the scatter is held to it.
+    """
+    confidence = until.confidence_ppm / PPM
+    wanted = until.relative_width_ppm / PPM
+    interval = mean_interval(values, confidence)
+    ranges = fmean(most - least for least, most in map(range_of, values))
+    fixed = ranges / abs(interval.estimate) if interval.estimate else 0.0
+    if fixed >= wanted:
+        return mean_interval([float(value) for value in values], confidence).relative_width / wanted
+    return (interval.relative_width - fixed) / (wanted - fixed)

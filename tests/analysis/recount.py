@@ -5,24 +5,32 @@ None of the product's own functions takes part, so a slip there shows as a diffe
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
+from functools import partial
 from typing import Any
 
+import numpy as np
 import polars as pl
 
 Read = Callable[[str], pl.DataFrame]
 
 
-def recount(read: Read, *, halted: bool = False) -> dict[str, int | None]:
+def recount(
+    read: Read, *, halted: bool = False, bounds: Container[str] = ()
+) -> dict[str, int | None]:
     """Return the headline figures of one replicate; `read` returns a table by name.
 
     `halted`: whether the chain can never commit again, which the tables do not tell.
+    `bounds`: the figures that are lower bounds, for which every recorded age counts.
     """
     blocks, traffic = read("blocks"), read("traffic")
     ended = read("ending")["time_ns"][0]
     chain = blocks.filter(pl.col("status") == "committed")
     agents = traffic.filter(pl.col("lane") == "agents")
-    consensus = traffic.filter(pl.col("lane") == "consensus", pl.col("outcome") == "delivered")
+    consensus = traffic.filter(lane="consensus")
+    consensus = pl.concat(
+        [consensus.filter(outcome="delivered"), consensus.filter(reason="duplicate")]
+    )
     committed_again = read("duplicates").filter(kind="transaction")["count"].sum()
 
     def count(kind: str, outcome: str) -> int:
@@ -55,9 +63,12 @@ def recount(read: Read, *, halted: bool = False) -> dict[str, int | None]:
         part = done if kind == "message" else found["transactions_committed"]
         found[share] = part * 1_000_000 // offered if offered else None
     found["messages_delivered"] = count("message", "delivered")
-    for name, (ends, open_ones) in _latencies(read, chain, agents, ended, halted).items():
+    for name, (ends, open_ones, known) in _latencies(read, chain, agents, ended, halted).items():
         for p, q in (("p50", 0.5), ("p99", 0.99)):
-            found[f"{name}_{p}_ns"] = quantile(ends, open_ones, q)
+            figure = f"{name}_{p}_ns"
+            found[figure] = quantile(ends, open_ones, q)
+            if figure in bounds and known.height:
+                found[figure] = max(found[figure] or 0, _if_all_ended(ends, known, q))
     times = pl.concat([pl.Series([0]), chain["committed_ns"].sort()])
     gaps, waited = times.diff().drop_nulls().sort(), ended - int(times[-1])
     if not (chain["quorum_committed_ns"] >= 0).any():
@@ -79,11 +90,12 @@ def _gap(committed_ns: pl.Series, ended_ns: int) -> int:
 
 def _latencies(
     read: Read, chain: pl.DataFrame, agents: pl.DataFrame, ended: int, halted: bool
-) -> dict[str, tuple[pl.DataFrame, pl.DataFrame]]:
-    """Return by latency what ended (time, n), and the ages of what had not (time, n)."""
+) -> dict[str, tuple[pl.DataFrame, ...]]:
+    """Return by latency what ended, the ages of what had not, and those as recorded (time, n)."""
     none = pl.DataFrame(schema={"time": pl.Int64, "n": pl.Int64})
-    buckets = read("latency").group_by("kind", "bucket").agg(n=pl.col("count").sum())
-    edges = buckets.select("kind", "n", time=edge(pl.col("bucket")))
+    fine = read("fine_latency").filter(histogram="latency")
+    _check_buckets(fine, read("latency").filter(pl.col("kind") != "block"))
+    edges = fine.select("kind", n="count", time="most_ns")
     had = chain.filter(pl.col("quorum_committed_ns") >= 0)
     came = dict(had.select("height", "quorum_committed_ns").iter_rows())
     proposed = [
@@ -96,16 +108,28 @@ def _latencies(
     done = pl.DataFrame({"taken": [end - at for end, at in proposed if end and end >= at]})
     blocks = done.select(time=pl.col("taken").cast(pl.Int64), n=pl.lit(1, pl.Int64))
     waits = [(ended - at, 1) for end, at in proposed if end is None]
-    found = {"block_latency": (blocks, pl.DataFrame(waits, schema=none.schema, orient="row"))}
+    rows = partial(pl.DataFrame, schema=none.schema, orient="row")
+    found = {"block_latency": (blocks, rows(waits), none)}
     for name, kind in (("commit_latency", "transaction"), ("delivery_latency", "message")):
         served = edges.filter(pl.col("kind") == kind).select("time", "n")
         slowest = max(served["time"], default=0)
         recorded = read("waiting").filter(kind=kind).select("age_ns", "count").rows()
-        ages = list(_open(agents, ended, kind, slowest, recorded))
+        waiting, failed = _open(agents, ended, kind, slowest, recorded)
+        ages = waiting + failed
+        # Committed transactions that await their answers have no record, and are the oldest.
+        unrecorded = _without_newest(waiting, sum(n for _, n in recorded))
+        known = [*recorded, *unrecorded, *failed]
         if halted and kind == "transaction":
             ages = [(max(age, slowest), n) for age, n in ages]
-        found[name] = (served, pl.DataFrame(ages, schema=none.schema, orient="row"))
+        found[name] = (served, rows(ages), rows(known))
     return found
+
+
+def _without_newest(ages: list[tuple[int, int]], count: int) -> Iterator[tuple[int, int]]:
+    for age, n in sorted(ages):
+        if n > count:
+            yield age, n - count
+        count = max(0, count - n)
 
 
 REFUSED = (
@@ -116,8 +140,8 @@ REFUSED = (
 
 def _open(
     agents: pl.DataFrame, ended: int, kind: str, slowest: int, recorded: list[tuple[int, int]]
-) -> Iterator[tuple[int, int]]:
-    """Yield (age, how many) of the admitted that wait or have failed: the newest that fit.
+) -> tuple[list[tuple[int, int]], list[tuple[int, int]]]:
+    """Return (age, how many) of the admitted that wait, and that have failed: the newest that fit.
 
     What has failed is later than the `slowest` that was served. A request that is over a second
     older than the newest ones would be has its `recorded` age.
@@ -142,19 +166,32 @@ def _open(
     while newest_s <= last and sum(n for s, n in room.items() if s > last - newest_s) < waiting:
         newest_s += 1
     stuck = [(age, n) for age, n in recorded if age > (newest_s + 1) * 10**9]
-    yield from stuck
+    found: tuple[list[tuple[int, int]], list[tuple[int, int]]] = list(stuck), []
     waiting -= sum(n for _, n in stuck)
-    lost = [(second, n, slowest) for second, n in sorted(failed.items(), reverse=True)]
-    for latest, wanted, least in [(last, waiting, 0), *lost]:
+    lost = [(second, n, slowest, found[1]) for second, n in sorted(failed.items(), reverse=True)]
+    for latest, wanted, least, ages in [(last, waiting, 0, found[0]), *lost]:
         for second in sorted(room, reverse=True):
             if second <= latest and wanted and room[second]:
                 taken = min(wanted, room[second])
                 room[second] -= taken
                 wanted -= taken
-                yield max(least, ended - (second + 1) * 10**9), taken
+                ages.append((max(least, ended - (second + 1) * 10**9), taken))
+    return found
 
 
 TWO = pl.lit(2, pl.Int64)
+
+
+def _check_buckets(fine: pl.DataFrame, histogram: pl.DataFrame) -> None:
+    """Check that the finer latencies are those that the histogram counts."""
+    buckets = histogram.with_columns(edge=edge(pl.col("bucket")))
+    edges = buckets["edge"].unique().sort()
+    placed = fine.with_columns(edge=edges.gather(edges.search_sorted(fine["most_ns"])))
+    keys: tuple[str, ...] = ("second", "kind", "source_region", "destination_region", "edge")
+    if (fine["second"] < 0).any():
+        keys = ("kind", "edge")
+    ours, theirs = (rows.group_by(keys).agg(pl.sum("count")) for rows in (placed, buckets))
+    assert ours.sort(keys).rows() == theirs.sort(keys).rows()
 
 
 def edge(number: pl.Expr) -> pl.Expr:
@@ -170,7 +207,8 @@ def quantile(ends: pl.DataFrame, open_ones: pl.DataFrame, q: float) -> int | Non
     if not total:
         return None
     times = ends.group_by("time").agg(pl.col("n").sum()).sort("time")
-    cut = [int(open_ones.filter(pl.col("time") < t)["n"].sum()) for t in times["time"]]
+    ages = open_ones.sort("time")
+    cut = np.append(0, ages["n"].cum_sum())[np.searchsorted(ages["time"], times["time"])]
     share = times.select(
         "time",
         longer=(
@@ -182,7 +220,12 @@ def quantile(ends: pl.DataFrame, open_ones: pl.DataFrame, q: float) -> int | Non
     reached = share.filter(pl.col("longer") <= 1 - q + 1e-12)
     if reached.height:
         return int(reached["time"][0])
-    both = pl.concat([times, open_ones], how="vertical_relaxed").sort("time")
+    return _if_all_ended(times, open_ones, q)
+
+
+def _if_all_ended(ends: pl.DataFrame, open_ones: pl.DataFrame, q: float) -> int:
+    both = pl.concat([ends, open_ones], how="vertical_relaxed").sort("time")
+    total = int(both["n"].sum())
     return int(both.filter(pl.col("n").cum_sum() * 100 >= round(q * 100) * total)["time"][0])
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import polars as pl
 import pytest
 
 import sim
@@ -38,7 +39,7 @@ def test_a_standing_alert_is_not_credited(late_voter) -> None:
     frame = late_voter.timeline()
     alerts = frame.select("alerted_s", "alert", "other_alerts", "no_control")
     assert alerts.rows() == [(None, "", "halted_by_one", "")]
-    assert "also fire without the attack or fault: halted by one." in shown(frame)
+    assert "also fire without that attack or fault: halted by one." in shown(frame)
 
 
 def test_an_alert_without_a_control_run_is_marked(late_voter, monkeypatch) -> None:
@@ -83,3 +84,11 @@ def test_a_missed_expectation_is_no_alert(tmp_path: Path) -> None:
     )
     assert done.rows("alerts", rule="invariant_broken")
     assert timeline.course(done.run).alerted_ns is None
+
+
+def test_an_alert_is_discounted_only_for_the_row_whose_control_run_fires_it(late_voter) -> None:
+    row = late_voter.timeline()
+    other = row.with_columns(index=pl.col("index") + 1, kind=pl.lit("twins"))
+    text = shown(pl.concat([row, other.with_columns(other_alerts=pl.lit(""))]))
+    assert text.count("Not counted") == 1
+    assert "Not counted for scenario: lazy vote (4), since" in text

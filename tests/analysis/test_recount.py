@@ -10,6 +10,7 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, open_run, run
+from sim.settings.quantities import Approximate, AtLeast
 from tests.analysis.recount import quorum_times, recount, table_reader
 from tests.engine.worlds import AGENTS, WEST, Ran, on_disk
 from tests.support.paths import ROOT
@@ -42,18 +43,30 @@ WORLDS: dict[str, dict[str, Any]] = {
 }
 
 
+def _agrees(metric: int | None, recounted: int | None, is_bucketed: bool) -> bool:
+    """Compare two figures. The recount of a large run takes the upper edges of its fine buckets."""
+    if is_bucketed and isinstance(metric, Approximate) and recounted is not None:
+        return metric.least <= recounted <= metric.most
+    if is_bucketed and isinstance(metric, AtLeast) and recounted is not None:
+        return metric <= recounted <= metric + metric // 512
+    return metric == recounted
+
+
 def differences(done: Any) -> list[str]:
     """Return the figures of a run that the recount does not find, by replicate."""
     found = []
     opened = open_run(done.path)
     for result in done.results:
         halted = result.metrics["halted_since_ns"] is not None
-        anew = recount(table_reader(opened, result.point, result.replicate), halted=halted)
+        read = table_reader(opened, result.point, result.replicate)
+        bounds = [name for name, value in result.metrics.items() if isinstance(value, AtLeast)]
+        anew = recount(read, halted=halted, bounds=bounds)
+        has_buckets = bool((read("fine_latency")["second"] < 0).any())
         found += [
             f"point {result.point}, replicate {result.replicate}, {name}: "
             f"{result.metrics[name]}, recounted {value}"
             for name, value in anew.items()
-            if result.metrics[name] != value
+            if not _agrees(result.metrics[name], value, has_buckets and "_latency_p" in name)
         ]
     return found
 

@@ -9,12 +9,21 @@ import pytest
 
 import sim
 from sim import open_run
+from sim.analysis.story.victims import may_have_unserved_victims
 from sim.analysis.timeline import STALL, _recovery, _usual_gap_ns, course, courses
 from sim.api.checks import Timeline
+from sim.attacks.omission import Censor
+from sim.attacks.on_agents import Eclipse
+from sim.protocol.units import PPM
+from sim.settings.quantities import AtLeast, Between
+from sim.settings.selection import AgentIds, Ids, RandomAgents
 from tests.attacks.effects import owned
 from tests.attacks.test_threats import THREATS
 from tests.engine.worlds import MS, SECOND, crash, on_disk
 from tests.shared_runs import shared_run
+
+ECLIPSE = Eclipse(kind="eclipse", nodes=RandomAgents(random=3), victims=AgentIds(ids=(7,)))
+CENSOR = Censor(kind="censor", nodes=Ids(ids=(0,)), agents=AgentIds(ids=(7,)))
 
 
 def test_the_course_of_double_voting() -> None:
@@ -162,3 +171,67 @@ def test_recovery_is_the_end_of_the_last_stall(
     waits = list(pairwise([0, *commits, end]))
     usual = _usual_gap_ns(commits, waits, 100)
     assert (usual, *_recovery(waits, 100, end + 1, STALL * usual if usual else 50)) == expected
+
+
+def test_a_fault_does_not_get_the_recovery_time_of_a_later_one(tmp_path: Path) -> None:
+    half = {"ids": [0, 1]}
+    network = {
+        "duration": "12 s",
+        "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+        "consensus": {"timer_base": "300 ms", "min_block_interval": "100 ms"},
+        "clients": {"rate": "100 /s"},
+        "request_deadline": "2 s",
+    }
+    early = {"kind": "crash", "nodes": half, "at": "2 s", "until": "3 s"}
+    late = {"kind": "partition", "groups": [half], "at": "6 s", "until": "9 s"}
+    alone, first = (
+        sim.run(network | {"faults": faults}, tmp_path).timeline()["recovered_s"][0]
+        for faults in ([early], [early, late])
+    )
+    assert 1 < first == alone < 3
+
+
+def test_a_gap_that_began_under_an_earlier_fault_is_marked_as_shared(tmp_path: Path) -> None:
+    late = {"kind": "partition", "groups": [{"ids": [2, 3]}], "at": "2 s", "until": "3 s"}
+    done = on_disk(tmp_path, duration="4 s", faults=[crash([0, 1], "1 s", "2 s"), late])
+    frame = sim.timeline(done.run.path)
+    assert frame["longest_gap_s"][1] > 2
+    assert frame["shared_s"].to_list() == [1, 0]
+    assert Timeline(frame, [], has_alerts=False).card().table.rows[1][-2].endswith("*")
+
+
+def test_a_lasting_eclipse_of_one_agent_has_no_time_of_recovery(tmp_path: Path) -> None:
+    lookups = {"by_id": {"arrivals": {"kind": "poisson", "rate": "5 /s"}}}
+    network = {
+        "schema": "creto-sim/2",
+        "duration": "4 s",
+        "request_deadline": "1 s",
+        "validators": {"count": 8, "placement": ["aws:us-east-1"]},
+        "consensus": {"min_block_interval": "250 ms"},
+        "agents": {"count": 400, "placement": ["aws:us-east-1"], "workload": {"lookups": lookups}},
+        "adversaries": [{"kind": "eclipse", "nodes": {"random": 3}, "victims": {"ids": [7]}}],
+    }
+    frame = sim.run(network, tmp_path, progress=False).timeline()
+    assert frame.select("recovered_s", "recovery_unknown").row(0) == (None, "victims")
+    table = Timeline(frame, [], has_alerts=False).card().table
+    assert table.rows[0][-1] == "unknown"
+    assert any("single victims" in note for note in table.notes)
+
+
+@pytest.mark.parametrize(
+    ("attack", "metrics", "expected"),
+    [
+        (ECLIPSE, {"victim_served_in_time_ppm": PPM}, False),
+        (ECLIPSE, {"victim_served_in_time_ppm": AtLeast(900_000)}, False),
+        (ECLIPSE, {"victim_served_in_time_ppm": Between(0, 900_000)}, True),
+        (ECLIPSE, {"victim_requests": 0}, False),
+        (ECLIPSE, {}, True),
+        (CENSOR, {"victim_transaction_wait_ns": AtLeast(6 * SECOND)}, True),
+        (CENSOR, {"victim_transaction_wait_ns": SECOND}, False),
+        (None, {"victim_served_in_time_ppm": 0}, False),
+    ],
+)
+def test_only_unserved_victims_leave_the_recovery_unknown(
+    attack: object, metrics: dict[str, int], expected: bool
+) -> None:
+    assert may_have_unserved_victims(attack, metrics, 5 * SECOND) == expected

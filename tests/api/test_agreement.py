@@ -95,7 +95,7 @@ def test_to_pandas_names_the_missing_libraries(
     monkeypatch.setattr("sim.analysis.result_frame.find_spec", lambda name: None)
     a, b, _ = runs
     for frame in (a.frame(), a.frame("blocks"), a.means(), a.timeline(), a.compare(b).frame()):
-        with pytest.raises(ModuleNotFoundError, match=r"pip install pandas pyarrow$"):
+        with pytest.raises(ModuleNotFoundError, match=r"pip install pandas pyarrow( --python|$)"):
             frame.to_pandas()
 
 

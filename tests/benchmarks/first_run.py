@@ -21,7 +21,7 @@ from unittest.mock import patch
 from sim import load_scenario
 from sim.engine.probe import Probe
 
-MAIN_JOB = "million_agents_under_fire"
+MAIN_JOB = "phase7_under_fire"
 
 
 def timed_run(out: str) -> float:

@@ -7,7 +7,7 @@ from typing import Literal
 
 import pytest
 
-from sim.experiments.target_timings import BLOCKS, fork, weigh
+from sim.experiments.scorecard.timings import BLOCKS, fork, weigh
 from sim.protocol.adaptive_quorum import quorum_weight
 from sim.protocol.ledger import GenesisAccount, Ledger, LedgerParameters
 from sim.protocol.multi_signature import (

@@ -10,7 +10,7 @@ import os
 
 import pytest
 
-from sim.experiments.target_timings import AggregationTimings, aggregate, median_ns
+from sim.experiments.scorecard.timings import AggregationTimings, aggregate, median_ns
 from sim.world.crypto.suites import available_suites
 
 pytestmark = pytest.mark.benchmark

@@ -17,9 +17,9 @@ import pytest
 from typer.main import get_command
 from typer.testing import CliRunner, Result
 
-from sim.cli.exit_codes import command_line
 from sim.cli.main import app
 from sim.compiled import cache
+from sim.escapes import command_line
 from sim.record.folder.runs import open_run
 from sim.scenario.loading.load import load_scenario
 
@@ -146,6 +146,37 @@ def test_the_help_fits_a_screen_and_leads_with_the_everyday_commands(
     assert set(get_command(app).commands) <= set(re.findall(r"[a-z]+", listed))
     assert "<bool>" not in text
     assert "Everyday commands:" in call().stdout
+
+
+def test_every_command_has_one_line_in_the_help(
+    call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    assert "More commands (--help-all describes them)" in call("--help").stdout
+    rows = [line for line in call("--help-all").stdout.splitlines() if line.startswith(" ")]
+    described = [re.fullmatch(r"  ([a-z]+) +[A-Z].{25,}\.", row) for row in rows]
+    assert [row and row[1] for row in described] == list(get_command(app).commands)
+
+
+@pytest.mark.parametrize(
+    ("words", "name", "value"),
+    [
+        ("dht depth --nodes 1M", "nodes", 10**6),
+        ("dht depth --lookups 2500", "lookups", 2500),
+        ("bench --agents 100k --agents 2.5M", "agents", [10**5, 2_500_000]),
+        ("fuzz --runs 1k", "runs", 1000),
+    ],
+)
+def test_options_take_short_counts(words: str, name: str, value: object) -> None:
+    command, *rest = words.split()
+    found = get_command(app).commands[command].make_context(command, rest).params[name]
+    assert (list(found) if isinstance(value, list) else found) == value
+
+
+@pytest.mark.parametrize(("text", "said"), [("1m", "ambiguous"), ("0.5k", "below the minimum")])
+def test_a_wrong_count_is_refused(call: Callable[..., Result], text: str, said: str) -> None:
+    result = call("dht", "depth", "--nodes", text)
+    assert (result.exit_code, said in result.stderr) == (2, True)
 
 
 def test_the_help_of_each_command_has_its_options_and_no_python_types(
@@ -311,10 +342,13 @@ def test_ctrl_c_leaves_a_run_that_says_so(here: Path) -> None:
 def test_check_says_what_a_run_will_be(call: Callable[..., Result]) -> None:
     result = call("check", "small", "scenarios/small.yaml")
     assert result.exit_code == 0
-    first, second = result.stdout.splitlines()
-    assert first == second
+    first, note, *again = result.stdout.splitlines()
+    assert again == [first, note]
+    assert note.startswith("scenarios/small.yaml: format: creto-sim/1 assumes ")
     assert first.startswith("scenarios/small.yaml: ok: 4 validators in 1 region, 1 s simulated")
-    assert "warning: weights.cap: 15 % cannot hold for 4 members" in result.stderr
+    assert not result.stderr
+    capped = call("check", "small", "--set", "weights.cap=20 %")
+    assert "warning: weights.cap: 20 % cannot hold for 4 members" in capped.stderr
 
 
 def test_commands_to_paste_are_quoted() -> None:

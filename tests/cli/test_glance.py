@@ -33,8 +33,9 @@ def poisson(rate: str) -> dict[str, Any]:
 
 def like_the_main_job() -> dict[str, Any]:
     """Return a small scenario with the words of the main job and each feature that it prints."""
-    main = sim.load_scenario("million_agents_under_fire")
+    main = sim.load_scenario("phase7_under_fire")
     return {
+        "schema": main.schema_version,
         "title": main.title,
         "question": main.question,
         "duration": "12 s",
@@ -83,8 +84,8 @@ def printed(*words: object, columns: int = 80, terminal: bool = False) -> list[s
 
 
 def ran(plain: dict[str, Any], **screen: Any) -> list[str]:
-    Path("million_agents_under_fire.yaml").write_text(sim.load_scenario(plain).to_yaml())
-    return printed("run", "million_agents_under_fire.yaml", **screen)
+    Path("phase7_under_fire.yaml").write_text(sim.load_scenario(plain).to_yaml())
+    return printed("run", "phase7_under_fire.yaml", **screen)
 
 
 def flowing(lines: list[str]) -> str:
@@ -109,7 +110,7 @@ def test_the_shape_of_the_main_job_fits_a_screen(
 ) -> None:
     lines = ran(like_the_main_job(), columns=columns, terminal=True) if terminal else main
     labels = {line[:14].strip() for line in lines}
-    assert labels >= {"in time", "blocks", "transactions", "messages", "machine needs", "unlimited"}
+    assert labels >= {"in time", "blocks", "transactions", "messages", "machine needs"}
     assert lines[0] == lines[-1]
     assert any(line.startswith("╭") for line in lines) == terminal
     rows = sum(-(-len(line) // columns) for line in lines)
@@ -120,21 +121,21 @@ def test_the_shape_of_the_main_job_fits_a_screen(
 
 @pytest.mark.slow
 def test_the_main_job_fits_a_terminal_of_80_columns() -> None:
-    lines = printed("run", "million_agents_under_fire", terminal=True)
+    lines = printed("run", "phase7_under_fire", terminal=True)
     assert "verdict: met" in lines
     assert sum(-(-len(line) // 80) for line in lines) <= SCREEN_LINES, "\n".join(lines)
 
 
 def test_the_result_opens_with_the_answer_and_ends_as_programs_expect(main: list[str]) -> None:
     run = sim.open_run(main[-1])
-    happened, why, limit = sentences = answer(run)
-    assert flowing(main[2:]).startswith(" ".join(sentences))
+    verdict, happened = sentences = answer(run)
+    assert main[2] == "verdict: met; now repeating the run to test the causes"
+    assert flowing(main[3:]).startswith(" ".join(sentences))
     assert re.match(r"Honest users had .* of their requests served within 5 s", happened)
-    assert "the chain paused for " in why
+    assert verdict.startswith("The run met all expectations, but the chain paused ")
     # The partition takes the quorum away. The outage only fails some leaders before that.
-    assert why.endswith("cut off from the rest from 3 s due to the fault “partition” (faults.1).")
+    assert verdict.endswith("from the rest from 3 s due to the fault “partition” (faults.1).")
     assert "Commits had stopped before 3 s" in " ".join(run.diagnosis().incidents[0].sentences)
-    assert limit.startswith("No resource is saturated")
     assert main[0] == main[-1]
     assert main[-4].startswith("met: 6 expectations; for details, run `creto-sim show` ")
     assert main[-3] == "verdict: met"
@@ -145,7 +146,7 @@ def test_run_show_the_card_and_the_report_give_the_same_figures(main: list[str])
     run = sim.open_run(main[-1])
     metrics = run.results[0].metrics
     page = html.unescape(re.sub(r"<[^>]+>", " ", render(run).partition("<h2>Figures")[0]))
-    others = [flowing(each) for each in (printed("show", run.path), [repr(run)], [page])]
+    others = [flowing(each) for each in (printed("show", run.path, "--all"), [repr(run)], [page])]
     first = next(place for place, line in enumerate(main) if line.startswith("in time"))
     quoted = [*answer(run), *(flowing([line[14:]]).replace("`", "") for line in main[first:-4])]
     offered, served = metrics["transactions_offered"], metrics["transactions_served"]
@@ -175,7 +176,8 @@ def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     outcomes = [line.rpartition(":")[0] for line in lines if line.startswith("missed: ")]
     assert outcomes == [f"missed: blocks_committed at least {least}" for least in (500, 600)]
     assert lines[-4].startswith("met: 2 other expectations; ")
-    assert sum("blocks committed at least" in line for line in printed("show", lines[-1])) == 4
+    shown = printed("show", lines[-1])
+    assert sum(bool(re.match("(met|missed): blocks committed at least", e)) for e in shown) == 4
 
 
 def test_a_met_expectation_is_printed_if_it_says_what_was_not_tested() -> None:
@@ -224,8 +226,8 @@ def test_spam_does_not_read_as_service() -> None:
     metrics = run.results[0].metrics
     in_time_ppm = metrics["transactions_served_in_time_ppm"]
     assert in_time_ppm < 500_000
-    assert answer(run)[0].startswith("The network was overloaded: ")
-    assert f"(but only {share_text(in_time_ppm)} of their transactions)" in answer(run)[0]
+    assert answer(run)[1].startswith("The network was overloaded: ")
+    assert f"(but only {share_text(in_time_ppm)} of their transactions)" in answer(run)[1]
     rate = float(re.search(r"transactions ([\d.]+)/s confirmed", text)[1])
     assert rate == pytest.approx(metrics["honest_transactions_served"] / 12, rel=0.01)
     assert rate < 100, "honest agents offer 200 per second"

@@ -134,6 +134,24 @@ def test_new_writes_a_notebook(call: Callable[..., Result], tmp_path: Path) -> N
     assert all(name in call("new", "--help").stdout for name in starters.notebooks())
 
 
+@pytest.mark.parametrize(
+    "words",
+    [[], ["--protocol", "mine.py"], ["--program", "go"], ["--validators", "stakes.csv"]],
+    ids=["scenario", "protocol", "program", "network"],
+)
+def test_new_tells_editors_where_the_schema_is(
+    call: Callable[..., Result], tmp_path: Path, words: list[str]
+) -> None:
+    (tmp_path / "stakes.csv").write_text("name,stake\na,5\nb,5\nc,5\nd,5\n")
+    assert call("new", "mine.yaml", *words).exit_code == 0
+    (file,) = (each for each in tmp_path.iterdir() if "language-server" in each.read_text("utf-8"))
+    assert file.name == "mine.yaml"
+    in_package = ROOT.resolve() / "sim" / "scenario" / "schema.json"
+    assert in_package.is_file()
+    first = file.read_text("utf-8").splitlines()[0]
+    assert first == f"# yaml-language-server: $schema={in_package.as_uri()}"
+
+
 def test_new_writes_what_runs_in_seconds(call: Callable[..., Result], tmp_path: Path) -> None:
     result = call("new", "mine.yaml")
     assert result.exit_code == 0

@@ -63,7 +63,8 @@ def test_without_a_terminal_there_are_plain_whole_lines(monkeypatch: pytest.Monk
     runs.print_verdict(made, _outcome("interrupted"))
     lines = text.getvalue().splitlines()
     assert lines[0] == f"{scenario.title}: {'facts ' * 30}"
-    assert lines[1] == f"warning: {'take care ' * 20}"
+    assert lines[1].startswith("format: creto-sim/1 assumes ")
+    assert lines[2] == f"warning: {'take care ' * 20}"
     assert "missed: commit_latency_p99 at most 10 s: 11.2346 s" in lines
     assert "verdict: violated (the run was interrupted)" in lines
 
@@ -86,4 +87,5 @@ def test_figures_have_few_digits_and_no_exponent(value: float, unit: str, text: 
 
 def test_half_of_an_interval_has_two_digits_and_no_exponent() -> None:
     found = Interval(352_145_678.0, 102_145_678.0, 602_145_678.0, 0.95, 5)
-    assert interval(found, "ns") == "352.1 ms ± 250 ms"
+    # With 250 ms, the printed interval would end before 602.145678 ms.
+    assert interval(found, "ns") == "352.1 ms ± 260 ms"

@@ -128,8 +128,8 @@ def test_a_stored_search_opens_with_its_answer(release, name, answer, tmp_path):
 
 def test_the_schema_states_the_defaults_of_its_version():
     keys = keys_of(schema())
-    assert schema()["properties"]["schema"]["const"] == "creto-sim/1", (
-        "store the keys of the new version, and keep testing files of creto-sim/1"
+    assert schema()["properties"]["schema"]["enum"] == ["creto-sim/1", "creto-sim/2"], (
+        "pin the defaults of the new version as tests/scenario/formats does, and keep these"
     )
     assert not differences(promised("keys", keys), keys), RULE
 

@@ -259,7 +259,8 @@ def test_a_missing_tool_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(build, "find_spec", lambda name: None)
     ended = CliRunner().invoke(app, ["compile"])
     assert ended.exit_code == 2
-    assert "needs mypyc and setuptools: pip install 'mypy>=" in ended.stderr
+    assert "needs mypyc and setuptools: " in ended.stderr
+    assert "pip install 'mypy>=" in ended.stderr
 
 
 def test_a_missing_compiler_is_named() -> None:

@@ -34,7 +34,7 @@ def test_machine_code_is_added_to_the_wheel_and_listed_in_its_record(tmp_path):
         assert name in archive.read(record).decode()
         needs = archive.read(record.replace("RECORD", "METADATA")).decode().splitlines()
         assert f"Requires-Dist: librt=={version('librt')}" in needs
-        assert "sim/scenarios/million_agents_under_fire.yaml" in archive.namelist()
+        assert "sim/scenarios/phase7_under_fire.yaml" in archive.namelist()
         assert "sim/py.typed" in archive.namelist()
         assert f"Version: {sim.__version__}" in needs
 
@@ -55,7 +55,7 @@ def test_an_installed_wheel_runs_the_main_job_without_compiling_anything(tmp_pat
     monkeypatch.delenv(cache.SWITCH)
     program = (
         "import sim; from sim.cli.scenarios import find; from sim.compiled.finder import core\n"
-        "print(sim.run(find('million_agents_under_fire')).verdict.outcome, core(), sim.__file__)"
+        "print(sim.run(find('phase7_under_fire')).verdict.outcome, core(), sim.__file__)"
     )
     said = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path / "installed")
     assert said.startswith(b"met compiled by mypyc")

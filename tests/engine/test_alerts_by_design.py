@@ -28,7 +28,8 @@ from tests.engine.worlds import AGENTS, EAST, SECOND, WEST, crash
 
 SCENARIOS = THREATS.parent
 DESIGNS = ("repaired", "as_coded", "lost_hoster", "erasure_codes")
-"""`lost_regions` varies the options of `lost_hoster`, and `as_coded_under_fire` is `as_coded`."""
+"""`lost_regions` and `on_target` have the options of `lost_hoster`, and `as_coded_under_fire` is
+`as_coded`."""
 CHAINS = ("pbft", "hotstuff", "tendermint", "streamlet", "simplex", "alpenglow", "autobahn")
 DAGS = ("bullshark", "mysticeti", "tusk")
 REGIONS = [{"regions": [WEST]}, {"regions": [EAST]}]
@@ -261,7 +262,7 @@ def test_every_rule_has_a_trouble() -> None:
     others = {rule for rules in IN_SHIPPED_SCENARIOS.values() for rule in rules}
     assert _OWN | others == set(shipped_rules()) - NEVER
     files = {path.stem for path in (SCENARIOS / "designs").glob("*.yaml")}
-    assert files == {*DESIGNS, "lost_regions", "as_coded_under_fire"}
+    assert files == {*DESIGNS, "lost_regions", "on_target", "as_coded_under_fire"}
 
 
 @pytest.mark.parametrize("design", [*DESIGNS, *CHAINS, *DAGS])

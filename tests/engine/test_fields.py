@@ -39,7 +39,9 @@ Field = tuple[type[Any], str]
 HOSTED = ROOT / "scenarios/networks/hosted_validators.csv"
 
 NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
-    "Scenario": ("schema_version", "question", "sweep", "until", "request_deadline_ns"),
+    "Scenario": (
+        *("schema_version", "defaulted", "question", "sweep", "until", "request_deadline_ns"),
+    ),
     "GridDesign": ("grid",),
     "Sobol": ("sobol", "base", "draw"),
     "Zip": ("zip",),

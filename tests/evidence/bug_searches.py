@@ -154,7 +154,7 @@ MEASUREMENTS = (
         "monadbft_mutants",
         lambda: _searched(_monadbft_mutants(), MUTANT_CPU_S),
         _monadbft_fingerprint,
-        "about 13 CPU-minutes",
+        "about 8 CPU-minutes",
     ),
     Measurement(
         "baseline_mutants",

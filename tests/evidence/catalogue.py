@@ -10,6 +10,8 @@ from tests.evidence import (
     leader_rates,
     real_systems,
     speed,
+    target_edges,
+    targets,
     theory,
 )
 
@@ -17,6 +19,8 @@ _MODULES = (
     findings,
     leader_rates,
     speed,
+    target_edges,
+    targets,
     theory,
     real_systems,
     bft_smart,

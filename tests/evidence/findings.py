@@ -5,7 +5,8 @@ reached, or that its attack fails. A cell holds the attack with the least stake 
 know, and among equals the one with the fewest identities. One run confirms each. The stake is
 therefore an upper bound, and one that depends on the draw of leaders is rough.
 
-The repaired design changes more often than the other two, so its runs are measured apart.
+The repaired design changes more often than the other two, so its runs are measured apart. The
+attacks on `million_agents` are not measured, since no page quotes them.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from tests.evidence import fingerprints
 from tests.evidence.measurement import Measurement
 
 DESIGNS = {
-    "As documented": "million_agents",
+    "As documented": "phase7",
     "As coded": "designs/as_coded",
     "Repaired": "designs/repaired",
 }
@@ -67,20 +68,20 @@ def _halts(*names: str) -> Row:
 
 THEIR_FLAWS: dict[str, Row] = {
     "Halt the chain by not voting": _halts(
-        "mute_then_silent_documented", "silence_coded", "silence_repaired"
+        "mute_then_silent_phase7", "silence_coded", "silence_repaired"
     ),
-    "Fork it, given a partition": _cells("twins_documented", "twins_coded", "twins_repaired"),
+    "Fork it, given a partition": _cells("twins_phase7", "twins_coded", "twins_repaired"),
 }
 """The goals that are reached through CretoAI's rules."""
 OUR_FLAWS: dict[str, Row] = {
     "Halt it by other means": (
-        *_halts("halting_flood_documented", "halting_flood_coded"),
+        *_halts("halting_flood_phase7", "halting_flood_coded"),
         FindingsCell("pauses_repaired", "failure"),
     ),
-    "Halve the block rate": _cells("flood_documented", "flood_coded", "spoiled_turns_repaired"),
-    "Deny half of the transactions": _cells("flood_documented", "flood_coded", "denial_repaired"),
+    "Halve the block rate": _cells("flood_phase7", "flood_coded", "spoiled_turns_repaired"),
+    "Deny half of the transactions": _cells("flood_phase7", "flood_coded", "denial_repaired"),
     "Get an honest validator slashed": (
-        *_cells("framing_documented", "framing_coded"),
+        *_cells("framing_phase7", "framing_coded"),
         FindingsCell("framing_repaired", "failure"),
     ),
 }
@@ -92,14 +93,27 @@ _GROUPS = {
 _LEAST_SHOWN_GBITS = 0.1
 LONG_RUN = "ten_minutes_repaired"
 """The one scenario that belongs to the measurement `leader_rates`."""
+_BEFORE_THE_REPAIRS = "calm_documented"
+"""The control of `calm_repaired`. The two differ only in the repairs."""
+
+
+def _all_names() -> list[str]:
+    return [file.stem for file in files_of(shipped() / "findings")]
+
+
+def unquoted_names() -> list[str]:
+    """Return the attacks on `million_agents`, which no measurement runs."""
+    names = [name for name in _all_names() if name.endswith("_documented")]
+    return [name for name in names if name != _BEFORE_THE_REPAIRS]
 
 
 def scenario_names(*, is_repaired: bool) -> list[str]:
-    """Return the scenarios of the repaired design, or those of the other two.
+    """Return the measured scenarios of the repaired design, or those of the other two.
 
     They are those of the cells, their controls, and the other attacks that we ran.
     """
-    names = [file.stem for file in files_of(shipped() / "findings") if file.stem != LONG_RUN]
+    left_out = {LONG_RUN, *unquoted_names()}
+    names = [name for name in _all_names() if name not in left_out]
     return [name for name in names if name.endswith("_repaired") == is_repaired]
 
 
@@ -161,7 +175,7 @@ def _measurement(name: str, cost: str, *, is_repaired: bool) -> Measurement:
 
 
 MEASUREMENTS = (
-    _measurement("findings", "about 10 CPU-minutes", is_repaired=False),
+    _measurement("findings", "about 5 CPU-minutes", is_repaired=False),
     _measurement("findings_repaired", "about 15 CPU-minutes", is_repaired=True),
 )
 

@@ -18,7 +18,6 @@ _TABLES = ("blocks", "latency", "traffic")
 _SMALL_AND_TROUBLED = {
     "duration": "8 s",
     "validators.count": 7,
-    "validators.placement": ["aws:us-gov-west-1", "aws:us-gov-east-1", "aws:eu-central-1"],
     "agents.count": 300,
     "consensus.timer_base": "600 ms",
     "consensus.epoch_blocks": 8,
@@ -26,6 +25,9 @@ _SMALL_AND_TROUBLED = {
     "adversaries": [{"kind": "equivocate", "nodes": {"ids": [5]}, "start": "2 s"}],
     "operations": [],
     "expect": [],
+}
+_FEW_REGIONS = {
+    "validators.placement": ["aws:us-gov-west-1", "aws:us-gov-east-1", "aws:eu-central-1"]
 }
 
 
@@ -48,4 +50,7 @@ def of_run(scenario: Scenario) -> str:
 @cache
 def of_design(name: str) -> str:
     """Return the digest of a shipped network of agents, made small, with a crash and an attack."""
-    return of_run(sim.load_scenario(name).set(_SMALL_AND_TROUBLED))
+    design = sim.load_scenario(name)
+    # Personal data is kept in named regions, each of which needs a validator.
+    regions = _FEW_REGIONS if design.compliance is None else {}
+    return of_run(design.set(_SMALL_AND_TROUBLED | regions))

@@ -25,10 +25,13 @@ from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.sybils import groups_of
 from sim.search.worst.networks import full_network, small_network
 from sim.search.worst.prices.arithmetic import Market
-from tests.evidence import fingerprints
-from tests.evidence.findings import DESIGNS, LONG_RUN
+from tests.evidence import findings, fingerprints
 from tests.evidence.measurement import IMAGES, Measurement
 
+DESIGNS = findings.DESIGNS | {"As documented": "million_agents"}
+"""The copies share one network, so that their curves differ only in the rules."""
+_LEGEND = {"As documented": "Documented rules"}
+"""Where the picture names a design otherwise than the data. On its page, that name is `phase7`."""
 VALIDATORS = 12
 DURATION = "3 min"
 STAKES_PERCENT = (2, 5, 10, 20)
@@ -83,7 +86,7 @@ def small_runs() -> list[RateRun]:
 
 
 def full_size_runs() -> list[RateRun]:
-    attacked = load_scenario(f"findings/{LONG_RUN}")
+    attacked = load_scenario(f"findings/{findings.LONG_RUN}")
     return [
         RateRun("Repaired", "spoiled", attacked, is_full_size=True),
         RateRun("Repaired", "none", attacked.set(_CALM_AT_FULL_SIZE), is_full_size=True),
@@ -145,7 +148,8 @@ def draw(runs: pl.DataFrame, file: Path) -> None:
         for design, colour, marker in zip(DESIGNS, COLOURS, MARKERS, strict=False):
             curve = rates.filter(design=design, figure=name)
             percent = 100 * curve["stake"]
-            axes.plot(percent, factor * curve["mean"], marker=marker, ms=3, c=colour, label=design)
+            label = _LEGEND.get(design, design)
+            axes.plot(percent, factor * curve["mean"], marker=marker, ms=3, c=colour, label=label)
             axes.vlines(percent, factor * curve["least"], factor * curve["most"], colour, alpha=0.5)
         axes.set(xlabel="Attacker's stake (%)", title=title)
         axes.set_ylim(bottom=0)

@@ -17,8 +17,10 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from sim.analysis.formatting import time_text
 from sim.docs.entries import code
+from sim.experiments.scorecard.answer import margin_text, verdict_text
+from sim.experiments.scorecard.catalogue import TARGETS
 from sim.search.worst.halting import HALTING_TIMERS, HALTING_VIEWS
-from tests.evidence import bug_searches, findings, leader_rates
+from tests.evidence import bug_searches, findings, leader_rates, target_edges, targets
 from tests.evidence.catalogue import MEASUREMENTS
 from tests.evidence.measurement import COMMAND, ROOT, outdated
 
@@ -98,7 +100,17 @@ def _environment() -> Environment:
         "goals_table": findings.goals_table,
         "together_with": lambda frame, other: pl.concat([frame, other], how="vertical_relaxed"),
         "worst_rates": leader_rates.worst_rates,
+        "documented": lambda frame: frame.filter(pl.col("key").is_in(targets.IN_THE_DOCUMENT)),
+        "millions": lambda usd: f"${usd / 1e6:.1f} million",
+        "price_change": targets.price_change_text,
     }
     templates.globals |= {"halting_timers": HALTING_TIMERS, "halting_views": HALTING_VIEWS}
+    templates.globals |= {
+        "target": TARGETS.__getitem__,
+        "timed_targets": targets.TIMED,
+        "verdict_text": verdict_text,
+        "margin_text": margin_text,
+        "own_rate": target_edges.OWN_RATE,
+    }
     templates.tests["outdated"] = _is_outdated
     return templates

@@ -19,7 +19,7 @@ from sim.protocol.units import SECOND_NS
 from tests.evidence import fingerprints
 from tests.evidence.measurement import IMAGES, Measurement
 
-MAIN_JOB = "million_agents_under_fire"
+MAIN_JOB = "phase7_under_fire"
 _CLIENTS = {"clients": {"rate": "1000 /s"}, "consensus": {"timer_base": "5 s"}}
 
 

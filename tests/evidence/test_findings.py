@@ -40,12 +40,26 @@ def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
                 assert getattr(attacked, section) == getattr(design, section), cell
             assert attacked.set({"ledger.min_signed": None}).ledger == design.ledger, cell
             assert attacked.agents in (None, design.agents), cell
+            assert attacked.validators.placement == design.validators.placement, cell
+            assert attacked.compliance == design.compliance, cell
+            assert attacked.clouds == design.clouds, cell
+
+
+def test_the_cost_of_the_repairs_compares_runs_on_one_network() -> None:
+    before = sim.load_scenario("findings/calm_documented")
+    after = sim.load_scenario("findings/calm_repaired")
+    assert before.agents
+    assert after.agents
+    assert (before.seed, before.duration_ns) == (after.seed, after.duration_ns)
+    assert before.validators == after.validators
+    assert before.agents.workload == after.agents.workload
+    assert before.agents.directory == after.agents.directory
 
 
 @pytest.mark.parametrize(
     ("attacked", "calm", "is_halved"),
     [
-        ("flood_documented", "calm_documented", True),
+        ("flood_phase7", "calm_phase7", True),
         ("spoiled_turns_repaired", "calm_long_repaired", True),
         ("large_blocks_repaired", "calm_long_repaired", True),
         ("mute_leader_repaired", "calm_long_repaired", False),
@@ -101,10 +115,16 @@ def test_each_figure_is_that_of_the_attack_which_is_worse_for_it() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["silence_repaired", "framing_documented", "framing_coded"])
+@pytest.mark.parametrize("name", ["silence_repaired", "framing_phase7", "framing_coded"])
 def test_a_new_run_gives_the_stored_cell(name: str) -> None:
     expected = stored(name)
     # One unit of stake changes no printed share.
     expected["stake"] = pytest.approx(expected["stake"], rel=1e-6)
     command = FINDINGS[name.endswith("_repaired")].command
     assert findings.measured(name) == expected, f"run {command}"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", findings.unquoted_names())
+def test_an_attack_that_no_page_quotes_is_met(name: str) -> None:
+    assert findings.measured(name)["verdict"] == "met"

@@ -1,264 +1,189 @@
-"""Targets: the work is truly done, a row is judged by its limit, the exit code follows the rows."""
+"""The command `targets`: its scorecard, its exit code, its page, and the runs that it makes."""
 
-from __future__ import annotations
-
-import re
+import shutil
 import sys
-from dataclasses import replace
-from pathlib import Path
-from types import SimpleNamespace
 
 import polars as pl
 import pytest
+from rich.console import Console
 
-from sim import load_scenario, open_run, run
+import sim
 from sim.cli.answers import print_card
 from sim.cli.main import main
-from sim.experiments import target_timings, targets
-from sim.experiments.target_timings import (
-    aggregate,
-    fork,
-    median_ns,
-    p99_ns,
-    query_audit,
-    query_registry,
-    weigh,
-)
-from sim.experiments.targets import TargetRow, agent_rows, exit_code, recovery_rows
-from sim.record.folder.runs import Run
-from sim.record.metrics.histogram import quantile_ns
-from sim.scenario.model import Scenario
+from sim.experiments.scorecard import timed
+from sim.experiments.scorecard.answer import Scorecard, targets_answer
+from sim.experiments.scorecard.catalogue import TARGETS, limits_of
+from sim.experiments.scorecard.verdicts import Figure, judge_all
 from tests.support.paths import ROOT
 
-
-def short_run(folder: Path, *settings: str) -> Run:
-    scenario = load_scenario(ROOT / "scenarios" / "smoke.yaml", ["duration=4 s", *settings])
-    return open_run(run(replace(scenario, expect=scenario.expect[:1]), folder).path)
-
-
-@pytest.fixture(scope="module")
-def smoke(tmp_path_factory: pytest.TempPathFactory) -> Run:
-    return short_run(tmp_path_factory.mktemp("targets"))
-
-
-@pytest.fixture(scope="module")
-def with_dht(tmp_path_factory: pytest.TempPathFactory) -> Run:
-    return short_run(tmp_path_factory.mktemp("dht"), "agents.directory.routing={kind: kademlia}")
+MINE = """\
+schema: creto-sim/2
+title: Ours <b>& theirs</b>
+duration: 10 s
+validators: {count: 4, placement: [aws:eu-north-1]}
+consensus: {min_block_interval: 500 ms}
+agents: {count: 200}
+"""
+ONLY_RUNS = {
+    key: "off" for key in TARGETS if key not in ("agents", "agent_query", "consensus_round")
+}
 
 
-def by_part(*runs: Run | None) -> dict[str, TargetRow]:
-    return {row.part: row for row in agent_rows(*runs)}
+@pytest.fixture(autouse=True)
+def in_a_folder_with_quick_timings(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "mine.yaml").write_text(MINE)
+    monkeypatch.setattr(timed, "TIMINGS", {timed.fork_figures: ("fork_detection",)})
 
 
-def test_every_measurement_does_its_work() -> None:
-    assert len(weigh("additive", 3).times_ns) == 3
-    found = aggregate("pycryptodome", "as they come", rounds=1)
-    assert found.sound
-    assert len(found.times_ns) == 1
-    forked = fork(10)
-    assert forked.chosen_is_a_tip
-    assert forked.conflict_found
-    asked = query_audit(records=20_000, queries=10)
-    assert asked.records == 20_000
-    assert 1_000 == max(asked.answers) < sum(asked.answers) < sum(asked.matches)
-    registry = target_timings.full_registry(5_000)
-    by_id, by_capability = query_registry(registry, queries=20)
-    assert target_timings.register(registry, 30) > 0
-    assert len(registry) == 5_030
-    assert by_id.records == 5_000
-    assert (by_id.answers, by_capability.answers) == ([1] * 20, [16] * 20)
-    assert len(by_id.times_ns) == len(by_capability.times_ns) == 20
+def exit_code_of(words, monkeypatch):
+    monkeypatch.setattr(sys, "argv", ["creto-sim", "targets", *words.split()])
+    with pytest.raises(SystemExit) as ended:
+        main()
+    return ended.value.code
 
 
-def test_a_row_that_times_one_signature_of_a_hundred_says_so(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(target_timings, "aggregate", lambda *_: SimpleNamespace(times_ns=[1]))
-    shares = {row.part: row.share_ppm for row in targets.signature_rows()}
-    assert {share for part, share in shares.items() if "at once" in part} == {1_000_000}
-    assert {share for part, share in shares.items() if "as they come" in part} == {10_000}
+def scorecard(values, limits=None):
+    chosen = limits_of(limits)
+    figures = [Figure(key=key, part="", value=value) for key, value in values.items()]
+    return Scorecard(sim.load_scenario("mine.yaml"), chosen, judge_all(figures, chosen))
 
 
-def test_middle_and_tail() -> None:
-    assert median_ns([5, 1, 9]) == 5
-    assert p99_ns(list(range(1, 201))) == 198
-    assert p99_ns([7]) == 7
+def test_the_exit_code_follows_the_targets_that_count():
+    met = {"agent_query": 1, "message_routing": 10**9}
+    assert scorecard(met).exit_code == 0
+    assert scorecard(met, {"message_routing": "10 ms"}).exit_code == 1
+    assert scorecard(met | {"recovery_time": None}).exit_code == 3
+    assert scorecard({"agent_query": 10**9, "recovery_time": None}).exit_code == 1
 
 
-def test_a_run_reaches_the_target_only_with_all_agents_and_all_lines(smoke: Run) -> None:
-    rows = by_part(smoke)
-    capacity, near = rows["150 validators, one hop"], rows["one hop, own region"]
-    assert (capacity.value, capacity.verdict) == (400, "missed")
-    assert near.value is not None
-    assert near.value < targets.AGENT_QUERY_NS
-    assert near.verdict == "open"  # Four hundred agents say nothing about a million.
-    assert [row.verdict for part, row in rows.items() if "DHT" in part] == ["open"] * 3
-    assert all(row.verdict == "open" for row in agent_rows(None))
-
-
-def test_lookups_are_judged_over_all_regions_too(
-    smoke: Run, with_dht: Run, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(targets, "AGENTS", 400)
-    rows = by_part(with_dht, smoke)
-    assert rows["one hop, own region"].verdict == "met"
-    for routing, source in (("one hop", smoke), ("DHT", with_dht)):
-        near, everywhere = rows[f"{routing}, own region"], rows[f"{routing}, all regions"]
-        reads = source.table("lookup_latency").collect()
-        reads = reads.filter(~pl.col("kind").is_in(["registration", "renewal"]))
-        own = reads.filter(pl.col("source_region") == pl.col("destination_region"))
-        share = own["count"].sum() / reads["count"].sum()
-        assert 0.1 < share < 0.9
-        assert near.share_ppm == pytest.approx(1e6 * share, rel=0.01)
-        assert everywhere.share_ppm == pytest.approx(1e6, rel=0.01)
-        assert everywhere.verdict == "missed"
-        buckets = dict(reads.group_by("bucket").agg(pl.col("count").sum()).iter_rows())
-        assert everywhere.value == quantile_ns(buckets, 990_000)
-
-
-def test_quick_answers_do_not_meet_the_target_where_many_lookups_fail(
-    smoke: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(targets, "AGENTS", 400)
-    monkeypatch.setattr(targets, "AGENT_QUERY_NS", 10**10)
-    crash = "faults=[{kind: crash, nodes: {ids: [0]}, at: 1 s}]"
-    failing = by_part(short_run(tmp_path, crash))["one hop, all regions"]
-    assert failing.share_ppm is not None
-    assert failing.share_ppm < 990_000
-    assert failing.verdict == "missed"
-    assert by_part(smoke)["one hop, all regions"].verdict == "met"
-
-
-def test_a_small_run_can_miss_a_latency_but_not_meet_it(
-    smoke: Run, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    rows = list(targets.latency_rows(None, smoke))
-    metrics = open_run(smoke.path).results[0].metrics
-    expected = [metrics[f"{name}_latency_p99_ns"] for name in ("block", "delivery")]
-    assert [row.value for row in rows] == expected
-    assert [row.verdict for row in rows] == ["open", "missed"]
-    assert [row.verdict for row in targets.latency_rows(None)] == ["open", "open"]
-    monkeypatch.setattr(targets, "AGENTS", 400)
-    monkeypatch.setattr(targets, "VALIDATORS", 4)
-    assert [row.verdict for row in targets.latency_rows(smoke)] == ["met", "missed"]
-
-
-def test_a_run_that_did_not_end_settles_nothing(smoke: Run) -> None:
-    died = Run(smoke.path, {**smoke.manifest, "state": "failed"})
-    assert [row.verdict for row in agent_rows(died)] == ["open"] * 6
-
-
-def topology(name: str = "dr_five_regions_warm") -> Scenario:
-    """Return a shipped topology with 20 equal validators and a fixed quorum."""
-    small = ["validators.count=20", "validators.stake=null", "quorum.adaptive=false"]
-    whole = load_scenario(ROOT / "scenarios" / "clouds" / f"{name}.yaml")
-    regions = ", ".join(f'"{each}"' for each in whole.validators.placement.regions)
-    small.append(f"validators.placement=[{regions}]")
-    return load_scenario(ROOT / "scenarios" / "clouds" / f"{name}.yaml", small)
-
-
-def test_a_recovery_time_that_depends_on_a_possible_halt_stays_open() -> None:
-    fixed = topology()
-    rto, _ = recovery_rows(replace(fixed, quorum=replace(fixed.quorum, adaptive=True)))
-    assert rto.verdict == "open"
-    assert "the adaptive quorum rises to 82 %" in rto.note
-    assert rto.note.endswith("the verdict depends on losses whose outcome is not certain")
-
-
-def test_a_topology_recovers_as_its_losses_say() -> None:
-    five = {row.part: row for row in recovery_rows(topology())}
-    assert {part: row.verdict for part, row in five.items()} == {"RTO": "met", "RPO": "met"}
-    # Backups are made once an hour: most losses of a region cost more than 15 minutes.
-    backup = {row.part: row for row in recovery_rows(topology("dr_two_regions_backup"))}
-    assert backup["RPO"].verdict == "missed"
-    assert backup["RPO"].value is not None
-    assert 3 * targets.RPO_NS < backup["RPO"].value < 4.5 * targets.RPO_NS
-    assert backup["RTO"].verdict == "missed"
-    bare = replace(topology(), clouds=None)
-    assert [(row.value is None, row.verdict) for row in recovery_rows(bare)] == [
-        (False, "met"),
-        (True, "missed"),
-    ]
-
-
-def _row(verdict: targets.Verdict, kind: targets.Kind = "measured") -> TargetRow:
-    return TargetRow("t", "p", 10, "ns", None if verdict == "open" else 9, kind, verdict, "")
-
-
-def test_the_exit_code_follows_the_rows() -> None:
-    assert exit_code([_row("met")]) == 0
-    assert exit_code([_row("met"), _row("open", "simulated")]) == 3
-    assert exit_code([_row("missed"), _row("open", "simulated")]) == 1
-
-
-def test_limits_are_those_of_the_source_document() -> None:
-    assert targets.WEIGHTS_NS == 10**6
-    assert targets.AGGREGATION_NS == 10**7
-    assert targets.FORKS_NS == 5 * 10**9
-    assert targets.QUERY_NS == 10**8
-    assert (targets.RTO_NS, targets.RPO_NS) == (1800 * 10**9, 900 * 10**9)
-    assert (target_timings.VALIDATORS, target_timings.SIGNERS, target_timings.BLOCKS) == (
-        150,
-        100,
-        1_000,
+def test_the_headline_counts_the_targets_and_names_those_not_met():
+    found = scorecard({"agent_query": 10**9, "recovery_time": None, "recovery_point": 1})
+    assert found.headline == (
+        "It meets 1 of 3 targets of the Phase 7 document. Missed: Agent query. "
+        "Unclear: Recovery time (RTO)."
     )
 
 
-@pytest.mark.parametrize("columns", [80, 120])
-def test_the_table_fits_the_terminal(columns: int, capsys: pytest.CaptureFixture[str]) -> None:
-    from rich.console import Console
-
-    rows = [
-        TargetRow("weighted vote calculation", "stake_multiplied", 10**6, "ns", 812_345, "measured",
-            "met", "150 validators, median of 50"),
-        TargetRow("multi-signature, 100", "pycryptodome, at once, 2 threads", 10**7, "ns",
-            61_000_000, "measured", "missed", "all 100 signatures, 7 times", "p50", 999_979),
-        *agent_rows(None),
-        *recovery_rows(topology()),
-    ]  # fmt: skip
-    print_card(Console(width=columns, highlight=False), targets.targets_answer(rows).card())
-    page = capsys.readouterr().out
-    assert all(len(line.rstrip()) <= columns for line in page.splitlines())
-    for said in ("812 us", "61 ms", "30 min", "15 min", "simulated", "missed", "99.9 %", "p95"):
-        assert said in page
+def test_each_target_has_one_row_that_fits_the_terminal(capsys):
+    figures = [
+        Figure(key=key, part="", value=each.limit * 37 // 31, headroom=4.2, is_of_this_machine=True)
+        for key, each in TARGETS.items()
+    ]
+    figures.append(Figure(key="agent_query", part="own region", value=1, is_main=False))
+    found = Scorecard(sim.load_scenario("mine.yaml"), limits_of(), judge_all(figures, limits_of()))
+    print_card(Console(width=80, highlight=False), targets_answer(found).card())
+    lines = capsys.readouterr().out.splitlines()
+    for target in TARGETS.values():
+        assert sum(line.startswith(f" {target.title} *") for line in lines) == 1
 
 
-@pytest.mark.parametrize("stored", [True, False])
-def test_the_command_writes_the_rows(
-    stored: bool,
-    smoke: Run,
-    with_dht: Run,
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
-) -> None:
-    monkeypatch.setattr(targets, "MEASURED", (targets.weight_rows, targets.fork_rows))
-    agents = ["--run", smoke.path] if stored else ["--scenario", smoke.path / "scenario.yaml"]
-    dht = with_dht.path
-    agents += ["--dht-run", dht] if stored else ["--dht-scenario", dht / "scenario.yaml"]
-    words = ["creto-sim", "targets", *map(str, agents), "--out", str(tmp_path)]
-    monkeypatch.setattr(sys, "argv", words)
-    with pytest.raises(SystemExit) as ended:
-        main()
-    assert ended.value.code == 1  # four hundred agents are not a million
-    rows = pl.read_parquet(tmp_path / "targets" / "targets.parquet")
-    assert rows.filter(target="agent capacity")["verdict"].to_list() == ["missed"] * 2
-    assert rows.filter(target="agent query")["share_ppm"].null_count() == 0
-    # The adaptive quorum can halt the default topology, so its recovery time is not certain.
-    assert rows.filter(target="multi-region recovery")["verdict"].to_list() == ["open", "met"]
-    assert re.search(r"RTO +30 min", capsys.readouterr().out)
-    assert (tmp_path / "targets" / "targets.json").exists()
+def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_path):
+    own = "--limit agents=200 --limit recovery-time=off --limit Recovery_Point=off --workers 0"
+    assert exit_code_of(f"mine.yaml {own}", monkeypatch) == 0
+    said = capsys.readouterr().out
+    assert "It meets all 3 targets, with your own limits. Not checked: Recovery" in said
+    rows = pl.read_parquet("results/targets/scorecard.parquet").filter("counts")
+    assert rows["key"].to_list() == ["agents", "agent_query", "fork_detection"]
+    page = (tmp_path / "results/targets/targets.html").read_text("utf-8")
+    assert "Ours &lt;b&gt;&amp; theirs&lt;/b&gt;" in page
+    assert "<b>& theirs" not in page
+    assert f"${sim.cost('results/mine/latest').total_usd:,.0f} per month" in page
+    assert TARGETS["agent_query"].reading.split(",")[0] in page
+
+    assert exit_code_of(f"mine.yaml {own} --limit agent_query=1us", monkeypatch) == 1
+    assert len(list(tmp_path.glob("results/mine/2*"))) == 1
+
+
+def test_the_regions_that_are_lost_are_the_scenarios_own():
+    found = sim.targets("mine.yaml", workers=0, progress=False)
+    recovery = found.frame().filter(target="multi-region recovery")
+    assert recovery["verdict"].to_list() == ["missed", "missed"]
+    assert recovery["note"].str.ends_with("mine").all()
+    assert found.exit_code == sim.open("results/targets").exit_code == 1
+
+
+def test_a_run_that_was_deleted_is_made_again():
+    def judged():
+        found = sim.targets("mine.yaml", limits=ONLY_RUNS, workers=0, progress=False)
+        return found.frame("scorecard")
+
+    before = judged()
+    shutil.rmtree("results/mine")
+    assert judged().equals(before)
+
+
+def test_stored_runs_are_judged_and_a_second_one_only_adds_readings(monkeypatch):
+    one_hop = sim.load_scenario("mine.yaml", {"agents.directory.routing": {"kind": "one_hop"}})
+    first, second = (sim.run(each, progress=False).path for each in (one_hop, "mine.yaml"))
+    words = f"--run {first} --dht-run {second} --limit recovery_time=off --limit recovery_point=off"
+    assert exit_code_of(words, monkeypatch) == 3
+    rows = pl.read_parquet("results/targets/targets.parquet").filter(target="agent capacity")
+    assert rows.select("part", "is_main").rows() == [
+        ("4 validators, one hop", True),
+        ("4 validators, DHT", False),
+    ]
+
+
+def test_without_agents_their_targets_stay_open(monkeypatch, tmp_path):
+    assert exit_code_of("--scenario mine.yaml --skip-agents --workers 0", monkeypatch) == 1
+    rows = pl.read_parquet("results/targets/scorecard.parquet")
+    assert rows.filter(verdict="open", counts=True)["key"].to_list() == ["agents", "agent_query"]
+    assert not (tmp_path / "results/mine").exists()
 
 
 @pytest.mark.parametrize(
-    "options",
-    ["--skip-agents --run x", "--skip-agents --dht-run x", "--dht-scenario smoke --dht-run x"],
+    ("options", "said"),
+    [
+        ("--skip-agents --run .", "give only one of them"),
+        ("--skip-agents --dht-run .", "give only one of them"),
+        ("--dht-scenario smoke --dht-run .", "give only one of them"),
+        ("smoke --scenario smoke", "give only one of them"),
+        ("smoke --run .", "give only one of them"),
+        ("--run . --seed 0", "give only one of them"),
+        ("smoke --limit agents", "write TARGET=LIMIT"),
+        ("smoke --limit rto=5min", "no limit is called `rto`"),
+    ],
 )
-def test_two_answers_to_one_question_are_refused(
-    options: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setattr(sys, "argv", ["creto-sim", "targets", *options.split()])
-    with pytest.raises(SystemExit) as ended:
-        main()
-    assert ended.value.code == 2
-    assert "give only one of them" in capsys.readouterr().err
+def test_wrong_options_are_refused_before_any_work(options, said, monkeypatch, capsys, tmp_path):
+    assert exit_code_of(options, monkeypatch) == 2
+    assert said in capsys.readouterr().err
+    assert not (tmp_path / "results").exists()
+
+
+def test_the_code_in_a_stored_run_needs_consent_before_its_regions_are_lost(monkeypatch, capsys):
+    own = ROOT / "scenarios/own/minimmit.yaml"
+    run = sim.run(sim.load_scenario(own, {"duration": "1 s"}), progress=False)
+    assert exit_code_of(f"--run {run.path} --no-code", monkeypatch) == 2
+    assert "refused by --no-code, because this would execute" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_the_changed_design_meets_every_simulated_target():
+    found = sim.targets("designs/on_target", limits={"fork_detection": "off"}, progress=False)
+    rows = found.frame("scorecard").filter("counts")
+    assert rows["key"].to_list() == ["agents", "agent_query", "recovery_time", "recovery_point"]
+    assert rows["verdict"].to_list() == ["met"] * 4
+
+
+def test_a_daily_cycle_is_judged_at_its_peak_and_billed_at_its_mean():
+    """Each gateway serves 100 messages per second, and gets 14 at midnight and 126 at noon."""
+    day = {"kind": "diurnal", "rate": "1.4 /s", "amplitude": "80 %", "peak": "12 h"}
+    slow = {"servers": 1, "service": "10 ms"}
+    changes = {"agents.workload": {"messages": {"arrivals": day}}, "agents.ingress": slow}
+    scenario = sim.load_scenario("mine.yaml", changes)
+    limits = ONLY_RUNS | {"agents": 200}
+    found = sim.targets(scenario, limits=limits, workers=0, progress=False)
+    assert found.frame("scorecard").filter(key="agents")["verdict"].item() == "missed"
+    assert found.values()["monthly_usd"] == sim.cost("results/mine/latest").total_usd
+    at_midnight = sim.targets("results/mine/latest", limits=limits, workers=0, progress=False)
+    row = at_midnight.frame("scorecard").row(0, named=True)
+    assert (row["verdict"], "peak" in row["reason"]) == ("open", True)
+
+
+def test_the_title_shows_that_settings_were_changed(monkeypatch, capsys):
+    off = "--limit recovery_time=off --limit recovery_point=off"
+    exit_code_of(f"mine.yaml --set validators.count=5 --skip-agents {off}", monkeypatch)
+    said = capsys.readouterr().out
+    assert "Changed from: Ours" in said
+    assert "your own limits" not in said

@@ -88,7 +88,7 @@ def the_terminal_and_python_agree(case: Case, rng: Rng) -> Claims:
     out = case.folder / "terminal"
     outputs = {"run": _command("run", case.file, "--out", out)}
     run = sim.open_run(out / case.scenario.name / "latest")
-    outputs |= {"show": _command("show", run.path), "the card": run.card().text()}
+    outputs |= {"show": _command("show", run.path, "--all"), "the card": run.card().text()}
     yield run.digest == case.probe.digest, "the run of the file has another digest"
     yield run.verdict == case.probe.verdict.outcome, "the run of the file has another verdict"
     row = run.frame(empty=True).row(0, named=True)

@@ -104,9 +104,12 @@ def no_transaction_of_a_client_crosses_a_cut(case: Case, rng: Rng) -> Claims:
 def _gateways(case: Case, reach: Reach, region: str) -> list[int]:
     """Return the validators that the agents of a region may use."""
     own = case.nodes_in(region)
-    is_re_homed = case.draft.get("agents.directory.re_home") and any(reach.down[n] for n in own)
+    agents = case.scenario.agents
+    if agents is None:
+        return list(reach.nodes) if len(own) < 2 else own
+    is_re_homed = agents.directory.re_home and any(reach.down[n] for n in own)
     # With failover, they also leave a gateway that is cut off, slow or lying.
-    may_move = case.draft.get("agents.failover") or is_re_homed
+    may_move = agents.failover is not None or is_re_homed
     return list(reach.nodes) if may_move or len(own) < 2 else own
 
 

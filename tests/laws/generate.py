@@ -48,7 +48,7 @@ def drafts(seed: int, number: int) -> Iterator[Draft]:
             rng = rng_of(seed, number, f"pair/{attempt}")
             yield with_features(rng, [*pair, *_extras(rng, pair, percent)]).having(**names)
     is_saturated = rng_of(seed, number, "saturated").chance(8)
-    parts = (_chain, _places, _saturation) if is_saturated else _PARTS
+    parts = (_chain, _places, _saturation, _format) if is_saturated else _PARTS
     for attempt in itertools.count():
         draft = Draft(dict(names))
         for part in parts:
@@ -346,6 +346,15 @@ def _connections(rng: Rng, draft: Draft) -> None:
             features.FEATURES[name].add(rng, draft)
 
 
+def _format(rng: Rng, draft: Draft) -> None:
+    """Draw the second format, and then often leave the registry to its defaults."""
+    if rng.chance(30):
+        draft.settings["schema"] = "creto-sim/2"
+        if rng.chance(60):
+            for key in ("replicas", "re_home"):
+                draft.get("agents.directory", {}).pop(key, None)
+
+
 _PARTS = (
     _chain,
     _published_rules,
@@ -364,4 +373,5 @@ _PARTS = (
     _blocks,
     _connections,
     _failing_machines,
+    _format,
 )

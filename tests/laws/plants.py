@@ -72,7 +72,7 @@ def _then(patch: Patch, owner: object, name: str, change: Callable[..., Any]) ->
     patch.setattr(owner, name, lambda *args, **keys: change(sound(*args, **keys), *args))
 
 
-@caught_by("no_message_crosses_a_cut", 12)
+@caught_by("no_message_crosses_a_cut", 26)
 def partitions_cut_one_way_only(patch: Patch) -> None:
     sound = Partition.link_rules
     patch.setattr(

@@ -97,7 +97,7 @@ def nothing_is_faster_than_the_network(case: Case, rng: Rng) -> Claims:
     fastest = case.table("latency").group_by("kind", "source_region", "destination_region")
     for kind, source, target, bucket in fastest.agg(pl.col("bucket").min()).iter_rows():
         took_ns, ends = bucket_edges(bucket)[1], (source, target)
-        stay = "failover" not in case.draft.get("agents", {})
+        stay = case.scenario.agents is None or case.scenario.agents.failover is None
         if kind == "message" and source != target and stay:
             if min(len(case.nodes_in(region)) for region in ends) > 1:
                 yield took_ns >= hop_ns, f"a message from {source} to {target} took {took_ns:,} ns"

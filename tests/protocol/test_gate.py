@@ -29,7 +29,7 @@ from tests.protocol.harness import MS, Network, rules, sign
 MAKE_UP_BLOCKS = (
     "protocol/gate.py",
     "protocol/state_sync/of_chain.py",
-    "experiments/target_timings.py",
+    "experiments/scorecard/timings.py",
     "experiments/validation/components.py",
 )
 """The gate; the installation of a snapshot, whose parts the download has put through gates; and

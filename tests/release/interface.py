@@ -14,6 +14,11 @@ from tests.release.keys import keys_of
 from tests.release.names import described, imported
 
 STORED_INTERFACE = STORED.with_name("interface")
+CORRECTED = {
+    "creto-sim targets --scenario": "default none",
+    "creto-sim targets --topology": "default none",
+}
+"""The defaults that gave a wrong result: a design without its DHT, and another one's recovery."""
 
 
 def _names(stored: Iterable[str]) -> Facts:
@@ -34,7 +39,7 @@ def promised(part: str, found: Facts) -> Facts:
         has_default = is_required and now.startswith((f"{before}optional", f"{before}default"))
         if has_default or found.get(name) == value.replace("minimum 1,", "minimum 0,"):
             stored[name] = found[name]
-    return stored
+    return {name: CORRECTED.get(name, value) for name, value in stored.items()}
 
 
 INTERFACE: dict[str, Callable[[Iterable[str]], Facts]] = {

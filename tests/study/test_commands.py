@@ -51,7 +51,7 @@ def test_a_sweep_runs_to_one_verdict_and_a_table(
     assert result.stdout.count("2 of 2 runs met it") == 2
     assert "points: 2 met; the worst decides" in result.stdout
     assert re.search(r"1 worker, busy \d+\.\d % of the time, 4 runs simulated\n", result.stdout)
-    assert re.search(r"1 +count 7 +2 met +2 +\d+ ± ", result.stdout)
+    assert re.search(r"1 +count 7 +2 met +2 +\d+ \(same\)", result.stdout)
 
 
 def test_quiet_prints_the_path_only(call: Callable[..., Result], tmp_path: Path) -> None:
@@ -68,7 +68,7 @@ def test_show_tells_what_a_study_came_to_and_what_is_missing(
     whole = call("show", path, "--metric", "block_latency_p50", "--metric", "forks")
     assert whole.exit_code == 0, whole.output
     assert "complete, met" in whole.stdout
-    assert re.search(r"0 +count 4 +3 met +3 +[\d.]+ ms ± [\d.]+ \w+ +0 ± 0", whole.stdout)
+    assert re.search(r"0 +count 4 +3 met +3 +[\d.]+ ms ± [\d.]+ \w+ +0 \(same\)", whole.stdout)
     assert "95 % confidence interval" in whole.stdout
     assert "90 % confidence interval" in call("show", path, "--confidence", 0.9).stdout
 
@@ -99,7 +99,7 @@ def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path:
     result = call("compare", left, right, "--metric", "blocks_committed", "--metric", "forks")
     assert result.exit_code == 0, result.output
     assert re.search(
-        r"(?s)count 7\n.* blocks committed( \*)? +3 +\d+ +\d+ +-\d+ ± \S+ +-\d+", result.stdout
+        r"(?s)count 7\n.* blocks committed( \*)? +3 +\d+ +\d+ +-\d+ \(same\) +-\d+", result.stdout
     )
     assert "6 pairs of replicates with the same random numbers" in result.stdout
     assert "2 metrics are equal in every pair and not shown" in result.stdout

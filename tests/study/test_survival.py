@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import networkx as nx
 import polars as pl
 import pytest
 
 import sim
+from sim.analysis.load import disturbance
+from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.experiments.recovery import recoveries, simulate_losses
-from sim.experiments.recovery_card import notes_on, recovery_answer
+from sim.experiments.recovery_card import _after_failover, notes_on, recovery_answer
 from sim.study.survival import budget
+from sim.study.survival.load import LoadTrials, _Agents, _LossRun
 from sim.study.survival.losses import Loss, places
+from sim.study.survival.outcomes import LossSurvival
 from sim.study.survival.trials import Trials
 from tests.analysis.load.networks import four_regions, poisson
 
@@ -160,7 +165,7 @@ def test_a_thousand_validators_get_no_run_that_could_not_end():
 
 def test_recovery_says_that_four_regions_halt_when_the_quorum_has_risen(tmp_path):
     found = sim.recovery(network(20, 4), draws=100, out=tmp_path, workers=0, progress=False)
-    assert found.card().answer == "The chain halts if the region aws:eu-north-1 is lost."
+    assert found.card().answer == "The chain halts if any one region is lost."
     assert "the adaptive quorum rises to 82 %" in said(found)
     assert found.frame().filter(scope="region", how="consensus").is_empty()
     assert found.frames()["survival"].filter(scope="zone")["chain"].unique().to_list() == [
@@ -227,3 +232,96 @@ def test_the_weight_that_halts_a_graph_is_only_an_upper_bound():
     caveat = "less is enough if its loss splits the graph"
     assert caveat in said(sim.resilience(network(6, 6, consensus=star), simulate=False))
     assert caveat not in said(sim.resilience(network(6, 6), simulate=False))
+
+
+@pytest.mark.parametrize(("served_s", "ttl_s", "notes"), [(37, 30, 1), (37, 0, 1), (8, 30, 0)])
+def test_a_note_says_why_the_agents_time_exceeds_their_failover(served_s, ttl_s, notes):
+    found = SimpleNamespace(
+        agents_back_ns=8 * 10**9, served_again_ns=served_s * 10**9, is_extrapolated=False
+    )
+    said = list(_after_failover(found, ttl_s * 10**9))
+    assert len(said) == notes
+    assert all(("37 s" in each, "cache_ttl" in each) == (True, ttl_s > 0) for each in said)
+
+
+def test_the_load_is_carried_once_a_zone_that_is_cut_off_has_left_the_dht():
+    routing = {"kind": "hierarchical", "refresh": "2 s"}
+    changes = {"schema": "creto-sim/2", "agents.count": 200, "agents.directory.routing": routing}
+    scenario = four_regions(changes)
+    zone = next(each for each in places(scenario) if each.scope == "zone")
+    found = Trials(scenario).survives(zone)
+    assert (found.load, found.cut_off_agents) == ("carried", 25)
+
+
+@pytest.mark.parametrize("fails_if_down", [False, True])
+def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
+    failing = LoadJudgement((LoadFinding("failures", "messages", 0.05, "lookup_failed"),))
+
+    def decided(self, scenario, loss, *, cut_off, is_judged=True):
+        judgement = replace(failing) if cut_off or fails_if_down else LoadJudgement()
+        return _LossRun(_Agents(), judgement, 0, 0)
+
+    monkeypatch.setattr(LoadTrials, "_decided", decided)
+    scenario = four_regions()
+    trials = LoadTrials(scenario, (), SimpleNamespace(affords=lambda *_: True))
+    chain = LossSurvival(down="goes on", basis="run", left_ppm=875_000, quorum_ppm=670_000)
+    found = trials.follow(places(scenario)[0], chain, also_cut_off=True)
+    assert found.load == "falls behind"
+    assert found.load_reason.endswith("if it is cut off and not down") != fails_if_down
+
+
+@pytest.mark.parametrize(("messages", "runs"), [(16_000, 1), (2_500_000, 2)])
+def test_a_run_that_cannot_tell_is_repeated_only_if_it_can_get_further(messages, runs, monkeypatch):
+    monkeypatch.setattr(budget, "MESSAGES", messages)
+    unclear = LoadJudgement(doubts=(LoadFinding("short"),))
+    ends_ns = []
+
+    def after_loss(account, *_):
+        ends_ns.append(account.ended_ns)
+        return SimpleNamespace(
+            judgement=unclear, may_improve=True, is_unserved_throughout=False, unserved_share=0
+        )
+
+    monkeypatch.setattr("sim.study.survival.load.after_loss", after_loss)
+    slow_blocks = {"timer_base": "2 s", "min_block_interval": "1 s"}
+    scenario = sim.load_scenario(
+        {
+            "validators": {"count": 7},
+            "consensus": slow_blocks,
+            "quorum": {"adaptive": False},
+            "clients": {"rate": "1 /s"},
+        }
+    )
+    goes_on = LossSurvival(down="goes on", basis="run", left_ppm=857_000, quorum_ppm=670_000)
+    left = budget.Budget()
+    LoadTrials(scenario, (), left).follow(Loss("one", frozenset({0})), goes_on, also_cut_off=False)
+    assert len(ends_ns) == runs
+    assert ends_ns == sorted(ends_ns)
+    assert left.affords(scenario, 0)
+
+
+def test_retries_of_messages_to_offline_agents_leave_no_doubt_about_a_loss():
+    sessions = {"kind": "weibull", "on_scale": "3 h", "off_scale": "3 h", "off_shape": 0.61511}
+    scenario = four_regions({"schema": "creto-sim/2", "agents.sessions": sessions})
+    found = without_first_region(scenario)
+    assert (found.load, found.load_reason) == ("carried", "")
+
+
+def test_of_equally_crowded_regions_only_the_heaviest_is_run_with_load(monkeypatch):
+    monkeypatch.setattr(budget, "_SPARE", 0)
+    stakes = {"kind": "lognormal", "median": 1_000_000, "sigma": 0.1}
+    survivals = simulate_losses(four_regions({"validators.stake": stakes}), ["region"])
+    left = [found.left_ppm for found in survivals.values()]
+    assert left[0] > min(left)
+    assert [found.left_ppm for found in survivals.values() if found.load] == [min(left)]
+
+
+def test_pauses_that_recur_leave_agents_unserved_although_they_spare_the_end(monkeypatch):
+    def unserved_since(from_ns):
+        return (300, 10_000) if from_ns < 40 * 10**9 else (0, 2_000)
+
+    region = SimpleNamespace(unserved_since=unserved_since)
+    monkeypatch.setattr(disturbance, "recorded_service", lambda _: {"east": region})
+    account = SimpleNamespace(tables=None, scenario=SimpleNamespace(deadline_ns=5 * 10**9))
+    assert disturbance._unserved_share(account, first=15, latest=45) == 0.03
+    assert disturbance._unserved_share(account, first=42, latest=45) == 0

@@ -17,12 +17,13 @@ from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_tab
 from sim.analysis.cost.prices import PriceSource as PriceSource
 from sim.analysis.cost.usage import Usage, complete_replicates, measured
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.analysis.formatting import plural, rounded
+from sim.analysis.formatting import capitalised, plural, rounded
 from sim.analysis.frames import check_place
 from sim.analysis.results import results_of, stored_scenario
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
+from sim.scenario.names import Names, place_texts
 from sim.scenario.sizing import MachineGroup
 from sim.scenario.spikes import spike_words, spikes_of
 from sim.world.cloud.limits import beyond_quota, tunnel_units
@@ -33,6 +34,9 @@ GROUPINGS: dict[str, Callable[[BillLine], str]] = {
     "traffic": lambda line: line.detail if line.item in EGRESS else "all other items",
 }
 """The ways to add up the lines of a bill."""
+_NOTABLE_SHARE = 0.01
+"""Assumed prices are noted above this share of the total. Prices that make up less would have to be
+wrong by a factor of two to move the total by one per cent."""
 _FEW_REQUESTS = 400
 """With fewer random arrivals, the 95 % interval of their rate is wider than 10 % on each side."""
 _LEFT_OUT = "NAT, logs, audit trails, support, taxes and discounts"
@@ -155,7 +159,9 @@ class MonthlyCosts(Displayed):
 
     @property
     def notes(self) -> list[str]:
-        """Sentences on the prices, and on what the bill leaves out."""
+        """Sentences on the prices, and on what the bill leaves out; none without an amount."""
+        if not self.total_usd:
+            return []
         dates = sorted(tier.date for line in self.lines for tier in line.tiers if tier.date)
         notes = (
             [sizing.ASSUMED] if any(g.is_assumed and bool(g.machine) for g in self.machines) else []
@@ -170,12 +176,12 @@ class MonthlyCosts(Displayed):
         if spikes := "; ".join(spike_words(self.scenario)).replace(" %", "%"):
             notes.append(f"The month of this bill has {spikes}.")
         if self.disk.growth_bytes_per_day:
-            kept = f"The disks keep only {self.disk.retention} of the chain."
+            kept = f"The bill is for keeping only {self.disk.retention} of the chain."
             notes.append(f"{kept} {self.disk.price_of_a_day}".strip())
         if dates:
             span = " to ".join(dict.fromkeys((dates[0], dates[-1])))
             notes.append(f"The sources of the prices are dated {span}.")
-        if self.assumed_usd:
+        if self.assumed_usd > _NOTABLE_SHARE * self.total_usd:
             share = self.assumed_usd / self.total_usd
             notes.append(f"Assumed prices, which have no source, make up {share:.0%} of the total.")
         return [note.replace("%", " %") for note in notes] + [f"Not included: {_LEFT_OUT}."]
@@ -199,7 +205,10 @@ class MonthlyCosts(Displayed):
     def table(self, by: str = "item") -> TextTable:
         """Return the amounts by `item`, `region` or `traffic`, with their total."""
         rows = []
-        for name, lines in (*self.grouped(by).items(), ("total", list(self.lines))):
+        groups = self.grouped(by)
+        places = place_texts(groups)
+        named = [(places[name], lines) for name, lines in groups.items()]
+        for name, lines in (*named, ("total", list(self.lines))):
             usd = priced_usd(lines)
             assumed = priced_usd(each for each in lines if each.is_assumed)
             share = f"{100 * usd / self.total_usd:.0f} %" if usd else ""
@@ -285,7 +294,7 @@ def _missing(lines: Sequence[BillLine], groups: Sequence[MachineGroup]) -> Itera
     lacking = [line for line in lines if line.usd is None]
     if lacking:
         what = ", ".join(dict.fromkeys(line.item for line in lacking))
-        regions = list(dict.fromkeys(line.region for line in lacking))
+        regions = list(place_texts(line.region for line in lacking).values())
         more = f" and {plural(len(regions) - 3, 'other region')}" if len(regions) > 3 else ""
         yield (
             f"The total lacks {plural(len(lacking), 'line')} without a price: {what} in "
@@ -333,8 +342,8 @@ def too_few_cores(
         if node < len(regions) and 0 < cores[regions[node]] < busy
     ]
     return [
-        f"Validator {node} keeps {busy_cores[node]:.1f} cores busy with consensus and its gateway, "
-        f"but its machine has {cores[regions[node]]}."
+        f"{capitalised(Names(scenario).validator(node))} keeps {busy_cores[node]:.1f} cores busy "
+        f"with consensus and its gateway, but its machine has {cores[regions[node]]}."
         for _, node in sorted(over)[-1:]
     ]
 

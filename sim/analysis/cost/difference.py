@@ -12,6 +12,7 @@ from sim.analysis.compare import changed_settings
 from sim.analysis.cost.bill import MonthlyCosts, amount_text, dollars, priced_usd
 from sim.analysis.cost.lines import ITEMS, BillLine
 from sim.scenario.loading.inputs import input_files
+from sim.scenario.names import place_texts
 
 
 def _whole_usd(lines: Sequence[BillLine]) -> float | None:
@@ -68,8 +69,9 @@ class CostDifference(Displayed):
     def table(self, by: str = "item") -> TextTable:
         """Return both amounts and their difference as text, with the totals."""
         pairs = self._pairs(by) | {"total": (list(self.a.lines), list(self.b.lines))}
+        places = place_texts(pairs)
         rows = [
-            (name, amount_text(a), amount_text(b), *_change(_whole_usd(a), _whole_usd(b)))
+            (places[name], amount_text(a), amount_text(b), *_change(_whole_usd(a), _whole_usd(b)))
             for name, (a, b) in pairs.items()
         ]
         return TextTable((by, "A", "B", "B - A", "change"), rows)

@@ -11,6 +11,8 @@ from sim.analysis.stats.intervals import F64
 
 _FEWEST = 2
 """A single message shows nothing, since the validator that collects the votes sends none."""
+MISSING = 0.75
+"""A validator withholds messages if it sends less than this share of what the others send."""
 _FLOOD = 3
 """A validator floods if it sends more than this many times as many messages as the others do."""
 
@@ -51,17 +53,35 @@ class ValidatorActivity:
         The kind of message of which it sent the smallest share counts. Proposals count only where
         there is nothing else, as in a DAG. The result is None if the others signed nothing.
         """
+        shares = self._shares_by_kind(others)
+        return np.min(shares, axis=0).clip(max=1) if shares else None
+
+    def sends_a_part(self, others: Mask) -> Mask:
+        """Return who sent some messages of a kind, but clearly fewer than `others` did."""
+        found = np.zeros(self._size, np.bool_)
+        for shares in self._shares_by_kind(others):
+            found |= (shares > 0) & (shares < MISSING)
+        return found
+
+    def _shares_by_kind(self, others: Mask) -> list[F64]:
+        """Return each validator's share of the copies, for each kind that `others` signed."""
         for wanted in ("signed", "proposed") if others.any() else ():
             shares = [
-                copies / usual
-                for (event, _), copies in self._values.items()
+                self._share(what, copies, usual)
+                for (event, what), copies in self._values.items()
                 if event == wanted
                 if (usual := np.quantile(copies[others], 0.5, method="lower")) >= _FEWEST
             ]
             if shares:
-                least: F64 = np.min(shares, axis=0).clip(max=1)
-                return least
-        return None
+                return shares
+        return []
+
+    def _share(self, what: str, copies: F64, usual: float) -> F64:
+        """Return each validator's copies as a share of those due, or 1 if too few were due."""
+        due = np.full(self._size, usual)
+        if what == "vote":
+            due -= self.value("led", "collector")  # A collector does not send votes to itself.
+        return np.where(due >= _FEWEST, copies / due.clip(min=1), 1.0)
 
     def floods(self, nodes: Iterable[int], others: Mask) -> bool:
         """Return whether one of `nodes` sent far more messages than `others` did."""

@@ -14,6 +14,7 @@ from sim.analysis.diagnosis.wording import (
     FLOW_LIMIT,
     GRAPH,
     INHERENT,
+    KEY_SERVICE,
     PATH_LIMITS,
     RELIEF,
     SLOW_START,
@@ -32,8 +33,8 @@ from sim.analysis.diagnosis.wording import (
     sentence,
 )
 
-_OPTION = "`creto-sim show RUN --causes`"
 _NAMED = 5
+_IN_A_REASON = 3
 OBSTACLES: dict[Obstacle, str] = {
     "cost": "the test takes more than a few seconds",
     "code": "that would execute code or a program that comes with the run",
@@ -55,6 +56,7 @@ _CHANGES = {
     GRAPH: "direct links between all validators",
     FLOW_LIMIT: "unlimited flows",
     PATH_LIMITS: "paths of unlimited bandwidth and equal delay",
+    KEY_SERVICE: "keys that the validators hold themselves",
     TUNNELS: "unlimited tunnels",
     SLOW_START: "connections that have their full rate at once",
     CONGESTION_CONTROL: "connections whose rate is not limited by loss",
@@ -69,6 +71,10 @@ class Conclusion:
     entries: Sequence[Cause]
     settings: Sequence[Cause] = ()
     """The settings and resources that the evidence points at."""
+    likely: Sequence[Cause] = ()
+    """Those of the entries that are named as suspects if nothing was tested."""
+    command: str = ""
+    """The command that tests the suspects."""
 
     @property
     def causes(self) -> tuple[Cause, ...]:
@@ -82,7 +88,7 @@ class Conclusion:
 
     @property
     def suspects(self) -> tuple[Cause, ...]:
-        return tuple(self.entries or self.settings) if isinstance(self.answer, str) else ()
+        return tuple(self.likely or self.settings) if isinstance(self.answer, str) else ()
 
     @property
     def certainty(self) -> Certainty:
@@ -131,6 +137,7 @@ class Conclusion:
             certainty=self.certainty,
             event=event,
             form=form or self._form,
+            caveat=self._caveat,
         )
         return replace(incident, brief=f"{when}: {what}; {incident.labelled_reason}")
 
@@ -154,15 +161,25 @@ class Conclusion:
         return "; ".join(filter(None, [text, relation_text(self.sets)]))
 
     def _suspects_text(self, obstacle: Obstacle) -> str:
-        if not self.suspects:
-            return UNKNOWN
         names = [each.name for each in self.suspects]
-        is_one = len(names) == 1
-        named = listed(names, most=1 if len(names) > 2 else 2)
-        text = f"the {'suspect is' if is_one else 'suspects are'} {named}"
+        if not names and not self.entries:
+            return UNKNOWN
+        text = "no fault or attack is a suspect"
+        tested = "the causes"
+        if names:
+            named = listed(names, most=1 if names[_IN_A_REASON:] else _IN_A_REASON)
+            text = f"the {'suspects are' if names[1:] else 'suspect is'} {named}"
+            tested = "them" if names[1:] else "it"
         if obstacle in _ON_REQUEST:
-            return f"{text}; {_OPTION} tests {'it' if is_one else 'them'}"
-        return f"{text}, but the run cannot be repeated to test {'it' if is_one else 'them'}"
+            return f"{text}; `{self.command}` tests {tested}"
+        return f"{text}, but the run cannot be repeated to test {tested}"
+
+    @property
+    def _caveat(self) -> str:
+        """Why nothing was tested, if there was anything to test."""
+        if isinstance(self.answer, str) and (self.entries or self.settings):
+            return f"No cause was tested, because {OBSTACLES[self.answer]}."
+        return ""
 
     def sentences(self) -> Iterator[str]:
         """Yield what was tested and how sure the result is, or why nothing was tested."""
@@ -170,8 +187,8 @@ class Conclusion:
         if isinstance(finding, str):
             if self.suspects:
                 names = listed((each.name for each in self.suspects), _NAMED)
-                subject = "suspects are" if self.suspects[1:] else "suspect is"
-                yield f"The {subject} {names}. No cause was tested, because {OBSTACLES[finding]}."
+                yield f"The {'suspects are' if self.suspects[1:] else 'suspect is'} {names}."
+            yield from filter(None, [self._caveat])
             return
         if not finding.runs:
             return

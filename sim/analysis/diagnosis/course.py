@@ -17,8 +17,10 @@ import polars as pl
 from numpy.typing import NDArray
 
 from sim.analysis.diagnosis.recorded import Recorded
-from sim.analysis.diagnosis.wording import FIREWALL, Cause
+from sim.analysis.diagnosis.views import views_of
+from sim.analysis.diagnosis.wording import FIREWALL, Cause, fault_cause
 from sim.analysis.stats.intervals import F64
+from sim.attacks.base import EVERYTHING
 from sim.engine.attacks.sybils import with_numbered_attackers
 from sim.engine.faults.resolve import fault_injections, fault_key, link_rules
 from sim.engine.genesis import census_of, validator_regions
@@ -28,12 +30,12 @@ from sim.faults.kinds import Incidents, LinkFault, Outage, Partition
 from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.metrics.outcomes import few
 from sim.scenario.geography import network_tables, peers_of
+from sim.scenario.names import place_texts
 from sim.world.chance import Chance
 from sim.world.network.links import DUPLICATE, FOREVER_NS, PPB, LinkRule, NodeGroup
 from sim.world.network.tables import NetworkTables
 
 Mask: TypeAlias = NDArray[np.bool_]
-_SECTIONS = {"fault": "faults", "adversary": "adversaries"}
 
 
 class ActivePeriod(NamedTuple):
@@ -86,6 +88,8 @@ class RunCourse:
         self._census = census_of(self.scenario, chance)
         self._census.regions = validator_regions(self.scenario)
         self.regions = [site.partition("/")[0] for site in self._census.regions]
+        self.places = list(map(place_texts(self.regions).__getitem__, self.regions))
+        """The region of each validator as a sentence names it."""
         self.size = len(self.regions)
         self._faults = few(recorded.table("faults"))
         self._injections = list(self._on_links())
@@ -109,6 +113,39 @@ class RunCourse:
         """Return the periods that overlap the time from `from_ns` to `to_ns`, both included."""
         starts, ends = self._spans[0].T
         return [self.periods[i] for i in np.flatnonzero((starts <= to_ns) & (from_ns < ends))]
+
+    def acting_between(self, from_ns: int, to_ns: int) -> set[Cause]:
+        """Return the faults, attacks and link rules that were in force at any time of a period."""
+        acting = {period.cause for period in self.periods_between(from_ns, to_ns)}
+        # The rules of twins hold only while the attack is active, which its periods say.
+        rules = ((by, rule) for by, rule in self.rules if by.section != "adversaries")
+        return acting | {by for by, r in rules if r.start_ns <= to_ns and from_ns < r.end_ns}
+
+    def controlling(self, behaviour: str, attacks: Sequence[Cause]) -> list[Cause]:
+        """Return which of the attacks on one validator control a behaviour, such as `timeouts`.
+
+        If none declares that it does, these are the attacks that declare nothing.
+        """
+        entries = self.scenario.adversaries
+        decides = {each: getattr(entries[each.index], "decides", ()) for each in attacks}
+        declared = [each for each, own in decides.items() if behaviour in own or own == EVERYTHING]
+        return declared or [each for each, own in decides.items() if not own]
+
+    def cuts_backing_off(self, from_ns: int, to_ns: int) -> list[tuple[Cause, LinkRule]]:
+        """Return the cuts whose connections may be waiting for their timers in a period.
+
+        A timer that doubles may keep a connection silent for as long again as the cut lasted.
+        """
+        connections = self.scenario.network.connections
+        if connections is None or not connections.backs_off:
+            return []
+        cuts = ((by, rule) for by, rule in self.rules if rule.drops_all and rule.start_ns < to_ns)
+        return [(by, e) for by, e in cuts if from_ns - e.end_ns < e.end_ns - e.start_ns]
+
+    @cached_property
+    def views(self) -> pl.DataFrame:
+        """The views of the whole replicate, as `views_of` returns them."""
+        return views_of(self.recorded)
 
     def rules_at(self, time_ns: int) -> list[tuple[Cause, LinkRule]]:
         """Return the link rules in force. Twins cut links only while they are active."""
@@ -225,7 +262,7 @@ class RunCourse:
             else:
                 yield Cause("adversaries", int(rule.cause.partition("/")[2]), "twins"), rule
         for each in self._injections:
-            cause = Cause("faults", each.index, self.scenario.faults[each.index].kind)
+            cause = fault_cause(self.scenario, each.index)
             yield from ((cause, rule) for rule in each.fault.link_rules(each))
 
     def _periods(self) -> Iterator[ActivePeriod]:
@@ -243,8 +280,10 @@ class RunCourse:
         recorded_effects = RecordedEffects(self.recorded.table)
         for row in grouped.iter_rows(named=True):
             source, index, kind, target, node, begins, ends = row.values()
-            section = _SECTIONS[source]
-            cause = Cause(section, index, getattr(self.scenario, section)[index].kind)
+            if source == "fault":
+                cause = fault_cause(self.scenario, index)
+            else:
+                cause = Cause("adversaries", index, self.scenario.adversaries[index].kind)
             effects = recorded_effects.of(row)
             for from_ns, to_ns in zip(begins, [*ends, *[FOREVER_NS] * len(begins)], strict=False):
                 if source == "fault" and (index, kind, target, from_ns) in on_links:

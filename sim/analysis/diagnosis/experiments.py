@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from functools import cached_property, partial
@@ -68,6 +68,7 @@ class Question(NamedTuple):
 
     `quorum.adaptive` is tested beside the entries, and the other settings if no entry matters.
     `late_ns` is shortly before a stall that the luck of the leaders may have decided, or else 0.
+    Removal from that time on is conclusive only if it finds one of `late_causes`.
     `without_quorum` is the part of a stall in which no quorum could sign, if that is most of it.
     """
 
@@ -76,13 +77,20 @@ class Question(NamedTuple):
     settings: Sequence[Cause] = ()
     late_ns: int = 0
     without_quorum: Gap | None = None
+    late_causes: Collection[Cause] = ()
+
+    def may_be_luck(self, finding: Finding) -> bool:
+        """Return whether late removal has found only entries that may just have shifted timing."""
+        is_late = finding.state == "found" and finding.fixed_until_ns > 0
+        return is_late and set(finding.entries).isdisjoint(self.late_causes)
 
 
 class Experiments:
     """The experiments on one replicate.
 
     With `test` None, those that cost a few seconds are made, unless they would execute somebody
-    else's code. True makes all of them, and False none. `progress` is told of each repetition.
+    else's code. True makes all of them, and False none. `announce` is called once, before the
+    first repetition, and `progress` is told the outcome of each.
     """
 
     def __init__(
@@ -91,7 +99,9 @@ class Experiments:
         result: ReplicateResult,
         test: bool | None = None,
         progress: Callable[[str], object] | None = None,
+        announce: Callable[[], object] | None = None,
     ) -> None:
+        self._announce = announce
         self._recorded = recorded
         self._run = recorded.data.run
         self._result = result
@@ -210,6 +220,8 @@ class Experiments:
     def _repetitions(self) -> Repetitions:
         from sim.analysis.diagnosis.repetitions import Repetitions
 
+        if self._announce is not None:
+            self._announce()
         stored = (scenario_to_simulate if self._test else recorded_scenario)(self._run)
         return Repetitions(stored.points()[self._result.point].scenario, self._result.replicate)
 
@@ -293,17 +305,34 @@ class Experiments:
         Late removal keeps the leaders as they were, but cannot show that an earlier event mattered.
         It is therefore the second choice if other seeds can tell luck from a cause.
         """
-        late_ns = question.late_ns
-        if not late_ns or len(question.suspects) < 2:
+        if not question.late_ns or len(question.suspects) < 2:
             return self._removal(question, 0)
-        is_costly = self._affordable_runs(question.effect) < _RUNS_WITH_SEEDS
-        first = self._removal(question, late_ns if is_costly else 0)
-        is_clear = first.state == "found" if is_costly else not first.doubt
-        if first.state == "unrepeatable" or (is_clear and first.state != "unfinished"):
-            return first
-        second = self._removal(question, 0 if is_costly else late_ns)
-        better = second if is_costly or second.state == "found" else first
-        return replace(better, runs=first.runs + second.runs)
+        if self._affordable_runs(question.effect) < _RUNS_WITH_SEEDS:
+            return self._late_first(question)
+        return self._whole_first(question)
+
+    def _whole_first(self, question: Question) -> Finding:
+        """Remove entries from the start, and then late if other seeds leave a doubt."""
+        whole = self._removal(question, 0)
+        if whole.state == "unrepeatable" or (whole.state != "unfinished" and not whole.doubt):
+            return whole
+        late = self._removal(question, question.late_ns)
+        is_conclusive = late.state == "found" and not question.may_be_luck(late)
+        return replace(late if is_conclusive else whole, runs=whole.runs + late.runs)
+
+    def _late_first(self, question: Question) -> Finding:
+        """Remove entries late, and then from the start, where other seeds cost too much."""
+        late = self._removal(question, question.late_ns)
+        may_be_luck = question.may_be_luck(late)
+        if late.state in ("found", "unrepeatable") and not may_be_luck:
+            return late
+        if may_be_luck and not self._test:
+            # Only other seeds can tell, and a test on request has the budget for them.
+            return Finding("unfinished", runs=late.runs)
+        whole = self._removal(question, 0)
+        if may_be_luck and whole.state == "found":
+            whole = replace(whole, doubt=whole.doubt or "one seed")
+        return replace(whole, runs=late.runs + whole.runs)
 
     def _affordable_runs(self, effect: Effect) -> int:
         budget_s = _SEEDS_S if self._test else _AUTOMATIC_S
@@ -394,9 +423,16 @@ class Experiments:
         named = {*finding.bystanders, *finding.settings, *(e for s in finding.sets for e in s)}
         entries = entries_of(self._recorded.scenario)
         is_whole = (finding.state == "found") == bool(finding.sets and all(finding.sets))
-        in_place = named - set(finding.settings) <= set(entries)
-        return (
-            finding if is_whole and in_place and named <= {*entries, *question.settings} else None
+        in_place = set(finding.bystanders).union(*finding.sets) <= set(entries)
+        is_valid = is_whole and in_place and named <= {*entries, *question.settings}
+        if not is_valid or question.may_be_luck(finding):
+            return None
+        # The file holds no names of faults, and the scenario's own entries do.
+        with_name = {each: each for each in entries}.__getitem__
+        return replace(
+            finding,
+            sets=tuple(tuple(map(with_name, each)) for each in finding.sets),
+            bystanders=tuple(map(with_name, finding.bystanders)),
         )
 
     def _key(self, effect: Effect) -> tuple[str, str, str]:

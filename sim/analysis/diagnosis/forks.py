@@ -68,7 +68,7 @@ class ForkEvidence:
     def clause(self, cause: Cause) -> str:
         """Return what a cause did; empty if the records do not show it."""
         if nodes := self._nodes(cause):
-            who = validators_text(nodes, self._weights[nodes].sum())
+            who = validators_text(nodes, self._weights[nodes].sum(), self._course.recorded.names)
             if cause.section == "adversaries":
                 return f"{who} {_WORDS.get(cause.kind, 'departed from the protocol')}"
             effects = [e for each in self._periods if each.cause == cause for e in each.effects]
@@ -91,5 +91,5 @@ class ForkEvidence:
             shared = f"{overlap} of the voting weight"
             yield f"{opening} quorums of {quorum} need to share only {shared}."
         if lying := sorted(set(liars(self._course.scenario))):
-            who = validators_text(lying, self._weights[lying].sum())
+            who = validators_text(lying, self._weights[lying].sum(), self._course.recorded.names)
             yield sentence(f"{who} acted as Byzantine in the `lockstep` schedule")

@@ -26,6 +26,7 @@ from sim.analysis.diagnosis.wording import (
 from sim.analysis.formatting import DIGITS, plural, time_text
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.analysis.replicate import RunData
+from sim.escapes import command_line
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
 from sim.record.folder.runs import ReplicateResult, Run, RunError, read_result
@@ -77,10 +78,16 @@ def diagnose(
     return diagnosis
 
 
+def causes_command(run: Run) -> str:
+    """Return the command that tests the suspects of a run, quoted for a shell."""
+    return command_line("show", run.path, "--causes")
+
+
 class Diagnosis:
     """The incidents and the limits of one replicate. Each is worked out when it is first read.
 
-    `scenario` is the scenario of the replicate's point. `diagnose` explains the other arguments.
+    `scenario` is the scenario of the replicate's point. `announce` is called before the replicate
+    is first repeated. `diagnose` explains the other arguments.
     """
 
     def __init__(
@@ -91,7 +98,9 @@ class Diagnosis:
         *,
         test: bool | None = None,
         progress: Callable[[str], object] | None = None,
+        announce: Callable[[], object] | None = None,
     ) -> None:
+        self._announce = announce
         self._test = test
         self._progress = progress
         self.run = run
@@ -101,8 +110,11 @@ class Diagnosis:
         self.recorded = Recorded(RunData(run, lasted, result.point, result.replicate))
 
     def __repr__(self) -> str:
-        summaries = [each.summary for each in self.incidents]
+        summaries = [
+            " ".join([each.summary, *_untested_how(each)]) for each in in_time(self.incidents)
+        ]
         summaries = summaries or ["The chain neither forked nor stalled."]
+        summaries += filter(None, [self.omitted_pauses_text(0, self.recorded.end_ns)])
         return "\n".join([*summaries, *(each.summary for each in self.shortfalls)])
 
     @cached_property
@@ -150,6 +162,21 @@ class Diagnosis:
         least_ns = shortest_pause_ns(recorded.timer_ns, recorded.usual_gap_ns)
         long = [(a, b) for a, b in waits if b - a > least_ns and b > from_ns and a < to_ns]
         return sorted(long, key=lambda pause: pause[0] - pause[1])
+
+    def omitted_pauses_text(self, from_ns: int, to_ns: int) -> str:
+        """Return a sentence if a period has more pauses than are explained, and else nothing."""
+        count = len(self.pauses(from_ns, to_ns))
+        if count <= MOST_PAUSES:
+            return ""
+        return f"Of {count:,} pauses, the {MOST_PAUSES} longest are explained."
+
+    @property
+    def unfinished_pause_ns(self) -> int | None:
+        """The wait at the end, if it is as long as a pause but does not yet count as a stall."""
+        recorded = self.recorded
+        waited_ns = recorded.end_ns - recorded.waits.open_from_ns
+        is_long = waited_ns > shortest_pause_ns(recorded.timer_ns, recorded.usual_gap_ns)
+        return waited_ns if is_long and stop_of(self.result.metrics)[1] is None else None
 
     @cached_property
     def fork(self) -> Incident | None:
@@ -219,15 +246,17 @@ class Diagnosis:
         return of_one_branch or self._stall(kind, since_ns, self.recorded.end_ns)
 
     def _stall_of_one_branch(self, from_ns: int) -> Incident | None:
-        """Return the stall of the branch that the figures count, if another branch went on."""
-        if self.fork is None or self._has_stopped_at_a_fork:
+        """Return the stall of the main branch, if another branch went on."""
+        if self.fork is None:
             return None
         last_ns = self.recorded.committed["committed_ns"][-1]
         if last_ns <= from_ns + self.recorded.timer_ns:
             return None
         when = f"since {instant_text(from_ns)}"
-        what = "no commit on the branch that the figures count"
+        what = "no commit on the main branch"
         reason = f"the chain forked, and another branch committed until {instant_text(last_ns)}"
+        if self._has_stopped_at_a_fork:
+            reason += "; the validators that saw the conflicting commits stopped for good"
         return replace(
             self.fork,
             kind="stall",
@@ -245,6 +274,7 @@ class Diagnosis:
         )
 
     def _stall(self, kind: Literal["halt", "stall", "pause"], from_ns: int, to_ns: int) -> Incident:
+        from sim.analysis.diagnosis.account_text import account_sentences
         from sim.analysis.diagnosis.stalls import StallEvidence
 
         due_ns = from_ns if kind == "pause" else self._due_ns(from_ns)
@@ -255,7 +285,7 @@ class Diagnosis:
             lambda start, end: self.limits.full_between(start, end),
             is_halt=kind == "halt",
         )
-        found = self._answered(self._question(kind, due_ns, to_ns, evidence))
+        found = self._answered(self._question(kind, due_ns, to_ns, evidence), evidence.suspects)
         part = evidence.situation(found.causes)
         is_by_fork = kind != "pause" and self._has_stopped_at_a_fork
         of_fork = self.fork.causes if is_by_fork and self.fork is not None else ()
@@ -273,19 +303,9 @@ class Diagnosis:
             sentences = (sentence(_STOPPED_AT_A_FORK), *evidence.descriptions(others))
             if not (others and of_fork):
                 reason, form = _STOPPED_AT_A_FORK, "clause"
-        began = instant_text(from_ns)
-        ended = instant_text(to_ns)
-        if kind == "pause":
-            title = f"No commit from {began} to {ended}"
-            when = f"from {began} to {ended}"
-            event = f"the chain paused {when}"
-            what = f"no commit for {time_text(to_ns - from_ns)}"
-        else:
-            title = f"No commit after {began}" if from_ns else "No commit at all"
-            when = f"since {began}" if from_ns else "from the start"
-            event = f"the chain {kind}ed " + (
-                f"after its last commit at {began}" if from_ns else when
-            )
+        title, when, event = _stall_words(kind, from_ns, to_ns)
+        what = f"no commit for {time_text(to_ns - from_ns)}"
+        if kind != "pause":
             what = self._outlook(kind, from_ns, may_resume=not is_by_fork)
         incident = found.incident(
             *(kind, from_ns, to_ns, part.at_ns),
@@ -297,7 +317,11 @@ class Diagnosis:
             evidence=sentences,
             form=form,
         )
-        return replace(incident, silent=tuple(np.flatnonzero(part.silent).tolist()))
+        silent = tuple(np.flatnonzero(part.silent).tolist())
+        if is_by_fork:
+            return replace(incident, silent=silent)
+        how = account_sentences(evidence.account, self.recorded.names)
+        return replace(incident, silent=silent, account=evidence.account, how=how)
 
     def _due_ns(self, last_ns: int) -> int:
         """Return from when a commit was due after the last one: later, if the chain was idle."""
@@ -313,14 +337,16 @@ class Diagnosis:
         if kind == "halt":
             halt = Halt.of(from_ns, to_ns, timer_ns, int(self.recorded.usual_gap_ns))
             proven = replace(halt, lacks_quorum=True)
-            return Question(proven, evidence.suspects(), evidence.settings())
+            return Question(proven, evidence.candidates, evidence.settings())
         is_by_luck = not evidence.situation().lacks_quorum
+        late_ns = max(0, from_ns - _TIMERS_BEFORE * timer_ns) if is_by_luck else 0
         lost = evidence.time_without_quorum()
         return Question(
             Gap.of(from_ns, to_ns, end_ns, timer_ns),
-            evidence.suspects(),
+            evidence.candidates,
             evidence.settings(),
-            late_ns=max(0, from_ns - _TIMERS_BEFORE * timer_ns) if is_by_luck else 0,
+            late_ns=late_ns,
+            late_causes=evidence.late_causes(late_ns),
             without_quorum=None if lost is None else Gap.without_quorum(*lost, end_ns, timer_ns),
         )
 
@@ -329,17 +355,22 @@ class Diagnosis:
         """The repetitions of the replicate, as far as they are allowed."""
         from sim.analysis.diagnosis.experiments import Experiments
 
-        return Experiments(self.recorded, self.result, self._test, self._progress)
+        return Experiments(self.recorded, self.result, self._test, self._progress, self._announce)
 
     def _conclusion(self, effect: Effect, suspects: Sequence[Cause]) -> Conclusion:
         from sim.analysis.diagnosis.experiments import Question
 
-        return self._answered(Question(effect, suspects))
+        acting = self.course.acting_between(0, effect.to_ns)
+        begun = [each for each in suspects if each in acting]
+        return self._answered(Question(effect, suspects), begun)
 
-    def _answered(self, question: Question) -> Conclusion:
+    def _answered(self, question: Question, likely: Sequence[Cause]) -> Conclusion:
+        """Return the causes that repetitions find. Without any, `likely` gives the suspects."""
         from sim.analysis.diagnosis.conclusions import Conclusion
 
-        return Conclusion(self.experiments.answer(question), question.suspects, question.settings)
+        answer = self.experiments.answer(question)
+        command = causes_command(self.run)
+        return Conclusion(answer, question.suspects, question.settings, likely, command)
 
     @property
     def _has_stopped_at_a_fork(self) -> bool:
@@ -396,6 +427,28 @@ class Diagnosis:
         if kind == "stall":
             return f"{waited}; {lack}, but the run ended too soon to tell whether that is final"
         return f"{lack}; nothing scheduled can change that{_remedy(self.scenario, signing)}"
+
+
+def in_time(incidents: Sequence[Incident]) -> list[Incident]:
+    """Return incidents in the order in which they began."""
+    return sorted(incidents, key=lambda each: each.from_ns)
+
+
+def _untested_how(incident: Incident) -> tuple[str, ...]:
+    """Return how an incident came about, unless its tested causes say that."""
+    return () if incident.causes else incident.how
+
+
+def _stall_words(kind: str, from_ns: int, to_ns: int) -> tuple[str, str, str]:
+    """Return the title, the time and the event of a time without a commit."""
+    began = instant_text(from_ns)
+    if kind == "pause":
+        when = f"from {began} to {instant_text(to_ns)}"
+        return f"No commit {when}", when, f"the chain paused {when}"
+    if not from_ns:
+        return "No commit at all", "from the start", f"the chain {kind}ed from the start"
+    event = f"the chain {kind}ed after its last commit at {began}"
+    return f"No commit after {began}", f"since {began}", event
 
 
 def _remedy(scenario: Scenario, signing_ppm: int) -> str:

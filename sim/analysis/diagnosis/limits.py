@@ -29,11 +29,20 @@ from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
+from sim.scenario.names import place_text
 from sim.settings.quantities import BANDWIDTH, SHARE, SIZE
+from sim.world.cloud.settings import TUNNEL_BITS_PER_S
 
 OF_EDGES = "single edges of the graph of peers count only if overloaded"
 _ROOM_PPM = 800_000
 """A link has room for a larger lane if less than this share of it is in use."""
+_SLOWING_PPM = PPM // 2
+"""A resource that is this busy takes most of the time between blocks, and so sets their pace."""
+_FILLED_BY_LOAD = ("transactions", "payload_bytes")
+"""The kinds of space in blocks whose use is proportional to the load."""
+NOTABLE_LINK_BITS_PER_S = TUNNEL_BITS_PER_S // 2
+"""From this mean rate on, it matters that the link between clouds is unlimited. Less fits into the
+smallest link that one would buy, a single VPN tunnel, even in bursts of twice the mean."""
 _CLOUDS = {"aws": "AWS", "az": "Azure", "gcp": "Google Cloud"}
 
 
@@ -83,23 +92,35 @@ class RunLimits:
         Older runs lack the stations of transaction batches, which may have been busier than any
         other: they name a resource only if it is saturated.
         """
-        blocks = next((load for load in self.loads if load.station == "block"), None)
-        busiest = next((load for load in self.loads if load.station != "block"), None)
-        if self._full_space and busiest and busiest.lane == WHOLE and busiest.sustained_ppm < PPM:
-            # Only users' work waits at a whole part, so it cannot be what slows the blocks.
-            queued = (e for e in self.loads if e.station != "block" and e.lane != WHOLE)
-            busiest = next(queued, None)
-        # A slow link fills the blocks too, so full blocks count only while no station is busy.
-        if self._full_space and (busiest is None or busiest.sustained_ppm < PPM // 2):
-            return self._full_space
-        if self.account.scenario.agents is None or blocks is None or records_batches(self.loads):
-            return busiest
-        return busiest if busiest is not None and busiest.sustained_ppm >= SATURATED_PPM else None
+        first = next(iter(self._ranking), None)
+        is_saturated = first is not None and first.sustained_ppm >= SATURATED_PPM
+        return first if is_saturated or self._records_all_stations else None
+
+    @property
+    def busiest_under_load(self) -> ClassLoad | None:
+        """The busiest resource whose work grows with the load, or None if all of those are idle."""
+        growing = (each for each in self.loads if each.follows_load and _shows_headroom(each))
+        return next((each for each in growing if each.sustained_ppm), None)
+
+    @property
+    def _ranking(self) -> list[ClassLoad]:
+        """The resources that may limit the run, the nearest to its limit first."""
+        if self._full_space is None:
+            return list(filter(_shows_headroom, self.loads))
+        # A slow link fills the blocks too, so their space comes after whatever may slow them.
+        return [*filter(_may_slow_blocks, self.loads), self._full_space]
+
+    @property
+    def _records_all_stations(self) -> bool:
+        """Whether the loads have the machines, and the links for any transactions of agents."""
+        has_machines = not all(map(_is_space, self.loads))
+        has_batches = self.account.scenario.agents is not None and any(map(_is_space, self.loads))
+        return has_machines and (records_batches(self.loads) or not has_batches)
 
     @property
     def _full_space(self) -> ClassLoad | None:
         """The space in blocks if it is full, or else the mempool, which full blocks fill too."""
-        full = (e for e in self.loads if e.station == "block" and e.sustained_ppm > SATURATED_PPM)
+        full = (e for e in self.loads if _is_space(e) and e.sustained_ppm > SATURATED_PPM)
         return min(full, key=lambda load: load.lane == MEMPOOL, default=None)
 
     @cached_property
@@ -210,7 +231,8 @@ class RunLimits:
 
     def overload_text(self, overload: MachineOverload) -> str:
         """Return a clause that says when which machine needed how much."""
-        owner = f"validator {overload.node} ({self.account.regions[overload.node]})"
+        place = place_text(self.account.regions[overload.node])
+        owner = f"{self.account.names.validator(overload.node)} ({place})"
         if overload.station == "disk":
             owner = "every validator"
         machines = len(dict.fromkeys(each.node for each in self.account.overloads))
@@ -243,7 +265,9 @@ class RunLimits:
         if not self._is_readable:
             return []
         rate = self.account.between_clouds_bits_per_s(self.first)
-        return [unlimited_link(self.account.scenario, rate)] if rate else []
+        if rate < NOTABLE_LINK_BITS_PER_S:
+            return []
+        return [unlimited_link(self.account.scenario, rate)]
 
     @cached_property
     def needed(self) -> MachineUse | None:
@@ -269,6 +293,28 @@ class RunLimits:
             f"at least {sent} out{' (more as leader)' if leads else ''}, {received} in, "
             f"{work}, {plural(use.connections, 'connection')}"
         )
+
+
+def _is_space(load: ClassLoad) -> bool:
+    """Return whether a resource is the space in blocks or in the mempool, and not a machine's."""
+    return load.station == "block"
+
+
+def _shows_headroom(load: ClassLoad) -> bool:
+    """Return whether a resource that is not full tells how much more load would fit.
+
+    Batches close by age, so their number fills blocks at any load and says little.
+    """
+    return not _is_space(load) or load.lane in _FILLED_BY_LOAD
+
+
+def _may_slow_blocks(load: ClassLoad) -> bool:
+    """Return whether a resource is busy enough to be why the blocks are full.
+
+    Only users' work waits at a whole part of a machine, so that counts only if it is overloaded.
+    """
+    least_ppm = PPM if load.lane == WHOLE else _SLOWING_PPM
+    return not _is_space(load) and load.sustained_ppm >= least_ppm
 
 
 def _capped(shares: list[float]) -> list[float]:

@@ -16,6 +16,7 @@ from sim.analysis.diagnosis.wording import (
     DOWNLINK,
     FLOW_LIMIT,
     GRAPH,
+    KEY_SERVICE,
     PATH_LIMITS,
     SLOW_START,
     TUNNELS,
@@ -23,6 +24,7 @@ from sim.analysis.diagnosis.wording import (
     Cause,
 )
 from sim.analysis.formatting import DIGITS, time_text
+from sim.analysis.results import metric_of
 from sim.engine.validators.servers import Servers
 from sim.scenario.geography import parts_of
 from sim.scenario.notes.data_notes import parts_text
@@ -44,6 +46,7 @@ def network_suspects(course: RunCourse, block_bytes: int, proposer: int) -> dict
     found: dict[Cause, str] = {}
     if course.graph is not None and len(parts := parts_of(course.graph)) > 1:
         found[GRAPH] = parts_text(course.graph, parts)
+    found |= _slow_signing(course)
     size = SIZE.approximate(block_bytes, DIGITS)
     block = f"the largest block, of {size}," if block_bytes else "a message"
     timer_ns = course.recorded.timer_ns
@@ -51,6 +54,15 @@ def network_suspects(course: RunCourse, block_bytes: int, proposer: int) -> dict
         if _STEPS_PER_VIEW * time_ns > timer_ns:
             found.setdefault(cause, f"{block} needed {time_text(time_ns)} {way}")
     return found
+
+
+def _slow_signing(course: RunCourse) -> dict[Cause, str]:
+    """Return the key service if it is slow throughout the run, as behind a used-up quota."""
+    measure = metric_of("signature_mean").measure
+    mean_ns = measure and measure(course.recorded.table)
+    if mean_ns is None or _STEPS_PER_VIEW * mean_ns <= course.recorded.timer_ns:
+        return {}
+    return {KEY_SERVICE: f"a signature waited {time_text(mean_ns)} on average for the key service"}
 
 
 def _crossings(

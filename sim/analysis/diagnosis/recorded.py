@@ -17,6 +17,7 @@ from sim.record.folder.runs import NotRecorded, RunError
 from sim.record.metrics.outcomes import few
 from sim.record.metrics.unfinished import CommitWaits
 from sim.record.tables.definitions import table_of
+from sim.scenario.names import Names
 
 _PAUSE_GAPS = 5
 """A pause also lasts longer than this many usual intervals between commits."""
@@ -42,6 +43,7 @@ class Recorded:
     def __init__(self, data: RunData) -> None:
         self.data = data
         self.scenario = data.scenario
+        self.names = Names(data.scenario)
         self.end_ns = data.scenario.duration_ns
         self.timer_ns = data.scenario.consensus.timer_base_ns
         self.damaged: dict[str, None] = {}

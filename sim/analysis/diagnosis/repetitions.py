@@ -15,6 +15,7 @@ from sim.analysis.diagnosis.wording import (
     FIREWALL,
     FLOW_LIMIT,
     GRAPH,
+    KEY_SERVICE,
     PATH_LIMITS,
     RELIEF,
     SLOW_START,
@@ -190,6 +191,8 @@ def _without_limit(scenario: Scenario, setting: Cause) -> Scenario:
         return replace(scenario, network=replace(network, connections=connections))
     if setting == TUNNELS and scenario.clouds is not None:
         return replace(scenario, clouds=replace(scenario.clouds, tunnels=None))
+    if setting == KEY_SERVICE and scenario.clouds is not None:
+        return replace(scenario, clouds=replace(scenario.clouds, custody={}))
     return scenario
 
 

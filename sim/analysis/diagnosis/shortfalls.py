@@ -35,6 +35,7 @@ def unserved_users(diagnosis: Diagnosis, conclude: Conclude) -> Incident | None:
         return None
     end_ns = diagnosis.recorded.end_ns
     absent = absent_at_the_end(diagnosis.course)
+    names = diagnosis.recorded.names
     entries = entries_of(diagnosis.scenario, before_ns=end_ns)
     found = conclude(
         Shortfall(subject, end_ns, count), sorted(entries, key=lambda e: e not in absent)
@@ -48,7 +49,9 @@ def unserved_users(diagnosis: Diagnosis, conclude: Conclude) -> Incident | None:
         when="at the end",
         what=what,
         event=what,
-        reason=found.reason(lambda cause: absence_text(*absent[cause]) if cause in absent else ""),
+        reason=found.reason(
+            lambda cause: absence_text(*absent[cause], names) if cause in absent else ""
+        ),
         evidence=[f"{capitalised(what)} at the end."],
         form="name" if found.causes and found.causes[0] not in absent else None,
     )

@@ -11,9 +11,10 @@ from functools import cached_property
 from typing import NamedTuple
 
 import numpy as np
+import polars as pl
 from scipy.sparse.csgraph import connected_components
 
-from sim.analysis.diagnosis.activity import ValidatorActivity
+from sim.analysis.diagnosis.activity import MISSING, ValidatorActivity
 from sim.analysis.diagnosis.course import ActivePeriod, EffectOnLinks, Mask, RunCourse
 from sim.analysis.diagnosis.wording import Cause, instant_text, shares_text, validators_text
 from sim.analysis.formatting import plural, time_text
@@ -23,14 +24,20 @@ from sim.world.network.links import DELAY
 
 ROUNDING = 1e-9
 WAITS = {
-    "cpu": "faced waits of up to {} for the CPU",
-    "uplink": "faced waits of up to {} for the uplink",
-    "downlink": "faced waits of up to {} for the downlink",
+    "cpu": "had up to {} of work queued for the CPU",
+    "uplink": "had up to {} of work queued for the uplink",
+    "downlink": "had up to {} of work queued for the downlink",
     "held vote": "voted up to {} late",
     "held proposal": "proposed up to {} late",
     "transactions": "faced waits of up to {} for a block's transactions",
 }
-"""The words for each wait in the table `pauses`."""
+"""The words for each wait in the table `pauses`. For a queue, the table has the backlog at the
+speed of that time. Nobody waits that long if the speed rises or the run ends first."""
+_THROTTLED = {
+    "uplink": "had up to {} of work, at the throttled rate, queued for the uplink",
+    "downlink": "had up to {} of work, at the throttled rate, queued for the downlink",
+}
+"""The words for the backlog of a link that will be faster again when its throttle ends."""
 _ENDLESS = {
     "held vote": "held votes back beyond the end of the run",
     "held proposal": "held proposals back beyond the end of the run",
@@ -44,8 +51,9 @@ _ABSENCES = {
     FaultEffect.NO_KEYS: "could not sign",
 }
 """The words for the effects that keep a validator from voting. The first that applies is used."""
-_MISSING = 0.75
-"""A validator withholds messages if it sends less than this share of what the others send."""
+_SURPLUS = 1.25
+"""A validator times out early if it sends this many times as many timeouts as the others. One that
+ends every view early sends twice as many, since it also joins in when the others do."""
 _SLIGHT = 0.1
 """The factor on the harm of something that need not keep a validator from voting."""
 
@@ -79,7 +87,11 @@ class Situation:
 
     def who(self, nodes: Sequence[int]) -> str:
         """Name some validators with their share of the weight."""
-        return validators_text(nodes, self.weights[list(nodes)].sum())
+        return validators_text(nodes, self.weights[list(nodes)].sum(), self._course.recorded.names)
+
+    def periods_on(self, node: int) -> list[ActivePeriod]:
+        """Return the faults and attacks that are in force on a validator."""
+        return [each for each in self._periods if node in each.nodes]
 
     def _mask(self, nodes: Sequence[int]) -> Mask:
         mask = np.zeros(len(self.weights), np.bool_)
@@ -109,7 +121,12 @@ class Situation:
         """The validators with weight that ran under a fault or an attack, and sent no votes."""
         silent = self._mask([n for s in self._periods if s.prevents_signing for n in s.nodes])
         for period in self._periods:
-            silent |= self._mask(period.nodes) & (self._taking_part(period.nodes) == 0)
+            sends_none = self._taking_part(period.nodes) == 0
+            if period.is_attack:
+                # A vote may have a single receiver. If an attacker's messages reach only some
+                # peers, a few views may pass without one although it votes in each.
+                sends_none &= ~self.activity.sends_a_part(self._others(period.nodes))
+            silent |= self._mask(period.nodes) & sends_none
         mask: Mask = silent & ~self.down & (self.weights > 0)
         return mask
 
@@ -134,13 +151,36 @@ class Situation:
         return sorted(found, key=lambda group: -self.weights[group].sum())
 
     @cached_property
+    def _peers(self) -> Mask:
+        """Which running validators can exchange messages, directly or along a graph of peers."""
+        if self._course.has_graph:
+            peers = np.zeros((len(self.weights),) * 2, np.bool_)
+            for group in self.groups:
+                peers |= np.outer(group, group)
+            return peers
+        is_open = self._course.open_links(self.at_ns)
+        return is_open & is_open.T & np.outer(~self.down, ~self.down)
+
+    @cached_property
+    def _reaches(self) -> F64:
+        """The weight of the votes that each validator could collect, however late."""
+        return self._peers @ (self.weights * (~self.down & ~self.silent))
+
+    @property
     def reach(self) -> float:
         """The largest weight of the votes that one validator could collect, however late."""
-        voting = self.weights * (~self.down & ~self.silent)
-        if self._course.has_graph:
-            return max((float(voting[group].sum()) for group in self.groups), default=0.0)
-        is_open = self._course.open_links(self.at_ns)
-        return float(((is_open & is_open.T) @ voting)[~self.down].max(initial=0))
+        return float(self._reaches.max(initial=0))
+
+    @cached_property
+    def is_cut_off(self) -> Mask:
+        """The running validators that reach no quorum, or else not the best-connected validator."""
+        is_apart = self._reaches < self.quorum - ROUNDING
+        if self.lacks_quorum:
+            is_apart = ~self._peers[np.argmax(self._reaches)]
+        # A validator that relays nothing is in no group of a graph, although its links work.
+        is_unlinked = self._course.has_graph & self.silent & self._is_mute
+        mask: Mask = is_apart & ~self.down & ~is_unlinked & (self.reach > 0)
+        return mask
 
     @property
     def lacks_quorum(self) -> bool:
@@ -156,14 +196,23 @@ class Situation:
         mask: Mask = self.activity.copies("proposed", "signed", "sent") == 0
         return mask
 
+    def _others(self, nodes: Sequence[int]) -> Mask:
+        """Return the members, apart from `nodes`, that run and have signed something."""
+        has_signed = self.activity.copies("signed", "proposed") > 0
+        return (self.weights > 0) & ~self.down & ~self._mask(nodes) & has_signed
+
+    def sent_too_few(self, period: ActivePeriod) -> list[int]:
+        """Return the running members of a period that sent clearly less than the others."""
+        shares = self._taking_part(period.nodes)
+        return [n for n in self._members(period) if not self.down[n] and shares[n] < MISSING]
+
     def _taking_part(self, nodes: Sequence[int]) -> F64:
         """Return the share of its signed messages that each validator sent; 1 if that is unknown.
 
         The validators `nodes` are compared with the others that run.
         """
-        others = (self.weights > 0) & ~self.down & ~self._mask(nodes)
         signed = self.activity.copies("signed", "proposed")
-        if (shares := self.activity.taking_part(others & (signed > 0))) is not None:
+        if (shares := self.activity.taking_part(self._others(nodes))) is not None:
             # A validator that gets no proposal has nothing to vote for.
             return np.where(self._is_apart & (signed > 0), 1.0, shares)
         # With nobody to compare with, only a silence that outlasts every timer is evidence.
@@ -171,6 +220,28 @@ class Situation:
         if self.activity.to_ns - self.activity.from_ns > longest_ns:
             return np.where(signed > 0, 1.0, 0.0)
         return np.ones(len(self.weights))
+
+    @cached_property
+    def early_timeouts(self) -> dict[Cause, list[int]]:
+        """The validators that ended views by timing out early, by the attack that made them.
+
+        It is empty if they weigh too little for the others to join in.
+        """
+        attacks = [each for each in self._periods if each.is_attack]
+        attackers = self._mask([node for each in attacks for node in each.nodes])
+        timeouts = self.activity.value("signed", "timeout")
+        others = ~attackers & (timeouts > 0)
+        if not others.any():
+            return {}
+        is_early = attackers & (timeouts >= _SURPLUS * np.median(timeouts[others]))
+        if self.weights[is_early].sum() <= 1 - self.quorum + ROUNDING:
+            return {}
+        found: dict[Cause, list[int]] = {}
+        for node in np.flatnonzero(is_early).tolist():
+            on_node = [each.cause for each in attacks if node in each.nodes]
+            for cause in self._course.controlling("timeouts", on_node):
+                found.setdefault(cause, []).append(node)
+        return found
 
     def longest_wait(self, nodes: Sequence[int] | None = None) -> tuple[str, Observation] | None:
         """Return the kind and the description of the longest wait of some or all validators."""
@@ -187,10 +258,14 @@ class Situation:
         longest_ns = int(waits[what].max())
         if longest_ns < least_ns:
             return None
-        words = WAITS[what].format(time_text(longest_ns))
+        words = WAITS[what]
         if longest_ns > self._course.recorded.end_ns:
             words = _ENDLESS.get(what, words)
-        return what, self._observation(np.flatnonzero(waits[what]).tolist(), words)
+        slowest = int(waits[what].argmax())
+        if any(FaultEffect.THROTTLED in each.effects for each in self.periods_on(slowest)):
+            words = _THROTTLED.get(what, words)
+        nodes = np.flatnonzero(waits[what]).tolist()
+        return what, self._observation(nodes, words.format(time_text(longest_ns)))
 
     # -- one entry ----------------------------------------------------------------------------
 
@@ -206,8 +281,32 @@ class Situation:
             found += self._on_links(cause, self.links[cause])
         periods = periods or _joined(self._earlier(cause))
         for period in periods:
-            found = found or list(self._jailed(period))[:1] or self._most_telling(period)
+            # A jailing holds nobody up unless the remaining validators lack a quorum.
+            jailed = list(self._jailed(period))[:1] if self.lacks_quorum else []
+            found = found or jailed or self._most_telling(period)
         return found
+
+    def harm(self, cause: Cause) -> float:
+        """Return roughly the share of the weight that an entry hinders, to order the suspects.
+
+        Fewer messages and views that timed out count here. They are no observation, because they
+        follow from almost anything that disturbs a few views.
+        """
+        if found := self.observations(cause):
+            return sum(each.harm for each in found)
+        in_force = [period for period in self._periods if period.cause == cause]
+        for period in in_force or _joined(self._earlier(cause)):
+            nodes = [node for node in self._members(period) if not self.down[node]]
+            if self.sent_too_few(period):
+                return float(self.weights[nodes].sum()) * (1 if in_force else _SLIGHT)
+            if leaders := [node for node in nodes if self.activity.copies("led")[node]]:
+                return float(self.weights[leaders].sum()) * _SLIGHT
+        return 0
+
+    def behind_jailings(self) -> set[Cause]:
+        """Return the entries whose validators have lost their weight through a punishment."""
+        begun = self._course.periods_between(0, self.at_ns)
+        return {each.cause for each in begun if each.is_attack and any(self._jailed(each))}
 
     def _most_telling(self, period: ActivePeriod) -> list[Observation]:
         found = list(self._measured(period))[:1]
@@ -234,7 +333,7 @@ class Situation:
         if nodes:
             at_ns = max(punished[node] for node in nodes)
             share = sum(map(self._last_weight, nodes))
-            who = validators_text(nodes, share)
+            who = validators_text(nodes, share, self._course.recorded.names)
             clause = f"{who} had been jailed for an offence punished at {instant_text(at_ns)}"
             yield Observation(clause, _SLIGHT * share, tuple(nodes))
 
@@ -256,7 +355,8 @@ class Situation:
         if wait is not None and wait[0] != "transactions":
             yield wait[1]._replace(harm=factor * wait[1].harm, span_ns=period.span_ns)
         shares = self._taking_part(nodes)
-        if mute := [node for node in nodes if not shares[node]]:
+        mute = [node for node in nodes if not shares[node]]
+        if mute and self._explains_by_silence(period, mute):
             signed = self.activity.copies("signed", "proposed")[mute].any()
             yield self._observation(
                 mute, "sent no votes" if signed else "{} silent", period, factor
@@ -264,14 +364,21 @@ class Situation:
         others = ~self._mask(nodes) & ~self.down
         if others.any() and self.activity.floods(nodes, others):
             yield self._observation(nodes, "sent far more messages than the others", period, factor)
-        if slack := [node for node in nodes if shares[node] < _MISSING]:
-            sent = shares_text(shares[slack].mean())[0]
-            words = f"sent only {sent} as many votes or timeouts as the others"
-            yield self._observation(slack, words, period, factor)
         if wait is not None:
             yield wait[1]._replace(harm=_SLIGHT * wait[1].harm, span_ns=period.span_ns)
-        if leaders := [node for node in nodes if self.activity.copies("led")[node]]:
-            yield self._observation(leaders, "led views that timed out", period, _SLIGHT)
+
+    def _explains_by_silence(self, period: ActivePeriod, mute: list[int]) -> bool:
+        """Return whether it tells anything that some validators of a period sent no votes.
+
+        While the others have a quorum, only a complete silence does. Attackers that have proposed
+        blocks during their attack were not silent, even if nothing of theirs left in a short pause.
+        """
+        if self.lacks_quorum:
+            return True
+        if self.activity.copies("signed", "proposed")[mute].any():
+            return False
+        is_theirs = pl.col("leader").is_in(mute) & pl.col("proposed_ns").is_between(*period.span_ns)
+        return not period.is_attack or self._course.views.filter(is_theirs).is_empty()
 
     def _on_links(self, cause: Cause, effect: EffectOnLinks) -> Iterator[Observation]:
         passes, delays, span_ns = effect

@@ -11,6 +11,9 @@ from typing import NamedTuple
 import numpy as np
 import polars as pl
 
+from sim.analysis.diagnosis.account import Account, FailureKind
+from sim.analysis.diagnosis.account_text import account_sentences, predicate, views_text
+from sim.analysis.diagnosis.accounting import account_of, recovery_ns
 from sim.analysis.diagnosis.activity import ValidatorActivity
 from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.network_limits import network_suspects
@@ -26,6 +29,7 @@ from sim.analysis.diagnosis.wording import (
     entries_of,
     instant_text,
     listed,
+    named_validators,
     sentence,
     shares_text,
 )
@@ -35,8 +39,13 @@ from sim.record.metrics.outcomes import few
 
 _SIGNALS = {"byzantine": "proven offences", "missed": "missed votes"}
 _REGIONS_NAMED = 3
-_VALIDATORS_NAMED = 5
 _MOST_PARTS = 16
+_MOST_SUSPECTS = 3
+"""Entries that the account does not name are suspects only up to this number."""
+_OF_THE_BLOCK = (FailureKind.RIVAL_BLOCKS, FailureKind.HEARD_BY_FEW)
+"""These failures of a view explain it whatever else was measured on its leader."""
+_WITHOUT_A_BLOCK = (FailureKind.NO_PROPOSAL, FailureKind.LATE)
+"""These say less than a measured wait or silence of the leader, which is their reason."""
 _USUAL_GAPS = 5
 """A wait of this many usual intervals between commits needs no remark."""
 
@@ -74,6 +83,10 @@ class StallEvidence:
         inside = (pl.col("to_ns") > from_ns) & (pl.col("from_ns") < to_ns)
         self._rows = few(self._recorded.table("pauses").filter(inside))
         self._activity = self._activity_of(self._rows)
+        self._changes_ns = course.changes_ns()
+        recorded_ns = np.concatenate([self._rows["from_ns"], self._rows["to_ns"]])
+        self._edges_ns = np.unique([*self._changes_ns, *recorded_ns, from_ns])
+        self._situations: dict[int, Situation] = {}
 
     def _activity_of(self, rows: pl.DataFrame) -> ValidatorActivity:
         span = (min(rows["from_ns"], default=0), max(rows["to_ns"], default=0))
@@ -83,15 +96,27 @@ class StallEvidence:
     @cached_property
     def _parts(self) -> dict[tuple[int, int], Situation]:
         """The longest periods in which the same entries act, the longest first."""
-        changes = self._course.changes_ns()
+        changes = self._changes_ns
         inside = changes[(self._from_ns < changes) & (changes < self._to_ns)].tolist()
         periods = sorted(pairwise([self._from_ns, *inside, self._to_ns]), key=lambda p: p[0] - p[1])
-        found = {}
-        for start_ns, end_ns in periods[:_MOST_PARTS]:
-            at_ns = (start_ns + end_ns) // 2
-            rows = self._rows.filter(pl.col("from_ns") <= at_ns, pl.col("to_ns") > at_ns)
-            found[start_ns, end_ns] = Situation(self._course, at_ns, self._activity_of(rows))
-        return found
+        return {period: self._new_situation(sum(period) // 2) for period in periods[:_MOST_PARTS]}
+
+    def _new_situation(self, at_ns: int) -> Situation:
+        rows = self._rows.filter(pl.col("from_ns") <= at_ns, pl.col("to_ns") > at_ns)
+        return Situation(self._course, at_ns, self._activity_of(rows))
+
+    def _situation_at(self, at_ns: int) -> Situation:
+        """Return the situation at a time. Times with the same entries and records share one."""
+        place = int(np.searchsorted(self._edges_ns, at_ns, side="right"))
+        if place not in self._situations:
+            self._situations[place] = self._new_situation(at_ns)
+        return self._situations[place]
+
+    @cached_property
+    def account(self) -> Account:
+        """The lost quorum and the failed views of this time."""
+        period = (self._from_ns, self._to_ns)
+        return account_of(self._course, period, self._parts, self._situation_at)
 
     def situation(self, causes: Sequence[Cause] = ()) -> Situation:
         """Return the longest part of the stall in which most of some causes were in force.
@@ -123,28 +148,46 @@ class StallEvidence:
 
     # -- what to test -------------------------------------------------------------------------
 
-    def suspects(self) -> list[Cause]:
-        """Return all entries that began before the end. Those with the most evidence come first."""
+    @cached_property
+    def candidates(self) -> list[Cause]:
+        """All entries that began before the end. Those with the most evidence come first."""
 
         def rank(cause: Cause) -> tuple[float, bool]:
             part = self.situation([cause])
-            return -sum(e.harm for e in part.observations(cause)), not part.is_in_force(cause)
+            return -part.harm(cause), not part.is_in_force(cause)
 
         return sorted(entries_of(self._recorded.scenario, before_ns=self._to_ns), key=rank)
 
+    @cached_property
+    def suspects(self) -> list[Cause]:
+        """The few faults and attacks that could bear on the stall, the most likely first."""
+        account = self.account
+        since_ns = self._from_ns - recovery_ns(self._course)
+        recent = self._course.acting_between(since_ns, self._to_ns - 1)
+        recent |= {by for by, _ in self._course.cuts_backing_off(self._from_ns, self._to_ns)}
+        # That an attacker did not propose does not show that its attack kept it from proposing.
+        is_clear = all(each.failure != FailureKind.NO_PROPOSAL for each in account.views)
+        if account.is_complete and is_clear:
+            recent = set()
+        if account.without_quorum:
+            recent |= self.situation().behind_jailings()
+        named = [each for each in account.entries if each in self.candidates]
+        others = [each for each in self.candidates if each in recent and each not in named]
+        return [*named, *others][: max(len(named), _MOST_SUSPECTS)]
+
+    def late_causes(self, from_ns: int) -> Sequence[Cause]:
+        """Return the entries that can be shown to be causes by removing them only from a time on.
+
+        That cannot undo a suspect which had ended by then. In its aftermath, any harmless entry may
+        seem to be the cause by shifting the timing, so only those count that the account names.
+        """
+        removable = self._course.acting_between(from_ns, self._recorded.end_ns)
+        return self.candidates if removable.issuperset(self.suspects) else self.account.entries
+
     def time_without_quorum(self) -> tuple[int, int] | None:
         """Return the period in which no quorum could sign, if it is at least half the stall."""
-        periods: list[tuple[int, int]] = []
-        for start_ns, end_ns in self._without_quorum:
-            if periods and periods[-1][1] == start_ns:
-                start_ns = periods.pop()[0]
-            periods.append((start_ns, end_ns))
         half_ns = (self._to_ns - self._from_ns) / 2
-        return next((each for each in periods if each[1] - each[0] >= half_ns), None)
-
-    @property
-    def _without_quorum(self) -> list[tuple[int, int]]:
-        return sorted(period for period, part in self._parts.items() if part.lacks_quorum)
+        return next((e for e in self.account.without_quorum if e[1] - e[0] >= half_ns), None)
 
     def settings(self) -> list[Cause]:
         """Return the settings and the resources that the evidence gives a reason to test."""
@@ -203,7 +246,12 @@ class StallEvidence:
         is_measured = cause.kind == (part.longest_wait() or ("",))[0]
         if cause in self._of_network and not is_measured:
             return [Observation(self._of_network[cause], 0)]
-        if found := part.observations(cause):
+        if found := (
+            self._early_timeouts(cause, part)
+            or self._as_leaders(cause, part, _OF_THE_BLOCK)
+            or part.observations(cause)
+            or self._as_leaders(cause, part, _WITHOUT_A_BLOCK)
+        ):
             return found
         # Added load and a flood show as waits of validators that the entry does not name.
         wait = part.longest_wait()
@@ -221,6 +269,30 @@ class StallEvidence:
         else:
             words = "had earlier been affected"
         return [Observation(f"{part.who(nodes)} {words}", 0, tuple(nodes))]
+
+    def _early_timeouts(self, cause: Cause, part: Situation) -> list[Observation]:
+        """Return the validators of an attack whose early timeouts cut views short, if any did.
+
+        Who led such views does not matter, since every leader's would have failed.
+        """
+        cut_short = (each for each in self.account.views if each.failure == FailureKind.CUT_SHORT)
+        nodes = part.early_timeouts.get(cause)
+        if not nodes or not any(cause in each.causes for each in cut_short):
+            return []
+        clause = f"{part.who(nodes)} ended views by early timeouts"
+        return [Observation(clause, float(part.weights[nodes].sum()), tuple(nodes))]
+
+    def _as_leaders(
+        self, cause: Cause, part: Situation, failures: Sequence[FailureKind]
+    ) -> list[Observation]:
+        """Return the validators whose views the account puts down to a cause in certain ways."""
+        found = []
+        for failure in () if part.lacks_quorum else failures:
+            views = (e for e in self.account.views if e.failure == failure and cause in e.causes)
+            if nodes := sorted({each.validator for each in views if each.validator is not None}):
+                clause = f"{part.who(nodes)} {predicate(failure, (), len(nodes))}"
+                found.append(Observation(clause, float(part.weights[nodes].sum()), tuple(nodes)))
+        return found
 
     def clause(self, cause: Cause) -> str:
         """Say how a cause held up the chain, and from when if commits had stopped before."""
@@ -255,9 +327,17 @@ class StallEvidence:
         """Yield how some causes held up the chain, or the facts that are known without a cause."""
         part = self.situation(causes)
         seen = [each for cause in causes for each in self.observations(cause)]
-        yield from self.descriptions(causes)
+        account = self.account
+        names = self._recorded.names
+        yield from self.descriptions(causes) if causes else account_sentences(account, names)
         yield from self._consequence(part, causes)
-        if self._rise is not None and (ADAPTIVE_QUORUM in causes or not causes):
+        if causes and (
+            views := views_text(account, names, with_entries=not self._are_named(causes))
+        ):
+            yield sentence(views)
+        # Where failed views explain it all, further facts would only look like further causes.
+        is_open = bool(account.without_quorum) or not account.is_complete
+        if self._rise is not None and (ADAPTIVE_QUORUM in causes or (is_open and not causes)):
             first, last = shares_text(self._rise.first, self._rise.last)
             reason = _SIGNALS.get(self._rise.reason, self._rise.reason)
             yield (
@@ -268,15 +348,19 @@ class StallEvidence:
         yield from self._late_loss()
         yield from self._forerunners(causes)
         yield from self._backoff()
-        yield from self._signers(part)
+        yield from self._signers(part) if is_open else ()
         wait = part.longest_wait()
         if wait is not None and not any(each.clause == wait[1].clause for each in seen):
             yield from () if part.lacks_quorum and causes else [sentence(wait[1].clause)]
-        if not seen:
+        if not seen and not account.is_complete:
             yield self._blocks_text()
         if not part.lacks_quorum and self._full:
             full = listed(f"the {load.located}" for load in self._full)
             yield f"In this time, {full} {'were' if self._full[1:] else 'was'} saturated."
+
+    def _are_named(self, causes: Sequence[Cause]) -> bool:
+        """Return whether the entries behind the failed views are all among some causes."""
+        return all(set(each.causes) <= set(causes) for each in self.account.views)
 
     def descriptions(self, causes: Sequence[Cause]) -> Iterator[str]:
         """Yield when and where each of some causes acted."""
@@ -301,7 +385,7 @@ class StallEvidence:
 
     def _whereabouts(self, nodes: Sequence[int], part: Situation) -> str:
         """Return a sentence that names the regions of these validators."""
-        regions = self._course.regions
+        regions = self._course.places
         everyone = Counter(compress(regions, part.weights))
         counts = Counter(regions[node] for node in nodes).most_common()
         if len(nodes) == 1:
@@ -320,8 +404,7 @@ class StallEvidence:
             largest = np.flatnonzero(part.groups[0]).tolist()
             yield (
                 f"The graph of peers fell apart into {len(part.groups)} parts with no path between "
-                f"them. The largest had only validator{'s' if largest[1:] else ''} "
-                f"{listed(map(str, largest), _VALIDATORS_NAMED)}."
+                f"them. The largest had only {named_validators(largest, self._recorded.names)}."
             )
         if part.lacks_quorum:
             reach, figure = shares_text(part.reach, part.quorum)
@@ -329,12 +412,6 @@ class StallEvidence:
             yield (
                 f"A leader could collect only {reach} of the voting weight in time, and a "
                 f"certificate needs {quorum}."
-            )
-        elif leaders := self.failed_leaders(causes):
-            who = listed(map(str, leaders), _VALIDATORS_NAMED)
-            yield (
-                f"Views failed in which validator{'s' if leaders[1:] else ''} {who} had to "
-                "propose or to collect the votes."
             )
 
     def _others_absent(self, causes: Sequence[Cause]) -> Iterator[str]:
@@ -344,7 +421,7 @@ class StallEvidence:
             return
         absent = {
             entry: each
-            for entry in self.suspects()
+            for entry in self.candidates
             for each in part.observations(entry)
             if each.nodes and (part.down | part.silent)[list(each.nodes)].all()
         }
@@ -360,7 +437,7 @@ class StallEvidence:
 
     def _late_loss(self) -> Iterator[str]:
         """Yield the time at which the quorum was lost, if that was well after the last commit."""
-        lost_ns = min((start_ns for start_ns, _ in self._without_quorum), default=0)
+        lost_ns = min((start_ns for start_ns, _ in self.account.without_quorum), default=0)
         if self._is_late(lost_ns):
             lost = instant_text(lost_ns)
             yield f"Commits paused earlier, but a quorum could sign until {lost}."
@@ -372,21 +449,17 @@ class StallEvidence:
         if not earlier or not self._is_late(began_ns):
             return
         part = self._parts[earlier[0]]
-        others = [each for each in self.suspects() if part.is_in_force(each)]
+        others = [each for each in self.candidates if part.is_in_force(each)]
         clauses = [other.behind(e.clause) for other in others for e in part.observations(other)]
         if clauses:
             began = instant_text(began_ns)
             yield f"Commits had stopped before {began}, while {listed(clauses)}."
 
     def _backoff(self) -> Iterator[str]:
-        """Yield when the links healed, if the stall outlasted that and connections back off."""
-        connections = self._course.scenario.network.connections
-        if connections is None or not connections.backs_off:
-            return
-        cuts = [rule for _, rule in self._course.rules if rule.drops_all]
-        ends_ns = [rule.end_ns for rule in cuts if rule.start_ns < self._to_ns]
-        healed_ns = max(ends_ns, default=0)
-        if self._from_ns < healed_ns < self._to_ns:
+        """Yield when the links healed, if connections may have backed off during the stall."""
+        cuts = self._course.cuts_backing_off(self._from_ns, self._to_ns)
+        healed_ns = max((rule.end_ns for _, rule in cuts), default=self._to_ns)
+        if healed_ns < self._to_ns:
             yield (
                 f"The links healed at {instant_text(healed_ns)}, but each connection resumes only "
                 "when its timer next expires (`network.connections`)."

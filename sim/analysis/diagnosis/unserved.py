@@ -12,9 +12,9 @@ from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.effects import STRANDED, unserved_count
 from sim.analysis.diagnosis.situation import ROUNDING, Situation
 from sim.analysis.diagnosis.wording import Cause
-from sim.analysis.formatting import plural
 from sim.faults.effects import FaultEffect
 from sim.record.metrics.outcomes import GROUPS, few
+from sim.scenario.names import Names
 
 
 def worst_served(metrics: Mapping[str, int | None]) -> str:
@@ -44,9 +44,9 @@ def absent_at_the_end(course: RunCourse) -> dict[Cause, tuple[str, list[int]]]:
     return absent
 
 
-def absence_text(state: str, nodes: list[int]) -> str:
+def absence_text(state: str, nodes: list[int], names: Names) -> str:
     """Say that some validators are down, frozen or cut off."""
-    who = f"{plural(len(nodes), 'validator')} are" if nodes[1:] else f"validator {nodes[0]} is"
+    who = f"{names.several(nodes)} are" if nodes[1:] else f"{names.validator(nodes[0])} is"
     return f"{who} {state}"
 
 

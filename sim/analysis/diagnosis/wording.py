@@ -4,17 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
-from sim.analysis.formatting import plural, time_text
+from sim.analysis.formatting import time_text
 from sim.analysis.utilisation import LINK_RESOURCES
 from sim.protocol.units import SECOND_NS
 from sim.scenario.model import Scenario
+from sim.scenario.names import Names
+
+if TYPE_CHECKING:
+    from sim.analysis.diagnosis.account import Account
 
 UNKNOWN = "cause unknown"
 INHERENT = "it also happens without any fault or attack"
 RELIEF = 10
 """By this factor an experiment enlarges a resource, or lengthens the view timer."""
+_VALIDATORS_NAMED = 5
 IncidentKind: TypeAlias = Literal[
     "fork", "conflict", "halt", "stall", "pause", "missed", "unserved"
 ]
@@ -72,6 +77,35 @@ class Cause(NamedTuple):
         return f"{clause} {'by' if clause.endswith('affected') else 'due to'} {self.name}"
 
 
+class NamedFault(Cause):
+    """A fault that its user has given a `name`. It equals the plain cause at the same place."""
+
+    given_name: str
+
+    @property
+    def name(self) -> str:
+        """The cause as a noun, such as the partition “north” (`faults.0`)."""
+        return f"{fault_text(self.kind, self.given_name)} (`{self.key}`)"
+
+
+def fault_text(kind: str, given_name: str | None) -> str:
+    """Return a fault as a noun, by the name that its user gave it or else by its kind."""
+    words = kind.replace("_", " ")
+    if given_name in (None, kind):
+        return f"the fault “{words}”"
+    return f"the {words} “{given_name}”"
+
+
+def fault_cause(scenario: Scenario, index: int) -> Cause:
+    """Return one of a scenario's faults as a cause."""
+    fault = scenario.faults[index]
+    if fault.name is None:
+        return Cause("faults", index, str(fault.kind))
+    named = NamedFault("faults", index, str(fault.kind))
+    named.given_name = fault.name
+    return named
+
+
 _NOUNS = {
     "faults": "fault",
     "adversaries": "attack",
@@ -87,6 +121,7 @@ PATH_LIMITS = Cause("setting", -1, "network.delays")
 TUNNELS = Cause("setting", -1, "clouds.tunnels")
 SLOW_START = Cause("setting", -1, "network.connections.slow_start")
 CONGESTION_CONTROL = Cause("setting", -1, "network.connections.congestion_control")
+KEY_SERVICE = Cause("setting", -1, "clouds.custody")
 UPLINK = Cause("resource", -1, "uplink")
 DOWNLINK = Cause("resource", -1, "downlink")
 
@@ -100,7 +135,7 @@ def entries_of(scenario: Scenario, before_ns: int | None = None) -> list[Cause]:
         "operations": [(each.kind, each.at_ns) for each in scenario.operations],
     }
     return [
-        Cause(section, index, str(kind))
+        fault_cause(scenario, index) if section == "faults" else Cause(section, index, str(kind))
         for section, entries in sections.items()
         for index, (kind, start_ns) in enumerate(entries)
         if before_ns is None or start_ns < before_ns
@@ -129,11 +164,15 @@ class Incident:
         what: What happened, in a clause without the time and the cause.
         sufficient: The smallest sets of entries with which it happens. One set of two means that
             both were needed, and two sets of one that either was enough.
-        suspects: What may have caused it, the most likely first, if it is untested.
+        suspects: The faults and attacks that may have caused it, the most likely first, if it is
+            untested. If there are none, they are settings.
         certainty: `tested`, `probable` if the tests leave a doubt, or `untested`.
         event: What happened and when, in a clause.
         form: What `reason` is: `unknown`, `inherent` if it also happens without any entry, the
             mere `name` of a cause, a `clause`, or an `explanation` with a "because" of its own.
+        account: The lost quorum and the failed views of a time without a commit.
+        how: That account in at most two sentences.
+        caveat: The last of the `sentences`, if it says why nothing was tested.
     """
 
     kind: IncidentKind
@@ -154,6 +193,9 @@ class Incident:
     certainty: Certainty = "untested"
     event: str = ""
     form: ReasonForm = "clause"
+    account: Account | None = None
+    how: tuple[str, ...] = ()
+    caveat: str = ""
 
     @property
     def labelled_reason(self) -> str:
@@ -208,12 +250,18 @@ def instant_text(time_ns: int) -> str:
     return time_text(time_ns, max(3, len(str(time_ns // SECOND_NS)) + 1)) if time_ns else "0 s"
 
 
-def validators_text(nodes: Sequence[int], share: float) -> str:
+def validators_text(nodes: Sequence[int], share: float, names: Names) -> str:
     """Name some validators with their share of the voting weight, as the subject of a clause."""
     weight = f"{shares_text(share)[0]} of the voting weight"
     if len(nodes) == 1:
-        return f"validator {nodes[0]}, which had {weight},"
-    return f"{plural(len(nodes), 'validator')} with {weight}"
+        return f"{names.validator(nodes[0])}, which had {weight},"
+    return f"{names.several(nodes)} with {weight}"
+
+
+def named_validators(nodes: Sequence[int], names: Names) -> str:
+    """Name a few validators one by one."""
+    each = listed(map(names.cited, nodes), _VALIDATORS_NAMED)
+    return f"validator{'s' if nodes[1:] else ''} {each}"
 
 
 def listed(parts: Iterable[str], most: int = 3) -> str:

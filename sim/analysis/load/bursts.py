@@ -122,7 +122,8 @@ def _excess(account: MachineAccount, from_ns: int, voters: int, quota_nhz: int) 
 def _beyond_retry_budget(account: MachineAccount, late: int) -> Iterator[LoadFinding]:
     """Yield a doubt if agents retry more from the second `late` on than their requests earn.
 
-    An agent that stays at a lost gateway needs a retry for each request.
+    An agent that stays at a lost gateway needs a retry for each request. Requests that no retry
+    rescues, such as messages to a lost region's offline agents, are no sign of that.
     """
     agents = account.scenario.agents
     if agents is None or (budget := agents.retries.budget) is None:
@@ -130,9 +131,12 @@ def _beyond_retry_budget(account: MachineAccount, late: int) -> Iterator[LoadFin
     kinds = (kind for group in GROUPS.values() for kind in group)
     offered = Outcomes(account.tables, end_ns=account.ended_ns).of(*kinds).offered[late:].sum()
     traffic = account.tables("traffic").filter(pl.col("second") >= late, lane="agents")
-    retried = few(traffic.filter(outcome="retried").select("reason", "messages"))
-    per_request = retried["messages"].sum() / max(1, offered)
-    are_cut_off = retried.filter(reason="gateway_down")["messages"].sum() > LOST * offered
+    counts = few(traffic.group_by("outcome", "reason").agg(pl.sum("messages")))
+    per_request = counts.filter(outcome="retried")["messages"].sum() / max(1, offered)
+    at_lost_gateways = counts.filter(reason="gateway_down")
+    retried = int(at_lost_gateways.filter(outcome="retried")["messages"].sum())
+    given_up = int(at_lost_gateways.filter(outcome="dropped")["messages"].sum())
+    are_cut_off = retried - agents.retries.limit * given_up > LOST * offered
     if max(per_request, 1 if are_cut_off else 0) > budget.ratio_ppm / PPM:
         detail = "agents retry more often than their budgets allow in the long run"
         yield LoadFinding("full", detail=detail, setting="agents.retries.budget")

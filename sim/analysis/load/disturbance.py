@@ -12,6 +12,7 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.load.caches import last_move_s
 from sim.analysis.load.judge import LEAST_MARGIN, LONG_S, judge_load
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.analysis.load.requests import FEW_LOST
@@ -22,6 +23,7 @@ from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.metrics.outcomes import GROUPS, Outcomes, few
 from sim.record.metrics.service import TOLERATED, recorded_service
+from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
 from sim.world.agents.settings import Agents
@@ -36,6 +38,9 @@ _USUAL_SPREAD = 0.25
 """Retries and failures are at their lasting level while they are at most this share above it."""
 _NEGLIGIBLE = 0.0005
 """Retries or failures of this share of the requests move no percentile that is in common use."""
+_PARTS = 4
+"""A lasting lack of service shows in each of so many parts of a run's second half. The pauses of a
+chain whose lost leaders keep their turns come at random, and rarely reach into all of them."""
 _DRAINED_S = 0.1
 """A backlog has drained once it exceeds its lasting level by only so many seconds of requests."""
 
@@ -55,10 +60,13 @@ class Aftermath:
     failed_share: float
     """The share of the requests that failed afterwards."""
     unserved_share: float
-    """The share of the worst region's requests that were not served in the run's last part.
+    """The share of the worst region's requests that were not served after the disturbance.
 
-    It is 0 if that share is tolerated. Late requests count too, although their load is carried.
+    It is 0 if that share is tolerated, both from `first` on and in the run's last part. Late
+    requests count too, although their load is carried.
     """
+    is_unserved_throughout: bool
+    """Whether that was so in every part of the run's second half, and not just now and then."""
     may_improve: bool
     """Whether a load that is not found to be carried may be in a longer run."""
 
@@ -93,7 +101,8 @@ def after_loss(
     later = max(1, int(offered[first:].sum()))
     retried_share = float(retries[first:].sum() / later)
     failed_share = float(lost[first:].sum() / later)
-    is_remembered = latest < max(repaired, _last_move_s(account)) + _memory_s(account.scenario)
+    moved = max(repaired, last_move_s(account, "re_homed"))
+    is_remembered = latest < moved + _memory_s(account.scenario)
     are_retries_fading = is_remembered and retried_share + failed_share > _NEGLIGIBLE
     are_pauses_fading = is_adapting and not any(each.spares_chain for each in judgement.findings)
     may_fade = are_retries_fading or are_pauses_fading
@@ -104,7 +113,8 @@ def after_loss(
         lost_requests=int(lost[loss_ns // SECOND_NS : first].sum()),
         retried_share=retried_share,
         failed_share=failed_share,
-        unserved_share=_unserved_share(account, latest),
+        unserved_share=_unserved_share(account, first, latest),
+        is_unserved_throughout=_is_unserved_throughout(account),
         may_improve=_may_improve(judgement, may_fade=may_fade, is_long=seconds - first >= LONG_S),
     )
 
@@ -116,27 +126,36 @@ def retry_horizon_ns(agents: Agents) -> int:
     return round(sum(min(wait_ns, retries.max_ns) + retries.jitter_ns for wait_ns in waits))
 
 
-def _unserved_share(account: MachineAccount, latest: int) -> float:
-    """Return the highest share of a region's requests that are not served from a second on."""
-    # A request is known to be late only after its deadline, so the period begins that much earlier.
-    from_ns = latest * SECOND_NS - account.scenario.deadline_ns
+def _unserved_share(account: MachineAccount, first: int, latest: int) -> float:
+    """Return the highest share of a region's requests that are not served from either second on.
+
+    Pauses that recur may by luck spare the last part, and a late trouble hardly shows in the whole.
+    """
+    # A request is known to be late only after its deadline, so the last part begins that earlier.
+    starts_ns = (first * SECOND_NS, latest * SECOND_NS - account.scenario.deadline_ns)
     regions = recorded_service(account.tables) or {}
-    counts = (each.unserved_since(from_ns) for each in regions.values())
+    counts = (each.unserved_since(from_ns) for each in regions.values() for from_ns in starts_ns)
     worst = max((failed / decided for failed, decided in counts if failed > FEW_LOST), default=0.0)
     return worst if worst > TOLERATED else 0.0
 
 
-def _last_move_s(account: MachineAccount) -> int:
-    """Return the second by which nearly all of the run's moves to other gateways were made.
+def _is_unserved_throughout(account: MachineAccount) -> bool:
+    """Return whether too many of some region's requests fail in each part of the second half.
 
-    With `re_home`, an agent moves only when it sends something, which can take minutes.
+    A pause of the chain that is as long as a part would fill several, and so shows nothing lasting.
     """
-    rows = account.tables("registry").filter(event="re_homed")
-    moves = few(rows.group_by("second").agg(pl.sum("count")).sort("second"))
-    if moves.is_empty():
-        return 0
-    so_far = moves["count"].cum_sum().to_numpy()
-    return int(moves["second"][int(so_far.searchsorted(float(1 - LEFT_BEHIND) * so_far[-1]))])
+    known_ns = account.ended_ns - account.scenario.deadline_ns
+    marks_ns = [known_ns * (_PARTS + part) // (2 * _PARTS) for part in range(_PARTS + 1)]
+    waits = CommitWaits.of(commits_ns(account.tables), account.tables("idle"))
+    pauses_ns = (b - a for a, b in waits.until(account.ended_ns) if b > marks_ns[0])
+    if max(pauses_ns, default=0) > max(marks_ns[1] - marks_ns[0], account.scenario.deadline_ns):
+        return False
+    for region in (recorded_service(account.tables) or {}).values():
+        later = np.array([region.unserved_since(from_ns) for from_ns in marks_ns])
+        failed, decided = (later[:-1] - later[1:]).T
+        if (failed > TOLERATED * decided).all():
+            return True
+    return False
 
 
 def _memory_s(scenario: Scenario) -> float:
@@ -200,9 +219,9 @@ def _next_commits_ns(account: MachineAccount, times_ns: Sequence[int]) -> list[i
     """Return for each time when a quorum had committed a later block, or else the run's end."""
     committed = account.tables("blocks").filter(pl.col("quorum_committed_ns") >= 0)
     blocks = few(committed.select("proposed_ns", "quorum_committed_ns").sort("proposed_ns"))
-    commits_ns = [*blocks["quorum_committed_ns"], account.ended_ns]
+    quorum_ns = [*blocks["quorum_committed_ns"], account.ended_ns]
     places = np.searchsorted(blocks["proposed_ns"].to_numpy(), times_ns, side="right")
-    return [commits_ns[place] for place in places]
+    return [quorum_ns[place] for place in places]
 
 
 def _agents_ns(account: MachineAccount, loss_ns: int) -> int:

@@ -12,8 +12,8 @@ from functools import cached_property, partial
 
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.bursts import last_third, other_bursts, overspent, refilling
-from sim.analysis.load.caches import are_cold, is_busy_directory, warming_levels
-from sim.analysis.load.judgement import LoadFinding, LoadJudgement, worst_of
+from sim.analysis.load.caches import are_cold, is_busy_directory, may_be_stale, warming_levels
+from sim.analysis.load.judgement import CACHE_TTL, LoadFinding, LoadJudgement, worst_of
 from sim.analysis.load.requests import LostRequests, out_of_reach
 from sim.analysis.load.service_levels import missed_levels
 from sim.analysis.load.trend import CALM, FEW_WAITING, GROWTH, QUEUE_GROWTH, ROOMY, growth
@@ -131,6 +131,9 @@ class _LoadJudge:
         if not lost.are_many(late, self._seconds):
             return
         finding = lost.finding(late, self._seconds)
+        if lost.are_outdated(late, self._seconds) and may_be_stale(self._account, late):
+            self._doubts.append(replace(finding, reason="stale", setting=CACHE_TTL))
+            return
         reaches_the_end = lost.share(self._first + 5 * length // 6, self._seconds) > 0
         is_lasting = reaches_the_end and (middle == late or lost.are_many(middle, late))
         (self._findings if is_lasting else self._doubts).append(finding)
@@ -255,6 +258,11 @@ class _LoadJudge:
         account = self._account
         warming = warming_levels(self._limits, checks, self._first)
         others = [each for each in checks if each not in warming]
-        self._findings += missed_levels(account, self._first, others)
-        if missed := list(missed_levels(account, self._middle_ns // SECOND_NS, warming)):
-            (self._doubts if are_cold(account, self._middle_ns) else self._findings).extend(missed)
+        for each in missed_levels(account, self._first, others):
+            self._add_level(each, is_certain=True)
+        for each in missed_levels(account, self._middle_ns // SECOND_NS, warming):
+            self._add_level(each, is_certain=not are_cold(account, self._middle_ns))
+
+    def _add_level(self, found: LoadFinding, *, is_certain: bool) -> None:
+        is_missed = is_certain and found.reason != "undecided"
+        (self._findings if is_missed else self._doubts).append(found)

@@ -17,7 +17,9 @@ LoadReason: TypeAlias = Literal[
     "queue",
     "full",
     "expectation",
+    "undecided",
     "unsettled",
+    "stale",
     "short",
 ]
 GROWING = "a growing backlog"
@@ -30,6 +32,7 @@ NOUNS: dict[LoadReason, str] = {
     "full": "a full resource",
 }
 """The reasons that a sentence can name after "because of"."""
+CACHE_TTL = "agents.directory.cache_ttl"
 _OFF_CHAIN = ("messages", "lookups", "registrations", "directory")
 
 
@@ -71,9 +74,14 @@ class LoadFinding:
                 words = f"the wait for the {self.detail} grows by {rate}"
             case "unsettled":
                 return f"the service had not settled after {length}"
+            case "stale":
+                return (
+                    f"{part} still fails while caches keep the old gateways of agents that moved, "
+                    f"which should pass after `{CACHE_TTL}`"
+                )
             case "short":
                 return f"a run of {length} is too short to tell whether a backlog grows"
-            case "expectation":
+            case "expectation" | "undecided":
                 return self.detail
             case _:
                 words = self.detail
@@ -87,7 +95,7 @@ class LoadJudgement:
     findings: tuple[LoadFinding, ...] = ()
     """What shows that the load is not carried, the gravest first."""
     doubts: tuple[LoadFinding, ...] = ()
-    """What only a longer run could decide."""
+    """What this run cannot decide, and a longer one might."""
     resource: ClassLoad | None = None
     """The saturated resource, if there is one."""
     refusals: tuple[LoadFinding, ...] = ()
@@ -111,7 +119,7 @@ class LoadJudgement:
     def __str__(self) -> str:
         if self.findings:
             return str(self.findings[0])
-        if self.reason in ("short", "unsettled"):
+        if self.reason in ("short", "undecided", "unsettled", "stale"):
             return str(self.doubts[0])
         return (
             f"{self.doubts[0]}, which only a longer run can confirm" if self.doubts else "carried"

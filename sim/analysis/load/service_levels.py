@@ -7,10 +7,10 @@ from functools import partial
 
 import polars as pl
 
-from sim.analysis.load.judgement import LoadFinding
+from sim.analysis.load.judgement import LoadFinding, LoadReason
 from sim.engine.judging.asked_metrics import utilisation_ppm
 from sim.engine.judging.machine_use import MachineAccount
-from sim.monitor.verdict import judge
+from sim.monitor.verdict import is_too_close, judge
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.asked import asked_metric, in_region
 from sim.record.metrics.measures import SharedFigure
@@ -61,7 +61,10 @@ def _asks_for_less_harm(check: MetricCheck) -> bool:
 def missed_levels(
     account: MachineAccount, first: int, checks: Sequence[Check]
 ) -> Iterator[LoadFinding]:
-    """Yield the service levels that a run misses from the second `first` on."""
+    """Yield the service levels that a run misses from the second `first` on.
+
+    A level is `undecided` if its bound lies within the error of a histogram.
+    """
     for stated in checks:
         if not is_service_level(stated):
             continue
@@ -70,14 +73,16 @@ def missed_levels(
             bound_ns = stated.liveness.commit_within_ns
             check = DurationCheck(metric="longest_commit_gap", at_most_ns=bound_ns)
         assert isinstance(check, MetricCheck)
-        metrics = {summary_name(check): measured_from(account, first, check)}
+        value = measured_from(account, first, check)
+        metrics = {summary_name(check): value}
         (line,) = judge([check], violations=(), metrics=metrics, levels=(), complete=True).lines
         # A wait that is still open and within its bound does not count against the run.
-        if line.outcome == "missed":
+        if line.outcome == "missed" or is_too_close(check, value):
             subject = traits_of(check.metric).subject
             words = f"{line.expectation}: {line.found}"
             setting = key_of(stated, account.scenario)
-            yield LoadFinding("expectation", subject, detail=words, setting=setting)
+            reason: LoadReason = "expectation" if line.outcome == "missed" else "undecided"
+            yield LoadFinding(reason, subject, detail=words, setting=setting)
 
 
 def key_of(check: Check, scenario: Scenario) -> str:

@@ -1,4 +1,4 @@
-"""Estimate latency quantiles when some requests had not ended with the run (censored times).
+"""Approximate latency quantiles when some requests had not ended with the run (censored times).
 
 Leaving the unfinished requests out would make a stalled run look fast. The Kaplan-Meier
 (product-limit) estimator takes them into account.
@@ -16,7 +16,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from sim.analysis.stats.intervals import F64, Interval, checked
 from sim.record.folder.runs import Run
-from sim.record.metrics.histogram import bucket_edges
+from sim.record.metrics.latencies import latency_histogram
 from sim.record.metrics.outcomes import Outcomes
 
 
@@ -134,21 +134,19 @@ def survival_of(times: Times) -> Survival:
 def transaction_times(run: Run, point: int = 0, replicate: int = 0) -> Times:
     """Return a replicate's commit latencies, and the ages of its uncommitted transactions.
 
-    Times are in nanoseconds. Latencies are the upper limits of their histogram buckets, which are 3
-    % wide, and ages are known to one second. Raises RunError if a table is missing or damaged.
+    Times are in nanoseconds, and ages are known to one second. A latency that was not recorded
+    exactly is the upper limit of its bucket. Raises RunError if a table is missing or damaged.
     """
 
     def tables(name: str) -> pl.LazyFrame:
         return run.table(name, point=point, replicate=replicate)
 
-    rows = tables("latency").filter(kind="transaction").group_by("bucket")
-    latency = rows.agg(pl.col("count").sum()).sort("bucket").collect()
-    upper = [bucket_edges(int(bucket))[1] for bucket in latency.get_column("bucket")]
+    latency = latency_histogram(tables, "latency", pl.col("kind") == "transaction")
     requests = Outcomes(tables).of("transaction")
-    ages = requests.late_ages_ns(dict(latency.iter_rows()))
+    ages = requests.unanswered_ages_ns(latency.longest_ns)
     return Times(
-        np.array(upper, dtype=np.float64),
-        latency.get_column("count").to_numpy().astype(np.int64),
+        latency.most_ns.astype(np.float64),
+        latency.counts.astype(np.int64),
         np.array(list(ages), dtype=np.float64),
         np.array(list(ages.values()), dtype=np.int64),
         sum(int(counts.sum()) for counts in requests.dropped.values()),

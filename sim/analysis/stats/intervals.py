@@ -7,14 +7,16 @@ and need the module `steady`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from math import sqrt
+from dataclasses import dataclass, replace
+from math import inf, isfinite, sqrt
+from typing import Any, NamedTuple
 
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
 from sim.monitor.binomial import interval_ppm
 from sim.protocol.units import PPM
+from sim.settings.quantities import range_of
 
 F64 = NDArray[np.float64]
 
@@ -46,6 +48,12 @@ class Interval:
         return self.width / 2
 
     @property
+    def reach(self) -> float:
+        """The distance from the estimate to the farther of the finite ends; NaN without one."""
+        distances = [abs(end - self.estimate) for end in (self.lower, self.upper) if isfinite(end)]
+        return max(distances, default=float("nan"))
+
+    @property
     def relative_width(self) -> float:
         """The width divided by the absolute estimate; infinite for a nonzero width around 0."""
         if self.width == 0:
@@ -54,6 +62,24 @@ class Interval:
 
     def covers(self, value: float) -> bool:
         return self.lower <= value <= self.upper
+
+
+class Bounded(NamedTuple):
+    """A measured `value`, with the least and the most that the true one can be."""
+
+    value: float
+    least: float
+    most: float
+
+    @classmethod
+    def of(cls, value: float) -> Bounded:
+        """Return a number with its range, which is wide for an estimate or a lower bound."""
+        least, most = range_of(value)
+        return cls(float(value), float(least), float(most))
+
+    def minus(self, other: Bounded) -> Bounded:
+        """Return the difference to another value, whose error may have either sign."""
+        return Bounded(self.value - other.value, self.least - other.most, self.most - other.least)
 
 
 def checked(confidence: float) -> float:
@@ -83,8 +109,35 @@ def mean_interval(values: ArrayLike, confidence: float = 0.95) -> Interval:
     The interval is exact for normal values, and close for a few dozen mildly skewed ones. For a
     single value its ends are NaN. Source: "Student", "The probable error of a mean", Biometrika 6
     (1908).
+
+    A list of metrics as runs store them may hold estimates and lower bounds. The interval then
+    covers their ranges too.
     """
+    return bounded_interval(_bounded(values), confidence)
+
+
+def _bounded(values: ArrayLike) -> list[Bounded]:
     flat = _flat(values)
+    given: Any = values if isinstance(values, list | tuple) else flat.tolist()
+    return [Bounded.of(value) for value in given]
+
+
+def bounded_interval(values: Sequence[Bounded], confidence: float = 0.95) -> Interval:
+    """Return the mean of independent values, with an interval that allows for their ranges.
+
+    The errors within the ranges may all have the same sign, so more values do not average them out.
+    The interval therefore reaches from that of the least values to that of the largest ones.
+    """
+    estimates, leasts, mosts = np.array(values, dtype=np.float64).T
+    found = _t_interval(estimates, confidence)
+    if found.n == 1:
+        return found
+    lower = _t_interval(leasts, confidence).lower if np.isfinite(leasts).all() else -inf
+    upper = _t_interval(mosts, confidence).upper if np.isfinite(mosts).all() else inf
+    return replace(found, lower=min(lower, found.lower), upper=max(upper, found.upper))
+
+
+def _t_interval(flat: F64, confidence: float) -> Interval:
     checked(confidence)
     mean = float(flat.mean())
     if flat.size == 1:
@@ -103,11 +156,11 @@ def paired_interval(left: ArrayLike, right: ArrayLike, confidence: float = 0.95)
     Raises ValueError if the lengths differ. Source: Law, "Simulation Modeling and Analysis", 5th
     ed., section 10.2.1.
     """
-    ours = _flat(left)
-    theirs = _flat(right)
-    if ours.size != theirs.size:
-        raise ValueError(f"{ours.size} values cannot be paired with {theirs.size}")
-    return mean_interval(theirs - ours, confidence)
+    ours = _bounded(left)
+    theirs = _bounded(right)
+    if len(ours) != len(theirs):
+        raise ValueError(f"{len(ours)} values cannot be paired with {len(theirs)}")
+    return bounded_interval([b.minus(a) for a, b in zip(ours, theirs, strict=True)], confidence)
 
 
 def proportion_interval(successes: int, trials: int, confidence: float = 0.95) -> Interval:
@@ -179,5 +232,5 @@ def quantile_interval(values: ArrayLike, q: float, confidence: float = 0.95) -> 
 
 def measured(values: Sequence[float | None]) -> tuple[list[float], int]:
     """Return the values that were measured, and the number of those that are None."""
-    there = [float(value) for value in values if value is not None]
+    there = [value for value in values if value is not None]
     return there, len(values) - len(there)

@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from sim.analysis.results import metric_of, results_of, stored_scenario
-from sim.analysis.stats.intervals import F64, Interval, checked
+from sim.analysis.stats.intervals import F64, Bounded, Interval, checked
 from sim.record.folder.runs import Run, RunError
 from sim.scenario.sections.sweep import Sobol
 from sim.world.chance import Chance
@@ -38,6 +38,7 @@ def sobol_indices(
     chance: Chance | None = None,
     confidence: float = 0.95,
     resamples: int = 999,
+    errors: ArrayLike = 0,
 ) -> list[Sensitivity]:
     """Return the Sobol indices of each setting, from a metric's values in a Sobol sweep.
 
@@ -50,6 +51,8 @@ def sobol_indices(
         chance: The source of random numbers for the bootstrap. By default it has the seed 1.
         confidence: The confidence of the intervals.
         resamples: The number of bootstrap samples.
+        errors: By how much each value may be off, as a percentile from a histogram is. They widen
+            the intervals.
 
     Raises:
         ValueError: If the metric is constant, or the number of values does not fit the design.
@@ -61,6 +64,9 @@ def sobol_indices(
         raise ValueError(
             f"{count} settings need base x {count + 2} finite values, but got {flat.size} values"
         )
+    error = float(np.sqrt(np.mean(np.square(errors))))
+    if np.ptp(flat) == 0 and error:
+        raise ValueError("the metric is not known finely enough to tell the points apart")
     if np.ptp(flat) == 0:
         raise ValueError("the metric is the same at every point: no setting matters")
     blocks = flat.reshape(count + 2, base)
@@ -71,6 +77,7 @@ def sobol_indices(
     around = np.array([_estimates(blocks[:, pick]) for pick in picks if np.ptp(blocks[:, pick])])
     side = (1 - checked(confidence)) / 2
     low, high = map(_possible, np.quantile(around, [side, 1 - side], axis=0))
+    low, high = _widened(low, high, error / float(flat.std()))
     first, total = (
         [
             Interval(float(e), float(a), float(b), confidence, base)
@@ -79,6 +86,21 @@ def sobol_indices(
         for kind, estimates in enumerate(_possible(_estimates(blocks)))
     )
     return [Sensitivity(*row) for row in zip(paths, first, total, strict=True)]
+
+
+def _widened(low: F64, high: F64, error: float) -> tuple[F64, F64]:
+    """Widen the intervals of indices for an error, given as a share of the metric's deviation.
+
+    The root of an index is the norm of a projection of the metric, divided by its deviation. The
+    root mean square of the errors bounds the change of both.
+    """
+    if not error:
+        return low, high
+    if error >= 1:
+        return np.zeros_like(low), np.ones_like(high)
+    least = (np.sqrt(low) - error) / (1 + error)
+    most = (np.sqrt(high) + error) / (1 - error)
+    return least.clip(0, 1) ** 2, most.clip(0, 1) ** 2
 
 
 def _possible(indices: F64) -> F64:
@@ -113,13 +135,18 @@ def sobol_of(run: Run, metric: str, confidence: float = 0.95) -> list[Sensitivit
     results = results_of(run)
     settings: Sequence[Mapping[str, str]] = [dict(point) for point in run.settings]
     means = []
+    errors = []
     for point in range(len(settings)):
         values = [value for value in results.values(point, name) if value is not None]
         if not values:
             raise RunError(f"point {point} has no value of {name}: the indices need every point")
-        means.append(float(np.mean(values)))
+        mean, least, most = np.mean([Bounded.of(value) for value in values], axis=0)
+        means.append(mean)
+        errors.append(max(mean - least, most - mean))
     chance = Chance(int(run.manifest["seed"]), 0)
     try:
-        return sobol_indices(means, list(settings[0]), chance=chance, confidence=confidence)
+        return sobol_indices(
+            means, list(settings[0]), chance=chance, confidence=confidence, errors=errors
+        )
     except ValueError as error:
         raise RunError(f"{run.path.name}: {error}") from None

@@ -6,15 +6,17 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 
-from sim.analysis.formatting import plural, time_text
-from sim.protocol.units import PPM
+from sim.analysis.formatting import DIGITS, join, plural, rounded, time_text
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.record.metrics.availability import LEFT_BEHIND, Availability, by_region, overall
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
+from sim.scenario.names import place_texts
 from sim.settings.quantities import AtLeast
 
 _NAMED_REGIONS = 3
+_MINUTE_S = 60
 
 
 def has_stranded(metrics: Mapping[str, int | None]) -> bool:
@@ -22,6 +24,16 @@ def has_stranded(metrics: Mapping[str, int | None]) -> bool:
     return (metrics.get("agents_stranded") or 0) > (
         metrics.get("agents_cut_off") or 0
     ) * LEFT_BEHIND
+
+
+def limit_on_failover(scenario: Scenario, metrics: Mapping[str, int | None]) -> str:
+    """Return a clause on the limit that refused registrations, if stranded agents need one."""
+    can_move = scenario.agents is not None and scenario.agents.failover is not None
+    refused = metrics.get("registrations_limited")
+    if not (can_move and refused and has_stranded(metrics)):
+        return ""
+    attempts = plural(refused, "attempt")
+    return f"the limit `agents.directory.registration_limits` refused {attempts} to register"
 
 
 def stranded_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
@@ -33,11 +45,13 @@ def stranded_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
         tables = _tables(run, result)
         since = f"since {time_text(overall(tables, 'availability').open_since_ns)}"
         regions = by_region(tables, "availability")
-        names = [name for name, each in regions.items() if each.stranded]
+        places = place_texts(regions)
+        names = [places[region] for region, each in regions.items() if each.stranded]
         where = (
             f" in {', '.join(names) if len(names) <= _NAMED_REGIONS else f'{len(names)} regions'}"
         )
-    remedy = "their failover had not succeeded when the run ended"
+    unfinished = "their failover had not succeeded when the run ended"
+    remedy = join(unfinished, limit_on_failover(scenario, result.metrics), by=", and ")
     if scenario.agents is not None and scenario.agents.failover is None:
         remedy = "agents move to other gateways only with `agents.failover`"
     have = "has" if count == 1 else "have"
@@ -52,9 +66,8 @@ def availability_text(run: Run, result: ReplicateResult) -> str:
     metrics = result.metrics
     if not (minutes := metrics.get("agent_minutes_lost")):
         return ""
-    lost = plural(minutes, "agent-minute")
     recovery_ns = metrics["agent_recovery_time_ns"]
-    outage = f"99 % of the requests were served again after {time_text(recovery_ns)}"
+    outage = f"the longest outage in a region lasted {time_text(recovery_ns)}"
     if not recovery_ns:
         outage = "too few requests failed for that to be an outage"
     if isinstance(recovery_ns, AtLeast):
@@ -63,15 +76,27 @@ def availability_text(run: Run, result: ReplicateResult) -> str:
         outage = f"up to {cut_off:,} were cut off, and {outage}"
     if moves := metrics["agents_failed_over"]:
         outage += f"; {moves:,} failed over to another gateway"
-    lines = [f"{_percent(metrics['agent_availability_ppm'] or 0)} were served, {lost} lost", outage]
     regions: dict[str, Availability] = {}
     with suppress(RunError):
         regions = by_region(_tables(run, result))
-    named = [f"{name} {_percent(each.share_ppm)}" for name, each in regions.items()]
+    # The metric is rounded up to whole minutes, so without the tables it is only a bound.
+    lost_ns = sum(each.lost_ns for each in regions.values())
+    lost = _agent_time(lost_ns) if regions else f"at most {plural(minutes, 'agent-minute')}"
+    lines = [f"{_percent(metrics['agent_availability_ppm'] or 0)} were served, {lost} lost", outage]
+    places = place_texts(regions)
+    named = [f"{places[region]} {_percent(each.share_ppm)}" for region, each in regions.items()]
     if named:
         more = len(named) - _NAMED_REGIONS
         lines.append(", ".join(named[:_NAMED_REGIONS]) + (f" and {more} more" if more > 0 else ""))
     return "\n".join(lines)
+
+
+def _agent_time(lost_ns: int) -> str:
+    """Format a time that is summed over agents: `2.8 agent-seconds`, `1,197 agent-minutes`."""
+    seconds = lost_ns / SECOND_NS
+    value, unit = (seconds, "second") if seconds < _MINUTE_S else (seconds / _MINUTE_S, "minute")
+    number = rounded(value, DIGITS)
+    return f"{number} agent-{unit}{'' if number == '1' else 's'}"
 
 
 def _percent(share_ppm: int) -> str:

@@ -1,23 +1,27 @@
-"""The sentences that open every summary: what happened, why, and what limits the network.
+"""The sentences that open every summary: the verdict, what happened, why, and what the limit is.
 
 Causes and limits are quoted from `sim.analysis.diagnosis`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 
-from sim.analysis.diagnosis.wording import INHERENT, Incident, instant_text
-from sim.analysis.formatting import capitalised, in_words, join, plural, time_text
-from sim.analysis.results import readable_scenario, settings_text, shown_replicate, stored_results
+from sim.analysis.diagnosis.account_text import views_text
+from sim.analysis.diagnosis.wording import INHERENT, Incident, fault_text, instant_text
+from sim.analysis.formatting import capitalised, deadline_text, in_words, join, plural, time_text
+from sim.analysis.results import point_label, readable_scenario, shown_replicate, stored_results
+from sim.analysis.story.agent_outages import limit_on_failover
 from sim.analysis.story.headlines import Headlines
 from sim.analysis.story.peaks import missed_peak
-from sim.analysis.story.requests import in_time_shares, share_text
-from sim.analysis.story.victims import victims_sentences
+from sim.analysis.story.poor_service import poorly_served, reservation_of
+from sim.analysis.story.requests import expired_text, in_time_shares, share_text
+from sim.analysis.story.victims import targeted_agents, targeted_validators
 from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import Run, RunError, StoredResult
 from sim.scenario.model import Scenario
+from sim.scenario.names import Names
 from sim.scenario.sections.checks import LivenessCheck, MetricCheck, summary_name
 from sim.settings.quantities import AtLeast, Between
 
@@ -33,14 +37,17 @@ _VERDICTS = {
 }
 
 
-def answer(run: Run) -> list[str]:
-    """Return up to three short passages on a run or a study; none without a readable replicate."""
+def answer(run: Run, announce: Callable[[], object] | None = None) -> list[str]:
+    """Return up to three short passages on a run or a study; none without a readable replicate.
+
+    `announce` is called before the run is first repeated to test a cause.
+    """
     stored = shown_replicate(run)
     scenario = readable_scenario(run)
     if stored is None or scenario is None:
         return []
     scenario = scenario.points()[stored.result.point].scenario
-    return answer_of(Headlines(run, scenario, stored.result), stored)
+    return answer_of(Headlines(run, scenario, stored.result, announce), stored)
 
 
 def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
@@ -48,39 +55,76 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     run = lines.run
     found = dict(lines.troubles)
     worst = _worst_incident(lines)
-    happened = _happened(lines)
-    # Where causes or suspects are named, other faults and attacks would only look guilty.
-    if worst is None and not any(each.causes for each in lines.diagnosis.shortfalls):
-        happened += _events(run, stored)
-    for sentence in victims_sentences(lines.scenario, stored.result.metrics):
-        happened += f". {capitalised(sentence)}"
-    if punished := stored.result.metrics.get("offenders_punished"):
-        happened += (
-            f". {plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"
-        )
-    elif stored.result.metrics.get("stake_slashed"):
-        happened += ". Stake was slashed for downtime"
-    if behind := stored.result.metrics.get("validators_not_rejoined"):
-        happened += f". {plural(behind, 'validator')} needed a snapshot and had not yet rejoined"
-    why = _why_collected(stored) if run.is_collected else _why(stored, lines.scenario, found)
+    verdict = _why_collected(stored) if run.is_collected else _why(stored, lines.scenario, found)
+    happened = _sentences(_happened(lines, stored), *_consequences(lines))
     limit = _limit(lines)
+    names = lines.diagnosis.recorded.names
+    is_met = stored.result.verdict == "met" and not run.is_collected
+    is_poor = bool(found or poorly_served(stored.result.metrics))
+    if is_met and is_poor:
+        verdict, happened = f"{verdict}, but {happened[0].lower()}{happened[1:]}", ""
     if worst is not None and worst.kind == "pause":
-        is_contrast = stored.result.verdict == "met" and not found
-        why += f", but {_pause(worst)}" if is_contrast else f". {capitalised(_pause(worst))}"
+        pause = _pause(worst, len(lines.diagnosis.pauses(0, stored.result.simulated_ns)))
+        is_contrast = is_met and not is_poor
+        verdict = f"{verdict}, but {pause}" if is_contrast else _sentences(verdict, pause)
         has_limit = lines.diagnosis.limits.limit is not None or lines.diagnosis.shortfalls or found
+        verdict = _sentences(verdict, *_how(worst, names))
         if worst.suspects and not has_limit:
-            limit = worst.reason
+            limit = f"for this pause, {worst.reason}"
         else:
-            why += f". {capitalised(_reason_for_pause(worst))}"
+            verdict = _sentences(verdict, _reason_for_pause(worst, names))
+            # Beside the cause of a pause, a resource that limits nothing is not worth a sentence.
+            is_idle = not has_limit and limit == lines.diagnosis.limits.summary
+            limit = "" if is_idle and worst.causes else limit
     elif worst is not None:
-        limit = _cause(worst)
+        limit = _sentences(*_how(worst, names), _cause(worst))
     if not found and (peak := missed_peak(run, lines.scenario, stored.result)):
-        limit = f"{limit}. {capitalised(peak)}" if limit else peak
-    if len(run.settings) == 1 and run.manifest["replicates"] == 1:
-        sentences = [happened, why, limit]
-    else:
-        sentences = [_tally(run), f"{_place(run, stored)}, {happened}. {capitalised(why)}", limit]
-    return [f"{text[0].upper()}{text[1:]}.".replace("`", "") for text in sentences if text]
+        limit = _sentences(limit, peak)
+    passages = [verdict, happened, limit]
+    if len(run.settings) > 1 or run.manifest["replicates"] > 1:
+        shown = _sentences(verdict, happened)
+        shown = f"{_place(run, stored)}, {shown[0].lower()}{shown[1:]}"
+        passages = [join(_tally(run), reservation_of(run), by=", "), shown, limit]
+    return [f"{capitalised(text)}.".replace("`", "") for text in passages if text]
+
+
+def _sentences(*clauses: str) -> str:
+    """Join clauses as sentences. The last one gets no full stop."""
+    return ". ".join(capitalised(each) for each in clauses if each)
+
+
+def _how(incident: Incident, names: Names) -> list[str]:
+    """Return how a time without a commit came about, as far as its tested causes do not say it."""
+    if incident.account is None:
+        return []
+    if incident.causes:
+        is_by_views = incident.kind == "pause" and not incident.account.without_quorum
+        return [views_text(incident.account, names, with_entries=False)] if is_by_views else []
+    return [text.removesuffix(".") for text in incident.how]
+
+
+def _consequences(lines: Headlines) -> list[str]:
+    """Return a wait at the end, and what became of victims, offenders and those left behind."""
+    metrics = lines.result.metrics
+    found = targeted_agents(lines.scenario, metrics)
+    if waited_ns := lines.diagnosis.unfinished_pause_ns:
+        found.insert(
+            0, f"when the run ended, nothing had been committed for {time_text(waited_ns)}"
+        )
+    if limit := limit_on_failover(lines.scenario, metrics):
+        found.append(f"agents must register to fail over, and {limit}")
+    # An incident concerns everybody, and matters more than how a few validators fared.
+    if not lines.diagnosis.incidents:
+        found += targeted_validators(lines.scenario, metrics)
+    if punished := metrics.get("offenders_punished"):
+        found.append(
+            f"{plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"
+        )
+    elif metrics.get("stake_slashed"):
+        found.append("stake was slashed for downtime")
+    if behind := metrics.get("validators_not_rejoined"):
+        found.append(f"{plural(behind, 'validator')} needed a snapshot and had not yet rejoined")
+    return found
 
 
 def _worst_incident(lines: Headlines) -> Incident | None:
@@ -94,7 +138,15 @@ def _worst_incident(lines: Headlines) -> Incident | None:
     return min(lines.diagnosis.incidents, key=is_excused, default=None)
 
 
-def _happened(lines: Headlines) -> str:
+def _happened(lines: Headlines, stored: StoredResult) -> str:
+    """Return the outcome, and under which faults and attacks if none of them is blamed."""
+    diagnosis = lines.diagnosis
+    # Where causes or suspects are named, other faults and attacks would only look guilty.
+    is_blamed = diagnosis.incidents or any(each.causes for each in diagnosis.shortfalls)
+    return _outcome(lines) + ("" if is_blamed else _events(lines, stored))
+
+
+def _outcome(lines: Headlines) -> str:
     """Return the worst thing that happened, how honest users fared, and what was committed."""
     result = lines.result
     found = dict(lines.troubles)
@@ -107,7 +159,7 @@ def _happened(lines: Headlines) -> str:
         return join(what[0].lower() + what[1:], users, by=", and ")
     blocks = plural(result.metrics.get("blocks_committed") or 0, "block")
     chain = f"the chain committed {blocks} in {time_text(result.simulated_ns)}"
-    # The next sentence tells of a pause, which says more about the chain than its count of blocks.
+    # Another sentence tells of a pause, which says more about the chain than its count of blocks.
     text = users if users and worst is not None else join(users, chain, by=", and ")
     if "stranded" in found:
         agents = plural(result.metrics["agents_stranded"] or 0, "agent")
@@ -122,26 +174,34 @@ def _users(lines: Headlines) -> str:
     metrics = lines.result.metrics
     if (share_ppm := metrics.get("served_in_time_ppm")) is None:
         return ""
-    within = time_text(lines.scenario.deadline_ns)
+    within = deadline_text(lines.scenario.deadline_ns)
     text = f"honest users had {share_text(share_ppm)} of their requests served within {within}"
     shares = in_time_shares(metrics)
     group = min(shares, key=shares.__getitem__)
     is_far_below = shares[group] < share_ppm - _FAR_BELOW_PPM
     worst = f" (but only {share_text(shares[group])} of their {group})"
-    return text + worst if is_far_below else text
+    text += worst if is_far_below else ""
+    if lines.confirms_on_rival_branch:
+        text += ", but that includes confirmations on a rival branch of the fork"
+    expired = expired_text(metrics)
+    return f"{text}, not counting that {expired}" if expired else text
 
 
-def _pause(pause: Incident) -> str:
-    text = f"the chain paused for {time_text(pause.to_ns - pause.from_ns)}"
-    if not pause.from_ns:
-        return f"{text} at the start"
-    return f"{text}, starting at {instant_text(pause.from_ns)}"
+def _pause(pause: Incident, pauses: int) -> str:
+    """Return how long the worst of some pauses lasted, and when it began."""
+    length = time_text(pause.to_ns - pause.from_ns)
+    start = f", starting at {instant_text(pause.from_ns)}" if pause.from_ns else " at the start"
+    if pauses > 1:
+        times = "twice" if pauses == 2 else f"{pauses:,} times"
+        return f"the chain paused {times}. The worst pause lasted {length}{start}"
+    return f"the chain paused for {length}{start}"
 
 
-def _reason_for_pause(pause: Incident) -> str:
-    """Return the cause of a pause. Several causes are only named, to keep the answer short."""
-    if sum(map(len, pause.sufficient)) > 1:
-        return f"it paused {pause.because_of}"
+def _reason_for_pause(pause: Incident, names: Names) -> str:
+    """Return the cause of a pause. It is only named after failed leaders, or beside others."""
+    has_told_how = pause.form == "explanation" and any(_how(pause, names))
+    if sum(map(len, pause.sufficient)) > 1 or (pause.sufficient and has_told_how):
+        return f"the chain paused {pause.because_of}"
     return _cause(pause)
 
 
@@ -175,7 +235,9 @@ def _limit(lines: Headlines) -> str:
         if each.suspects and limits.limit is None:
             return f"{subject}; {each.reason}"
     if "unserved" in found:
-        return f"transactions wait, but {limits.summary}"
+        is_explained = any(each.causes for each in lines.diagnosis.incidents)
+        has_news = limits.limit is not None or not is_explained
+        return f"transactions wait, but {limits.summary}" if has_news else ""
     # If limits refuse requests, the busiest resource is not the cause.
     load = lines.diagnosis.load
     is_refused = bool(load.refusals)
@@ -184,20 +246,26 @@ def _limit(lines: Headlines) -> str:
     return "" if is_refused and limits.limit is None else limits.summary
 
 
-def _events(run: Run, stored: StoredResult) -> str:
+def _events(lines: Headlines, stored: StoredResult) -> str:
     """Name the attacks and faults that really began in a replicate, or count them if many."""
+    result = stored.result
     rows: list[tuple[str, str, int]] = []
     with suppress(RunError):
-        table = run.table("faults", point=stored.result.point, replicate=stored.result.replicate)
+        table = lines.run.table("faults", point=result.point, replicate=result.replicate)
         begun = table.filter(event="begin").sort("time_ns").select("source", "kind", "index")
         rows = begun.unique(maintain_order=True).collect().rows()
-    parts = []
-    for noun in ("attack", "fault"):
-        kinds = [k.replace("_", " ") for s, k, _ in rows if (s == "fault") == (noun == "fault")]
-        if len(kinds) > 1:
-            parts.append(plural(len(kinds), noun))
-        elif kinds:
-            parts.append(f"the {noun} “{kinds[0]}”")
+    attacks = []
+    faults = []
+    for source, kind, index in rows:
+        if source == "fault":
+            faults.append(fault_text(kind, lines.scenario.faults[index].name))
+        else:
+            attacks.append(f"the attack “{kind.replace('_', ' ')}”")
+    parts = [
+        plural(len(named), noun) if named[1:] else named[0]
+        for noun, named in (("attack", attacks), ("fault", faults))
+        if named
+    ]
     return f", under {' and '.join(parts)}" if parts else ""
 
 
@@ -205,8 +273,6 @@ def _why(stored: StoredResult, scenario: Scenario, found: Mapping[str, str]) -> 
     """Return why a replicate has its verdict."""
     verdict = stored.result.verdict
     lines = [index for index, (_, outcome, _) in enumerate(stored.lines) if outcome == verdict]
-    if verdict == "met" and found:
-        return "the scenario's expectations allow this, so all were met"
     if verdict == "met" or not lines:
         return f"the run {_VERDICTS[verdict]}"
     expectation, _, evidence = stored.lines[lines[0]]
@@ -252,7 +318,7 @@ def _place(run: Run, stored: StoredResult) -> str:
     result = stored.result
     if len(run.settings) == 1:
         return f"in replicate {result.replicate}"
-    point = f"point {result.point} ({settings_text(run.settings[result.point])})"
+    point = f"point {result.point} ({point_label(run, result.point)})"
     if run.manifest["replicates"] == 1:
         return f"at {point}"
     return f"in replicate {result.replicate} of {point}"

@@ -6,16 +6,18 @@ remark says what the metric counts, so that the two figures do not seem to contr
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
-from sim.analysis.formatting import in_words
+from sim.analysis.formatting import in_words, join, plural
 from sim.analysis.results import is_single, stored_results
 from sim.analysis.story.requests import Metrics
 from sim.monitor.verdict import VerdictLine
 from sim.record.folder.runs import Run, RunError
 from sim.scenario.sections.checks import HONEST
 
+_MOST_RANGES = 8
 _OVER_TIME = "were served, averaged over time; `served_in_time` averages over the requests"
 _REMARKS = {
     "lookup_success": "of the gateways' own directory queries, not of the agents' lookups",
@@ -81,3 +83,37 @@ def verdict_lines(run: Run) -> list[VerdictLine]:
         metrics = stored[0].result.metrics if stored else {}
         return with_remarks(parsed(run.summary.get("evidence", ())), metrics)
     return []
+
+
+def unmet_in_sweep(run: Run) -> list[VerdictLine]:
+    """Return one line for each expectation that runs of a sweep did not meet, with their points.
+
+    An expectation that was met with a remark on what was not tested gets a line with that remark.
+    """
+    stored = stored_results(run)
+    points = defaultdict[VerdictLine, list[int]](list)
+    for each in stored:
+        for at, (expectation, outcome, found) in enumerate(each.lines):
+            if outcome != "met" or at in each.remarked:
+                line = VerdictLine(expectation, outcome, found if outcome == "met" else "")
+                points[line].append(each.result.point)
+    lines = []
+    for line, own in points.items():
+        runs = f"{len(own):,} of {plural(len(stored), 'run')}"
+        where = f"in {runs}, at {_points_text(sorted(set(own)))}"
+        lines.append(line._replace(found=join(line.found, where, by="; ")))
+    return lines
+
+
+def _points_text(points: Sequence[int]) -> str:
+    """List ascending points with ranges, as in `points 2, 5 to 9`, or count them if scattered."""
+    ranges: list[list[int]] = []
+    for point in points:
+        if ranges and ranges[-1][-1] == point - 1:
+            ranges[-1][1:] = [point]
+        else:
+            ranges.append([point])
+    if len(ranges) > _MOST_RANGES:
+        return plural(len(points), "point")
+    listed = ", ".join(" to ".join(map(str, ends)) for ends in ranges)
+    return f"point{'s' if points[1:] else ''} {listed}"

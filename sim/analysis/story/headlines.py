@@ -6,7 +6,7 @@ A metric that an older run lacks is shown as "not recorded".
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cached_property
 
@@ -15,15 +15,18 @@ from sim.analysis.diagnosis.service import honest_outcomes
 from sim.analysis.diagnosis.wording import UNKNOWN
 from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
 from sim.analysis.story.agent_outages import availability_text
+from sim.analysis.story.incidents import told_in_turn
 from sim.analysis.story.requests import (
     Metrics,
     attackers_text,
     group_text,
+    in_time_shares,
     in_time_text,
     latency_text,
     of_honest_users,
 )
 from sim.analysis.story.troubles import troubles_of
+from sim.analysis.story.victims import targeted_validators
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.record.metrics.outcomes import GROUPS, Outcomes
@@ -33,6 +36,7 @@ from sim.settings.quantities import BANDWIDTH, SIZE, plural
 
 Line = tuple[str, str]
 """A label and its text, which may have several lines."""
+ON_ANY_BRANCH = "counting every branch of the fork"
 EVIDENCE = "explanation"
 """The label of the lines that explain a fork, a halt, a stall, a pause or a shortfall."""
 _NOT_APART = f"their own requests are {UNRECORDED} apart, so the lines above include them"
@@ -41,24 +45,44 @@ _GROUPS_AT_A_GLANCE = 2
 
 
 class Headlines:
-    """The labelled lines of one replicate. `scenario` is the one of its point."""
+    """The labelled lines of one replicate. `scenario` is the one of its point.
 
-    def __init__(self, run: Run, scenario: Scenario, result: ReplicateResult) -> None:
+    `announce` is called before the replicate is first repeated to test a cause.
+    """
+
+    def __init__(
+        self,
+        run: Run,
+        scenario: Scenario,
+        result: ReplicateResult,
+        announce: Callable[[], object] | None = None,
+    ) -> None:
         self.run = run
         self.scenario = scenario
         self.result = result
-        self.diagnosis = Diagnosis(run, scenario, result)
+        self.diagnosis = Diagnosis(run, scenario, result, announce=announce)
 
     @cached_property
     def troubles(self) -> list[Line]:
         """What went wrong, the most serious first."""
         return list(troubles_of(self.diagnosis))
 
+    @cached_property
+    def has_rival_branch(self) -> bool:
+        """Whether honest validators committed blocks that are not on the main branch.
+
+        The main branch is the one that more of them committed. The figures on blocks count only
+        that one, but a transaction is confirmed on any branch.
+        """
+        diagnosis = self.diagnosis
+        return diagnosis.fork is not None and any(
+            diagnosis.recorded.committed["status"] != "committed"
+        )
+
     def at_a_glance(self) -> list[Line]:
         """Return the troubles and the main figures, for a reader who has seen the answer."""
-        metrics = self.result.metrics
         groups = self._groups(None)[:_GROUPS_AT_A_GLANCE]
-        figures = [("blocks", _blocks(metrics, self.result.simulated_ns)), *groups]
+        figures = [self._blocks, *groups]
         hardware = hardware_of(self.scenario.network, self.scenario.validators)
         troubles = list(self.troubles)
         if troubles:
@@ -75,7 +99,7 @@ class Headlines:
         lines = [
             *troubles,
             self._load,
-            ("in time", in_time_text(metrics, self.scenario.deadline_ns, _GROUPS_AT_A_GLANCE)),
+            self._in_time(_GROUPS_AT_A_GLANCE),
             *((label, text.partition("\n")[0]) for label, text in figures),
             self._attackers,
             *([] if all(each.machine for each in hardware) else [self._needs]),
@@ -91,12 +115,13 @@ class Headlines:
         lines = [
             *self.troubles,
             self._load,
-            ("in time", in_time_text(metrics, self.scenario.deadline_ns)),
-            ("blocks", _blocks(metrics, lasted_ns)),
+            self._in_time(len(GROUPS)),
+            self._blocks,
             ("state sync", "" if metrics.get("rejoin_time_ns") is None else _state_sync(metrics)),
             ("agents", availability_text(self.run, self.result)),
             *self._groups(outcomes),
             self._attackers,
+            ("victims", "; ".join(targeted_validators(self.scenario, metrics))),
             ("alerts", _alerts(self.run, self.result)),
             ("network", _network(metrics, lasted_ns)),
             ("busiest", self._busiest),
@@ -107,9 +132,14 @@ class Headlines:
         return [line for line in lines if line[1]]
 
     def _evidence(self) -> Iterator[Line]:
-        """Yield the full explanation of each incident."""
-        for each in (*self.diagnosis.incidents, *self.diagnosis.shortfalls):
-            yield EVIDENCE, " ".join([f"{each.title}.", *each.sentences])
+        """Yield the full explanation of each incident, in the order of time."""
+        diagnosis = self.diagnosis
+        omitted = diagnosis.omitted_pauses_text(0, diagnosis.recorded.end_ns)
+        for each, sentences in told_in_turn(diagnosis.incidents, diagnosis.shortfalls):
+            text = " ".join([f"{each.title}.", *sentences])
+            if omitted and each.kind == "pause":
+                text, omitted = f"{omitted} {text}", ""
+            yield EVIDENCE, text
 
     def _groups(self, outcomes: Outcomes | None) -> list[Line]:
         """Return the lines of the groups of requests that honest users sent."""
@@ -118,15 +148,42 @@ class Headlines:
         for group, kinds in GROUPS.items():
             requests = None if outcomes is None else outcomes.of(*kinds)
             if text := group_text(metrics, group, self.result.simulated_ns, requests):
-                found.append((group, text))
+                found.append((group, self._by_branch(text) if group == "transactions" else text))
         return found
+
+    def _by_branch(self, transactions: str) -> str:
+        """Add to the first line on transactions how many are on the main branch of a fork."""
+        if not self.has_rival_branch:
+            return transactions
+        first, *others = transactions.split("\n")
+        kept = rate_text(
+            self.result.metrics.get("transactions_committed"), self.result.simulated_ns
+        )
+        return "\n".join([f"{first}, {ON_ANY_BRANCH}; the main branch has {kept}", *others])
+
+    @property
+    def confirms_on_rival_branch(self) -> bool:
+        """Whether the shares served in time include transactions, in a run with a rival branch."""
+        return "transactions" in in_time_shares(self.result.metrics) and self.has_rival_branch
+
+    def _in_time(self, most: int) -> Line:
+        text = in_time_text(self.result.metrics, self.scenario.deadline_ns, most)
+        return "in time", f"{text}, {ON_ANY_BRANCH}" if self.confirms_on_rival_branch else text
+
+    @property
+    def _blocks(self) -> Line:
+        text = _blocks(self.result.metrics, self.result.simulated_ns)
+        return "blocks", f"on the main branch: {text}" if self.has_rival_branch else text
 
     @property
     def _load(self) -> Line:
-        """Why the load is not carried, unless a trouble has said so."""
-        if self.troubles or self.diagnosis.load.state != "overloaded":
+        """Why the load is not carried, unless a trouble has said so, or that caches hide that."""
+        load = self.diagnosis.load
+        if load.reason == "stale":
+            return "load", f"unclear: {load}"
+        if self.troubles or load.state != "overloaded":
             return "load", ""
-        return "load", f"not carried, because of {self.diagnosis.load}"
+        return "load", f"not carried, because of {load}"
 
     @property
     def _busiest(self) -> str:

@@ -7,7 +7,16 @@ from contextlib import suppress
 
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.directory import directory_lines
-from sim.analysis.formatting import join, percent, plural, quantity, time_text
+from sim.analysis.formatting import (
+    SAME,
+    join,
+    percent,
+    plural,
+    plus_minus,
+    quantity,
+    quantity_spread,
+    time_text,
+)
 from sim.analysis.results import (
     HEADLINES,
     PointRow,
@@ -18,15 +27,21 @@ from sim.analysis.results import (
     readable_scenario,
     results_of,
     settings_text,
+    stored_result,
 )
 from sim.analysis.stats.sensitivity import sobol_of
 from sim.analysis.story.answer import answer
 from sim.analysis.story.expectations import line_text, verdict_lines
 from sim.analysis.story.headlines import headlines
+from sim.analysis.story.poor_service import reservation_of
 from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.analysis.sweep_axes import MOST_METRICS
 from sim.monitor.verdict import tally
-from sim.record.folder.runs import Run, RunError, read_result
+from sim.protocol.units import PPM
+from sim.record.folder.runs import Run, RunError
+from sim.record.metrics.catalogue import RunMetric
+from sim.scenario.names import Names
+from sim.scenario.notes.format_notes import labelled_format_notes
 from sim.scenario.notes.warnings import warnings_of
 from sim.scenario.sections.sweep import Sobol
 
@@ -44,7 +59,7 @@ _CARD_EVIDENCE = 6
 def first_headlines(run: Run) -> list[tuple[str, str]]:
     """Return the headlines of a run's first replicate; none if that cannot be read."""
     with suppress(RunError):
-        stored = read_result(run.folder(0, 0))
+        stored = stored_result(run, 0, 0)
         scenario = readable_scenario(run)
         if stored is not None and scenario is not None:
             return headlines(run, scenario.points()[0].scenario, stored.result)
@@ -57,7 +72,9 @@ def first_directory_lines(run: Run) -> list[str]:
     scenario = readable_scenario(run)
     if stored is None or not stored.result.metrics.get("lookups"):
         return []
-    return directory_lines(run, stored.result, 1 if scenario is None else scenario.record.step_s)
+    if scenario is None:
+        return directory_lines(run, stored.result, 1)
+    return directory_lines(run, stored.result, scenario.record.step_s, Names(scenario))
 
 
 def checkpoint_count(run: Run) -> int:
@@ -87,20 +104,10 @@ def point_table(
 
     Without `metrics` it has those of `defaults(run)` of which any point has a value.
     """
-    names = [metric_of(name).name for name in metrics or defaults(run)]
-    rows = overview(run, names, confidence)
+    chosen, rows = measured_means(run, metrics, confidence, defaults)
+    names = [metric.name for metric in chosen]
     results = results_of(run)
-    if not metrics:
-        names = [name for name in names if any(row.means[name] is not None for row in rows)]
-    notes = []
-    if any(row.replicates > 1 for row in rows):
-        notes.append(f"mean ± half of the {percent(confidence)} confidence interval (Student's t)")
-    if any(row.missing for row in rows):
-        notes.append("(-n): n replicates are not complete")
-    if any(row.unmeasured[name] and row.means[name] for row in rows for name in names):
-        notes.append("[n]: only n replicates had a value to measure; the others are left out")
-    if any(results.mark(row.point, name) == "> " for row in rows[:most] for name in names):
-        notes.append(">: a lower bound, because a run ended during a wait")
+    notes = mean_notes(run, chosen, rows[:most], confidence)
     if len(rows) > most:
         notes.append(f"{plural(len(rows) - most, 'more point')}: see frame(), or show --csv")
     cells = [
@@ -108,21 +115,67 @@ def point_table(
             f"{row.point}",
             settings_text(row.settings),
             tally([word for word, count in row.verdicts.items() for _ in range(count)]) or "none",
-            f"{row.replicates}" + (f" (-{row.missing})" if row.missing else ""),
+            row.runs_text,
             *(_mean(row, name, results.mark(row.point, name)) for name in names),
         ]
         for row in rows[:most]
     ]
-    heads = ("point", "settings", "verdicts", "runs", *(metric_of(n).title for n in names))
+    heads = ("point", "settings", "verdicts", "runs", *(metric.title for metric in chosen))
     is_empty = is_single(run) and not results.by_place
     return TextTable(heads, (), 3) if is_empty else TextTable(heads, cells, 3, notes)
+
+
+def measured_means(
+    run: Run, metrics: Sequence[str], confidence: float, defaults: Callable[[Run], Sequence[str]]
+) -> tuple[list[RunMetric], list[PointRow]]:
+    """Return the metrics of a table, and their means. Default ones need a value at some point."""
+    chosen = [metric_of(name) for name in metrics or defaults(run)]
+    rows = overview(run, [metric.name for metric in chosen], confidence)
+    if not metrics:
+        chosen = [each for each in chosen if any(row.means[each.name] for row in rows)]
+    return chosen, rows
+
+
+def mean_notes(
+    run: Run, metrics: Sequence[RunMetric], rows: Sequence[PointRow], confidence: float
+) -> list[str]:
+    """Return the notes that explain the marks in a table of means."""
+    results = results_of(run)
+    cells = [(row, each.name, row.means[each.name]) for row in rows for each in metrics]
+    notes = []
+    if any(row.replicates > 1 for row in rows):
+        notes.append(f"mean ± half of the {percent(confidence)} confidence interval (Student's t)")
+    if any(mean and mean.n == 1 and mean.reach > 0 for _, _, mean in cells):
+        notes.append("± after a single run: the error of the histogram that the value comes from")
+    if any(mean and mean.width == 0 for _, _, mean in cells):
+        notes.append(f"{SAME}: every replicate gave this value")
+    if any(row.missing for row in rows):
+        notes.append("(-n): n replicates are not complete")
+    if any(mean and row.unmeasured[name] for row, name, mean in cells):
+        notes.append("[n]: only n replicates had a value to measure; the others are left out")
+    if any(results.mark(row.point, name) == "> " for row, name, _ in cells):
+        notes.append(">: a lower bound, because a run ended during a wait")
+    if too_wide := _wider_than_asked(run):
+        notes.append(f"at {plural(too_wide, 'point')}, the interval is wider than `until` asks for")
+    return notes
+
+
+def _wider_than_asked(run: Run) -> int:
+    """Count the points of a complete study that ended without the precision of its `until`."""
+    scenario = readable_scenario(run)
+    if scenario is None or scenario.until is None or run.state != "complete":
+        return 0
+    until = scenario.until
+    rows = overview(run, [until.summary_name], until.confidence_ppm / PPM)
+    means = [mean for row in rows for mean in row.means.values() if mean]
+    return sum(mean.relative_width > until.relative_width_ppm / PPM for mean in means)
 
 
 def _mean(row: PointRow, name: str, mark: str) -> str:
     mean = row.means[name]
     if mean is None:
         return mark or "-"
-    half = f" ± {quantity(name, mean.half_width)}" if mean.n > 1 else ""
+    half = quantity_spread(name, mean)
     count = f" [{mean.n}]" if row.unmeasured[name] else ""
     return f"{mark}{quantity(name, mean.estimate)}{half}{count}"
 
@@ -150,7 +203,7 @@ def sobol_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTabl
             notes.append(f"{metric.title}: {error}")
             continue
         for rank, row in enumerate(sorted(found, key=lambda each: -each.total.estimate)):
-            cells = [f"{i.estimate:.2f} ± {i.half_width:.2f}" for i in (row.first, row.total)]
+            cells = [plus_minus(row.first), plus_minus(row.total)]
             rows.append(["" if rank else metric.title, row.path, *cells])
     notes.append(
         "share of the metric's variance that a setting explains by itself, and takes part in "
@@ -187,9 +240,10 @@ def result_card(run: Run, verdict: str) -> Card:
     return Card(
         title=str(run.manifest["scenario"]["name"]) if scenario is None else title_of(scenario),
         verdict=verdict,
+        reservation=reservation_of(run),
         answer=" ".join(answer(run)),
         warnings=warnings,
-        lines=lines,
+        lines=lines + (labelled_format_notes(scenario) if scenario else []),
         table=table,
         footer=join(*size, f"seed {run.manifest['seed']}", digest, by=", "),
     )

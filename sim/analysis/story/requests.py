@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
+from sim.analysis.formatting import DIGITS, UNRECORDED, deadline_text, rate_text, time_text
 from sim.protocol.units import PPM
 from sim.record.metrics.outcomes import GROUPS, OUTCOMES, RequestCounts, outcome_of
 from sim.scenario.sections.checks import HONEST
-from sim.settings.quantities import SHARE, AtLeast, Between
+from sim.settings.quantities import SHARE, AtLeast, Between, shown_values
 
 Metrics = Mapping[str, int | None]
 
@@ -47,9 +47,18 @@ def by_attackers(metrics: Metrics, name: str) -> int:
 
 
 def share_text(share_ppm: int) -> str:
-    """Format a share with three digits. It never rounds to 0 % or to 100 %."""
+    """Format a share, or the range that it lies in, with three digits."""
     if isinstance(share_ppm, Between):
-        return " to ".join(dict.fromkeys(map(share_text, (int(share_ppm), share_ppm.most))))
+        ends: tuple[int, ...] = int(share_ppm), share_ppm.most
+    elif isinstance(share_ppm, AtLeast):
+        ends = (share_ppm,)
+    else:
+        ends = shown_values(share_ppm, DIGITS)
+    return " to ".join(dict.fromkeys(map(_rounded_share, ends)))
+
+
+def _rounded_share(share_ppm: int) -> str:
+    """Format one share. It never rounds to 0 % or to 100 %."""
     if 0 < share_ppm < 100:
         return "< 0.01 %"
     if 999_000 < share_ppm < PPM:
@@ -87,7 +96,7 @@ def in_time_text(metrics: Metrics, deadline_ns: int, most: int = len(GROUPS)) ->
     worst = sorted(every, key=every.__getitem__)[:most]
     shares = [(group, share) for group, share in every.items() if group in worst]
     named = ", ".join(f"{share_text(share)} of {group}" for group, share in shares)
-    return named and f"served within {time_text(deadline_ns)}: {named}"
+    return named and f"served within {deadline_text(deadline_ns)}: {named}"
 
 
 def attackers_text(metrics: Metrics) -> str:
@@ -110,6 +119,18 @@ def group_text(
     if not metrics[f"{group}_offered"]:
         return ""
     return "\n".join([_served(metrics, group, duration_ns), *_counts(metrics, group, requests)])
+
+
+def expired_text(metrics: Metrics) -> str:
+    """Return a clause on the share of messages that expired while their receivers were offline.
+
+    The share of requests served in time leaves these messages out, so the clause stands beside it.
+    It is empty if only few expired.
+    """
+    expired, offered = (metrics.get(f"messages_{what}") or 0 for what in ("expired", "offered"))
+    if not offered or expired * PPM < _TELLING_PPM * offered:
+        return ""
+    return f"{share_text(expired * PPM // offered)} of the messages expired for offline agents"
 
 
 def _served(metrics: Metrics, group: str, duration_ns: int) -> str:

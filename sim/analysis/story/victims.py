@@ -10,7 +10,10 @@ from collections.abc import Iterator
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.story.requests import Metrics, share_text
 from sim.attacks.base import ValidatorAttack
+from sim.attacks.omission import Censor
+from sim.attacks.on_agents import AgentSpam, Eclipse
 from sim.attacks.victims import victim_selections
+from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.settings.quantities import AtLeast, Between
 
@@ -18,14 +21,37 @@ _USUAL_LAG = 3
 """A healthy validator may be this many blocks behind the first one to commit."""
 
 
-def victims_sentences(scenario: Scenario, metrics: Metrics) -> list[str]:
-    """Return the victims' own figures as sentences without a full stop; none without victims."""
+def targeted_agents(scenario: Scenario, metrics: Metrics) -> list[str]:
+    """Return clauses on the requests of the agents that attacks aim at; none without such."""
     on_agents = [each for each in scenario.adversaries if not isinstance(each, ValidatorAttack)]
     whose = "the worst-served victims of one attack" if len(on_agents) > 1 else "the victims"
-    found = [*_of_requests(metrics, whose), *_of_transactions(metrics)]
+    return [*_of_requests(metrics, whose), *_of_transactions(metrics)]
+
+
+def targeted_validators(scenario: Scenario, metrics: Metrics) -> list[str]:
+    """Return clauses on the validators that attacks aim at; none without such."""
     # By default, an attack aims at all other validators, which then need no figures of their own.
-    names_validators = any(map(victim_selections, scenario.adversaries))
-    return [*found, *_of_validators(metrics)] if names_validators else found
+    aiming = [e for e in scenario.adversaries if victim_selections(e)]
+    if not aiming:
+        return []
+    attacks = "attacks" if aiming[1:] else f"the attack “{aiming[0].kind.replace('_', ' ')}”"
+    return list(_of_validators(metrics, f"the validators targeted by {attacks}"))
+
+
+def may_have_unserved_victims(attack: object, metrics: Metrics, deadline_ns: int) -> bool:
+    """Return whether an attack aims at single users, and some missed their deadline or may have."""
+    if isinstance(attack, Censor):
+        aims_at_users = attack.agents is not None or attack.gateways is not None
+        return aims_at_users and (metrics.get("victim_transaction_wait_ns") or 0) > deadline_ns
+    has_target = isinstance(attack, AgentSpam) and attack.target is not None
+    if not (has_target or isinstance(attack, Eclipse)):
+        return False
+    if (share_ppm := metrics.get("victim_served_in_time_ppm")) is None:
+        # Either nobody addressed the victims, or an earlier release did not count their requests.
+        return metrics.get("victim_requests") is None
+    if isinstance(share_ppm, Between):
+        return share_ppm.most < PPM
+    return not isinstance(share_ppm, AtLeast) and share_ppm < PPM
 
 
 def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:
@@ -47,16 +73,16 @@ def _of_transactions(metrics: Metrics) -> Iterator[str]:
     yield text if wait_ns is None else f"{text}, and their longest wait was {time_text(wait_ns)}"
 
 
-def _of_validators(metrics: Metrics) -> Iterator[str]:
+def _of_validators(metrics: Metrics, who: str) -> Iterator[str]:
     if (weight_ppm := metrics.get("victim_weight_ppm")) is None:
         return
-    text = f"the victims ended with {share_text(weight_ppm)} of the voting weight"
+    text = f"{who} ended with {share_text(weight_ppm)} of the voting weight"
     if (blocks_ppm := metrics.get("victim_block_share_ppm")) is not None:
         text += f", and proposed {share_text(blocks_ppm)} of the committed blocks"
     yield text
     if (behind := metrics.get("victim_blocks_behind") or 0) > _USUAL_LAG:
-        yield f"a victim was {behind:,} blocks behind at the end"
+        yield f"one of them was {behind:,} blocks behind at the end"
     if jailed := metrics.get("victims_jailed"):
-        yield f"{plural(jailed, 'victim')} ended in jail"
+        yield f"{jailed:,} of them ended in jail"
     if (wait_ns := metrics.get("victim_operation_wait_ns")) is not None:
-        yield f"the longest wait of a victim's operation was {time_text(wait_ns)}"
+        yield f"their operations waited up to {time_text(wait_ns)}"

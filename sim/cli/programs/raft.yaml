@@ -1,4 +1,4 @@
-schema: creto-sim/1
+schema: creto-sim/2
 title: A Raft library under partitions and restarts
 question: Do the servers agree, and do they go on after the faults?
 duration: 20 s

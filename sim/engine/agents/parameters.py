@@ -77,12 +77,12 @@ def agent_parameters(
     network = scenario.network
     hardware = hardware_of(network, scenario.validators)
     straight, spread, relay = _lanes(network, agents, hardware)
-    shards = _shards(agents.directory.shards, gateways, census)
     allowed = None if agents.failover is None else agents.failover.regions
     certificates = certificate_costs(scenario, costs)
     return model.AgentParameters(
         placement=_agents_by_region(agents, tables),
         node_region=tuple(tables.index(region) for region in census.regions),
+        sites=tables.regions,
         node_zone=_node_zones(census),
         node_weight=(*census.weights, *[0] * (len(census.regions) - len(census.weights))),
         gateways=gateways,
@@ -95,7 +95,7 @@ def agent_parameters(
         downlink=model.Link(bits_per_s=straight),
         relay=relay,
         directory=agents.directory,
-        shards=shards,
+        shards=_shards(agents.directory.shards, gateways, census),
         dht=_dht(agents.directory, gateways, census),
         batch=agents.batch,
         dissemination=model.Dissemination(

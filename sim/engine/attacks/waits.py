@@ -9,6 +9,7 @@ from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING
 
 from sim.engine.clients.clients import ClientPayload
+from sim.engine.clients.submissions import Submissions
 from sim.engine.recording.chain_rows import ChainRows
 from sim.monitor.base import NOBODY
 from sim.protocol.types import Block, PayloadRef
@@ -46,12 +47,13 @@ class HonestWaits:
         # The source of the transactions forgets their times as soon as it learns of the commit.
         chain.first_commits.insert(0, self._count)
 
-    def _submissions(self, ref: PayloadRef) -> Iterator[tuple[int, int]]:
-        """Yield when the transactions of an uncommitted batch were submitted, and how many."""
+    def _submissions(self, ref: PayloadRef) -> Iterator[Submissions]:
+        """Yield when the transactions of an uncommitted batch were submitted."""
         if self._agent_model is not None:
-            yield from ((sent_ns, 1) for _, sent_ns in self._agent_model.transactions(ref))
+            for _, sent_ns in self._agent_model.transactions(ref):
+                yield Submissions(sent_ns, sent_ns, 1)
         elif isinstance(self._payload, ClientPayload):
-            yield self._payload.submitted_ns(ref), ref.tx_count
+            yield from self._payload.submissions(ref)
 
     def _count(self, block: Block, now_ns: int) -> None:
         for ref in block.payload:
@@ -60,31 +62,31 @@ class HonestWaits:
             if ref.gateway in self._attackers or is_repeated:
                 continue
             self._ended[ref.gateway] = ref.last + 1
-            for sent_ns, count in self._submissions(ref):
-                self.committed += count
-                self.in_time += count * (now_ns - sent_ns <= self._deadline_ns)
-                self.waited_ns += count * (now_ns - sent_ns)
-                self.longest_ns = max(self.longest_ns, now_ns - sent_ns)
-                self.submitted_ns += count * sent_ns
+            for sent in self._submissions(ref):
+                self.committed += sent.transactions
+                self.in_time += sent.since(now_ns - self._deadline_ns)
+                self.waited_ns += sent.transactions * now_ns - sent.sum_ns
+                self.longest_ns = max(self.longest_ns, now_ns - sent.first_ns)
+                self.submitted_ns += sent.sum_ns
 
-    def _open(self) -> Iterator[tuple[int, int]]:
-        """Yield when the transactions that still wait were submitted, and how many."""
+    def _open(self) -> Iterator[Submissions]:
+        """Yield when the transactions that still wait were submitted."""
         if self._agent_model is not None:
             for ref in self._agent_model.uncommitted():
                 if ref.gateway not in self._attackers:
                     yield from self._submissions(ref)
         elif isinstance(self._payload, ClientPayload):
-            for gateway, sent_ns, count in self._payload.uncommitted():
+            for gateway, sent in self._payload.uncommitted():
                 if gateway not in self._attackers:
-                    yield sent_ns, count
+                    yield sent
 
     def ages_ns(self, now_ns: int) -> list[int]:
         """Return how long the uncommitted transactions have waited, once for each submission."""
-        return [max(0, now_ns - sent_ns) for sent_ns, _ in self._open()]
+        return [max(0, now_ns - sent.first_ns) for sent in self._open()]
 
     def mean_ns(self, now_ns: int) -> int | None:
         """Return the mean wait in a run that has ended, with the age of those that still wait."""
         waiting = list(self._open())
-        count = self.committed + sum(count for _, count in waiting)
-        ages_ns = sum(count * max(0, now_ns - sent_ns) for sent_ns, count in waiting)
+        count = self.committed + sum(sent.transactions for sent in waiting)
+        ages_ns = sum(max(0, sent.transactions * now_ns - sent.sum_ns) for sent in waiting)
         return (self.waited_ns + ages_ns) // count if count else None

@@ -1,8 +1,9 @@
 """Simple clients as the validators' source of transactions: an even stream, without agents.
 
 Transaction i is submitted when the integral of the rate reaches i + 1. Batches are assigned to the
-validators in turn, their gateways. The leader of a chain proposes the full batches of the gateways
-that it can hear. Their way to the leader takes no bytes, and only the time that link rules add.
+validators in turn, their gateways. The leader of a chain proposes all transactions of the gateways
+that it can hear, and takes a batch that is still filling as far as it has got. Their way to the
+leader takes no bytes, and only the time that link rules add.
 In a graph of peers it needs an open path, and takes the latency of that path too.
 """
 
@@ -14,6 +15,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from sim.engine.clients.latencies import ClientLatencies, Served
+from sim.engine.clients.submissions import Submissions, submissions_of
 from sim.engine.events.row_stream import RowStream
 from sim.protocol.types import Block, PayloadRef, new_tuple
 from sim.protocol.units import SECOND_NS
@@ -21,7 +24,6 @@ from sim.readers.load.tables import NS_NHZ
 from sim.scenario.sections.chain import Consensus
 from sim.scenario.sections.protocols import Clients
 from sim.world.agents.kinds import GRID_NS, NEVER
-from sim.world.latency_buckets import bucket_of
 from sim.world.payload import next_look_ns
 from sim.world.recent import Recent
 
@@ -41,6 +43,11 @@ BLOCKS_AHEAD = 8
 
 def _is_running(nodes: list[Node], validator: int, now_ns: int) -> bool:
     return nodes[validator].is_running
+
+
+def _gateways_part(gateway: int, first: int, size: int, begun: int) -> int:
+    """Return a gateway's transactions so far, given the round of batches that is in progress."""
+    return first + min(max(begun - size * gateway, 0), size)
 
 
 class _Pace(NamedTuple):
@@ -84,7 +91,13 @@ class ClientPayload:
         self._ended = [0] * len(regions)
         """Committed transactions, by validator."""
         self._offered = [0] * len(regions)
-        self._latencies: Counter[tuple[str, int]] = Counter()
+        self._handed = [0] * len(regions)
+        """By gateway: the transactions that leaders have been offered, in final references."""
+        self._cuts: list[list[int]] = [[] for _ in regions]
+        """By gateway: the ends of the uncommitted references to batches that were still filling."""
+        self._latencies: list[Served] = []
+        """The transactions served in the current second."""
+        self.fine_latencies = ClientLatencies(regions)
         self._outcomes: Counter[tuple[str, str]] = Counter()
         """The transactions of the current second, by region and outcome."""
         self._made = Recent(_MADE_KEPT)
@@ -176,39 +189,72 @@ class ClientPayload:
         first, size = self._batch_at(submitted // count)
         return first, size, submitted - first * count
 
-    def _full(self, gateway: int, now_ns: int) -> int:
-        """Return how many transactions the full batches of validator `gateway` have so far."""
-        first, size, begun = self._round(now_ns)
-        return first + size * (begun // size > gateway)
+    def _submitted_to(self, gateway: int, now_ns: int) -> int:
+        """Return how many transactions a gateway has been sent so far."""
+        return _gateways_part(gateway, *self._round(now_ns))
 
-    def _ref(self, gateway: int, number: int) -> PayloadRef:
+    def _among_all(self, gateway: int, number: int) -> int:
+        """Return which of all transactions is a gateway's `number`-th."""
         first, size = self._batch_at(number)
-        size_bytes = size * self._clients.size_bytes
-        return new_tuple(PayloadRef, (gateway, first, first + size - 1, size_bytes))
+        return first * len(self._regions) + gateway * size + number - first
+
+    def _ref(self, gateway: int, first: int, end: int) -> PayloadRef:
+        size_bytes = (end - first) * self._clients.size_bytes
+        return new_tuple(PayloadRef, (gateway, first, end - 1, size_bytes))
+
+    def _ref_end(self, gateway: int, first: int) -> int:
+        """Return the end of the batch with a transaction, or of the part that a leader took."""
+        begins, size = self._batch_at(first)
+        cuts = self._cuts[gateway]
+        if cuts and first < cuts[-1]:
+            return min(begins + size, cuts[bisect_right(cuts, first)])
+        return begins + size
+
+    def _needed(self, gateway: int, first: int) -> int:
+        """Return how many transactions a gateway needs for a reference that begins at `first`."""
+        return self._ref_end(gateway, first) if first < self._handed[gateway] else first + 1
 
     def _is_made(self, ref: PayloadRef, now_ns: int) -> bool:
-        gateway = ref.gateway
-        known = 0 <= gateway < len(self._regions) and 0 <= ref.first < self._full(gateway, now_ns)
-        return known and ref == self._ref(gateway, ref.first)
+        """Return whether a reference names submitted transactions of one batch."""
+        gateway, first, last, _ = ref
+        if not 0 <= gateway < len(self._regions):
+            return False
+        if not 0 <= first <= last < self._submitted_to(gateway, now_ns):
+            return False
+        begins, size = self._batch_at(first)
+        return last < begins + size and ref == self._ref(gateway, first, last + 1)
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
-        limits = self._limits
         refs = []
         present = self._round(now_ns)
         for gateway, until_ns in self._heard(validator, now_ns):
-            number = self._ended[gateway]
-            first, size, begun = present if until_ns == now_ns else self._round(until_ns)
-            full = first + size * (begun // size > gateway)
-            if gateway in self._paces:
-                full = self._batch_at(self._received(gateway, full, now_ns))[0]
-            fit = self._per_block // self._batch_at(number)[1]
-            ahead = BLOCKS_AHEAD * min(limits.max_block_refs, fit)
-            for _ in range(max(1, min(ahead, limits.mempool_refs // len(self._ended)))):
-                if number >= full:
-                    break
-                refs.append(self._ref(gateway, number))
-                number = refs[-1].last + 1
+            then = present if until_ns == now_ns else self._round(until_ns)
+            arrived = self._received(gateway, _gateways_part(gateway, *then), now_ns)
+            if arrived > self._ended[gateway]:
+                refs += self._hand_over(gateway, arrived)
         return tuple(refs)
+
+    def _hand_over(self, gateway: int, arrived: int) -> list[PayloadRef]:
+        """Return references to the uncommitted ones of a gateway's first `arrived` transactions.
+
+        All leaders must get the same references, since a mempool refuses those that overlap.
+        """
+        limits = self._limits
+        number = self._ended[gateway]
+        fit = self._per_block // self._batch_at(number)[1]
+        ahead = BLOCKS_AHEAD * min(limits.max_block_refs, fit)
+        refs = []
+        for _ in range(max(1, min(ahead, limits.mempool_refs // len(self._ended)))):
+            end = self._ref_end(gateway, number)
+            if end > arrived:
+                if not self._handed[gateway] <= number < arrived:
+                    break
+                end = arrived
+                self._cuts[gateway].append(end)
+            refs.append(self._ref(gateway, number, end))
+            number = end
+        self._handed[gateway] = max(self._handed[gateway], number)
+        return refs
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         if not self._made.has(refs):
@@ -218,11 +264,10 @@ class ClientPayload:
         return now_ns
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
-        full = self._full(validator, now_ns)
-        if first < full:
+        submitted = self._submitted_to(validator, now_ns)
+        if self._needed(validator, first) <= submitted:
             return now_ns
-        size = self._batch_at(full)[1]
-        return self._submitted_by_ns(full * len(self._regions) + (validator + 1) * size)
+        return self._ready_at_gateway_ns(validator, min(first, submitted), now_ns)
 
     def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         heard = dict(self._heard(validator, now_ns))
@@ -240,8 +285,8 @@ class ClientPayload:
 
     def _ready_at_gateway_ns(self, gateway: int, first: int, now_ns: int) -> int:
         """Return when a gateway's batch with a transaction was ready, or when it may be."""
-        begins, size = self._batch_at(first)
-        return self._submitted_by_ns(begins * len(self._regions) + (gateway + 1) * size)
+        last = self._needed(gateway, first) - 1
+        return self._submitted_by_ns(self._among_all(gateway, last) + 1)
 
     def _submitted_by_ns(self, count: int) -> int:
         """Return a time, at most 1 ns late, by which so many transactions are submitted in all."""
@@ -250,18 +295,35 @@ class ClientPayload:
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         """Ignore batches that a validator returns, as all uncommitted ones are offered again."""
 
+    def _sent_ns(self, gateway: int, number: int) -> int:
+        """Return when a gateway's `number`-th transaction was submitted, counting refused ones."""
+        return self._profile.time_ns((self._among_all(gateway, number) + 1) * NS_NHZ)
+
+    def _admitted_ns(self, gateway: int, number: int) -> int:
+        """Return when the transaction was submitted that has this number in a gateway's batches."""
+        return self._sent_ns(gateway, number)
+
+    def submissions(self, ref: PayloadRef) -> list[Submissions]:
+        """Return when the transactions of an uncommitted reference were submitted."""
+        first = self._among_all(ref.gateway, ref.first)
+        return submissions_of(self._profile, first, ref.tx_count, 1)
+
     def submitted_ns(self, ref: PayloadRef) -> int:
-        """Return when the transactions of a batch were submitted, on average."""
-        size = self._batch_at(ref.first)[1]
-        before = ref.first * len(self._regions) + ref.gateway * size
-        return self._profile.time_ns((2 * before + size + 1) * NS_NHZ // 2)
+        """Return the mean time of the `submissions` of a reference."""
+        return sum(each.sum_ns for each in self.submissions(ref)) // ref.tx_count
 
     def commit(self, block: Block, now_ns: int) -> None:
-        """Record the latency of a block's transactions, from each batch's mean submission time."""
+        """Record the latencies of a block's transactions."""
         for ref in block.payload:
             if self._is_made(ref, now_ns) and self._commits_first_time(ref):
-                bucket = bucket_of(now_ns - self.submitted_ns(ref))
-                self._latencies[self._regions[ref.gateway], bucket] += ref.tx_count
+                self._serve(ref.gateway, self.submissions(ref), now_ns)
+                if cuts := self._cuts[ref.gateway]:
+                    del cuts[: bisect_right(cuts, ref.last + 1)]
+
+    def _serve(self, gateway: int, submissions: list[Submissions], now_ns: int) -> None:
+        """Note that some transactions of a gateway are served now."""
+        for first_ns, last_ns, count in submissions:
+            self._latencies.append((gateway, now_ns - last_ns, now_ns - first_ns, count))
 
     def _commits_first_time(self, ref: PayloadRef) -> bool:
         """Note that a batch commits, and return False if it has done so before."""
@@ -280,23 +342,27 @@ class ClientPayload:
         return False
 
     def _submitted_to_each(self, now_ns: int) -> list[int]:
-        first, size, begun = self._round(now_ns)
-        return [first + min(max(begun - size * i, 0), size) for i in range(len(self._regions))]
+        present = self._round(now_ns)
+        return [_gateways_part(gateway, *present) for gateway in range(len(self._regions))]
 
     def _admitted(self) -> list[int]:
         """Return the transactions of each validator, less refusals, up to the last second."""
         return self._offered
 
-    def uncommitted(self) -> list[tuple[int, int, int]]:
-        """Return the transactions that wait, in parts of (gateway, time offered, count)."""
+    def uncommitted(self) -> list[tuple[int, Submissions]]:
+        """Return the transactions that wait, in parts with their gateways.
+
+        The first and the last time of a part are exact, but those between may be uneven.
+        """
         found = []
         for gateway, (ended, end) in enumerate(zip(self._ended, self._admitted(), strict=True)):
             for waiting in (*self._skipped[gateway], range(ended, end)):
                 step = max(1, len(waiting) // _WAITING_PARTS)
                 for first in waiting[::step]:
                     count = min(step, waiting.stop - first)
-                    middle = PayloadRef(gateway, first + count // 2, first + count // 2, 0)
-                    found.append((gateway, self.submitted_ns(middle), count))
+                    first_ns = self._admitted_ns(gateway, first)
+                    last_ns = self._admitted_ns(gateway, first + count - 1)
+                    found.append((gateway, Submissions(first_ns, last_ns, count)))
         return found
 
     def _received(self, gateway: int, submitted: int, now_ns: int) -> int:
@@ -320,7 +386,7 @@ class ClientPayload:
         for gateway, submitted in enumerate(self._submitted_to_each(now_ns)):
             received = self._received(gateway, submitted, now_ns)
             if received < submitted:
-                since_ns = ClientPayload.submitted_ns(self, PayloadRef(gateway, received, 0, 0))
+                since_ns = self._sent_ns(gateway, received)
                 held_bytes = (submitted - received) * self._clients.size_bytes
                 found[gateway] = held_bytes, max(0, now_ns - since_ns)
         return found
@@ -343,13 +409,13 @@ class ClientPayload:
         self._outcomes = Counter()
         for region, earlier, offered in zip(self._regions, before, self._offered, strict=True):
             counts[region, "offered"] += offered - earlier
+        second = (now_ns - 1) // SECOND_NS
 
         def write(table: str, region: str, **values: int | str) -> None:
             values |= {"source_region": region, "destination_region": region}
-            second = (now_ns - 1) // SECOND_NS
             self._rows.append_row(table, second=second, kind="transaction", **values)
 
-        for (region, bucket), count in self._latencies.items():
+        for (region, bucket), count in self.fine_latencies.add(second, self._latencies).items():
             counts[region, "delivered"] += count
             write("latency", region, bucket=bucket, count=count)
         self._latencies.clear()

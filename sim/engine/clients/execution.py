@@ -6,13 +6,14 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from sim.engine.clients.submissions import Submissions
 from sim.engine.clients.work import Stage
 from sim.engine.events.loop import Loop
 from sim.engine.transport.node import Node
 from sim.world.agents.kinds import GRID_NS
 
-Parts = list[tuple[int, int, int]]
-"""Transactions, as (gateway, count, time of submission)."""
+Parts = list[tuple[int, int, list[Submissions]]]
+"""Transactions, as (gateway, count, times of submission)."""
 
 
 @dataclass(eq=False, slots=True)

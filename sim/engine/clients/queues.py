@@ -9,27 +9,25 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable
+from functools import partial
 
 from sim.engine.clients.clients import BLOCKS_AHEAD, ClientPayload
 from sim.engine.clients.copies import ClientBatch
-from sim.engine.clients.execution import Execution
+from sim.engine.clients.execution import Execution, Parts
+from sim.engine.clients.submissions import Submissions, submissions_of
 from sim.engine.clients.work import Intake, Stage, TransactionCosts
 from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.stations import StationRows, StationSums
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.validators.servers import EXECUTION
 from sim.protocol.types import Block, PayloadRef
-from sim.readers.load.tables import NS_NHZ
 from sim.scenario.hardware import hardware_of
 from sim.scenario.sections.protocols import Clients
 from sim.scenario.sybils import with_newcomers
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto import schemes
-from sim.world.latency_buckets import bucket_of
 from sim.world.payload import next_look_ns
 
-_PARTS = 16
-"""The number of parts of a batch whose latencies are counted separately."""
 _BATCHES_PER_BLOCK = 16
 """A full block has at least this many batches, so that whole batches fill it well."""
 
@@ -82,9 +80,12 @@ class QueuedPayload(ClientPayload):
         intake.update(now_ns, self._received(validator, submitted, now_ns))
         return intake
 
-    def _submitted_to(self, validator: int, now_ns: int) -> int:
+    def _submitted_to(self, gateway: int, now_ns: int) -> int:
         count = len(self._nodes)
-        return (self._submitted(now_ns) + count - 1 - validator) // count
+        return (self._submitted(now_ns) + count - 1 - gateway) // count
+
+    def _among_all(self, gateway: int, number: int) -> int:
+        return number * len(self._nodes) + gateway
 
     def _cut(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
         """Close a gateway's next batch, which ends before its transaction `end`."""
@@ -132,38 +133,40 @@ class QueuedPayload(ClientPayload):
         offers = zip(self._offered, self._intakes, strict=True)
         return [offered - intake.refused for offered, intake in offers]
 
-    def submitted_ns(self, ref: PayloadRef) -> int:
-        skipped = self._intakes[ref.gateway].skipped((ref.first + ref.last) // 2)
-        twice = (ref.first + ref.last + 2 * skipped) * len(self._nodes) + 2 * (ref.gateway + 1)
-        return self._profile.time_ns(twice * NS_NHZ // 2)
+    def _admitted_ns(self, gateway: int, number: int) -> int:
+        return self._sent_ns(gateway, number + self._intakes[gateway].skipped(number))
+
+    def submissions(self, ref: PayloadRef) -> list[Submissions]:
+        found = []
+        for sent, count in self._intakes[ref.gateway].as_sent(ref.first, ref.last + 1):
+            first = self._among_all(ref.gateway, sent)
+            found += submissions_of(self._profile, first, count, len(self._nodes))
+        return found
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Execute a block's transactions, except those that a rival block has committed."""
-        parts = []
+        parts: Parts = []
         for ref in filter(self._batch_of, block.payload):
             gateway = ref.gateway
             del self._open[gateway][ref.first]
             self._ended[gateway] = ref.last + 1
-            step = -(-ref.tx_count // _PARTS)
-            for first in range(ref.first, ref.last + 1, step):
-                part = PayloadRef(gateway, first, min(first + step - 1, ref.last), 0)
-                parts.append((gateway, part.tx_count, self.submitted_ns(part)))
+            parts.append((gateway, ref.tx_count, self.submissions(ref)))
             self._intakes[gateway].forget(ref.last + 1)
         if not parts:
             return
         work_ns = self._costs.execute_ns * sum([count for _, count, _ in parts])
         self.execution.run(parts, work_ns, now_ns)
 
-    def _finish(self, parts: list[tuple[int, int, int]]) -> None:
-        """Record the latency of transactions, given as (gateway, count, time of submission)."""
+    def _finish(self, parts: Parts) -> None:
+        """Record the latency of transactions, which leave their mempools now."""
         now_ns = self._env.now
         last = -1
-        for gateway, count, submitted_ns in parts:
+        for gateway, count, submissions in parts:
             if gateway != last:
                 intake = self._intake(gateway, now_ns)
                 last = gateway
             intake.finished += count
-            self._latencies[self._regions[gateway], bucket_of(now_ns - submitted_ns)] += count
+            self._serve(gateway, submissions, now_ns)
 
     def close_second(self, now_ns: int) -> None:
         """Write the transactions and the CPU time of the second that ends at `now_ns`."""
@@ -222,7 +225,7 @@ class InlinePayload(QueuedPayload):
             # A full mempool has room again at a time that is not known yet.
             arrival_ns = self.own_batch_ns(gateway, first, now_ns)
             return arrival_ns if arrival_ns > now_ns else next_look_ns(now_ns, now_ns)
-        submitted_ns = self.submitted_ns(PayloadRef(gateway, first, first, 0))
+        submitted_ns = self._admitted_ns(gateway, first)
         if first < intake.accepted:
             return min(submitted_ns, now_ns)
         checked_ns = submitted_ns + intake.least_wait_ns
@@ -230,10 +233,7 @@ class InlinePayload(QueuedPayload):
 
     def _first_after(self, gateway: int, until_ns: int, end: int) -> int:
         """Return a gateway's first transaction outside batches that came after a time, or `end`."""
-
-        def submitted_ns(number: int) -> int:
-            return self.submitted_ns(PayloadRef(gateway, number, number, 0))
-
+        submitted_ns = partial(self._admitted_ns, gateway)
         first = self._closed[gateway]
         return first + bisect_right(range(first, end), until_ns, key=submitted_ns)
 

@@ -6,7 +6,8 @@ number of transactions. `sim/docs/model/clients.md` describes the model.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
+from itertools import pairwise
 from typing import NamedTuple
 
 from sim.engine.transport.node import Node
@@ -133,6 +134,16 @@ class Intake:
     def skipped(self, number: int) -> int:
         """Return how many transactions were refused before the one with this number."""
         return self._skipped[max(0, bisect_right(self._numbers, number) - 1)]
+
+    def as_sent(self, first: int, end: int) -> list[tuple[int, int]]:
+        """Divide the numbers from `first` to before `end` wherever refusals lie between them.
+
+        Each part is its first transaction, now counted with the refused ones, and its size.
+        """
+        numbers = self._numbers
+        breaks = numbers[bisect_right(numbers, first) : bisect_left(numbers, end)]
+        parts = pairwise((first, *breaks, end))
+        return [(begin + self.skipped(begin), stop - begin) for begin, stop in parts]
 
     def forget(self, number: int) -> None:
         """Drop what `skipped` knows of the transactions below a number."""

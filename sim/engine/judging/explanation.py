@@ -14,6 +14,7 @@ from sim.monitor.base import Violation
 from sim.monitor.progress import Liveness
 from sim.monitor.stall import explain_stall
 from sim.monitor.verdict import Explanation
+from sim.scenario.names import Names
 from sim.scenario.notes.fault_model import excuse
 
 _RULES_NAMED = 6
@@ -37,7 +38,8 @@ def _stall(replicate: Replicate, violations: Sequence[Violation]) -> str:
     running = [
         node for node in replicate.nodes if node.up and replicate.monitors.is_honest(node.id)
     ]
-    return "; ".join(explain_stall({node.id: core_of(node) for node in running}))
+    cores = {node.id: core_of(node) for node in running}
+    return "; ".join(explain_stall(cores, cite=Names(replicate.scenario).cited))
 
 
 def _awaited_silences(replicate: Replicate) -> list[str]:

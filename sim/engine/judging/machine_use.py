@@ -28,6 +28,7 @@ from sim.record.metrics.outcomes import Tables
 from sim.record.tables.definitions import table_of
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario
+from sim.scenario.names import Names
 from sim.scenario.sizing import ProviderUse, provider_uses
 from sim.world.agents.kinds import MACHINE_PARTS
 from sim.world.chance import I64
@@ -116,6 +117,7 @@ class MachineAccount:
         self.ended_ns = scenario.duration_ns if ended_ns is None else ended_ns
         self.first, self.step_s = warm_up(scenario, self.ended_ns)
         self.regions = validator_regions(scenario)
+        self.names = Names(scenario)
         self.servers = Servers(scenario)
         agents = scenario.agents
         self._edges = [agents.edges_in(region) if agents else 0 for region in self.regions]

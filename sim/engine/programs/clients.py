@@ -11,11 +11,10 @@ from typing import Any
 
 from sim.attacks.twins import SECOND_COPY_OFFSET
 from sim.engine.clients.clients import ClientPayload
+from sim.engine.clients.submissions import Submissions
 from sim.engine.validators.driver import Driver
 from sim.protocol.events import PayloadReady
 from sim.protocol.types import Block, PayloadRef
-from sim.readers.load.tables import NS_NHZ
-from sim.world.latency_buckets import bucket_of
 
 
 class ProgramClients(ClientPayload):
@@ -35,9 +34,8 @@ class ProgramClients(ClientPayload):
         self._schedule(0, 0)
 
     def _schedule(self, gateway: int, first: int) -> None:
-        ref = self._ref(gateway, first)
-        last = first * len(self._regions) + (gateway + 1) * ref.tx_count
-        due_ns = self._profile.time_ns(last * NS_NHZ) + 1
+        ref = self._ref(gateway, first, self._ref_end(gateway, first))
+        due_ns = self._submitted_by_ns(self._among_all(gateway, ref.last) + 1)
         self._driver.env.at(due_ns, self._full_batch, ref)
 
     def _full_batch(self, ref: PayloadRef) -> None:
@@ -72,14 +70,12 @@ class ProgramClients(ClientPayload):
         for ref in block.payload:
             if ref in self._open:
                 del self._open[ref]
-                bucket = bucket_of(now_ns - self.submitted_ns(ref))
-                self._latencies[self._regions[ref.gateway], bucket] += ref.tx_count
+                self._serve(ref.gateway, self.submissions(ref), now_ns)
 
-    def uncommitted(self) -> list[tuple[int, int, int]]:
-        found = [(ref.gateway, self.submitted_ns(ref), ref.tx_count) for ref in self._open]
+    def uncommitted(self) -> list[tuple[int, Submissions]]:
+        waiting = list(self._open)
         for gateway, offered in enumerate(self._offered):
             first = self._batch_at(offered)[0]
             if offered > first:
-                unfilled = PayloadRef(gateway, first, first, 0)
-                found.append((gateway, self.submitted_ns(unfilled), offered - first))
-        return found
+                waiting.append(self._ref(gateway, first, offered))
+        return [(ref.gateway, each) for ref in waiting for each in self.submissions(ref)]

@@ -12,7 +12,7 @@ import numpy as np
 
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.events.row_stream import RowStream
-from sim.record.metrics.histogram import BUCKETS, bucket_edges
+from sim.record.metrics.histogram import BUCKETS, bucket_edges, buckets_of
 from sim.record.tables.definitions import table_of
 from sim.world.agents.kinds import KINDS, TRANSACTION
 from sim.world.chance import I64
@@ -30,8 +30,9 @@ def record_waiting_clients(
     """Write the clients' uncommitted transactions. `regions` has the region of each validator."""
     if isinstance(payload, ClientPayload) and (parts := payload.uncommitted()):
         names = list(dict.fromkeys(regions))
-        found = [(TRANSACTION, names.index(regions[g]), 0, now_ns - at_ns) for g, at_ns, _ in parts]
-        _write(rows, np.array(found), np.array([count for *_, count in parts]), names)
+        # A part counts as old as its newest transaction, so that no age is overstated.
+        found = [(TRANSACTION, names.index(regions[g]), 0, now_ns - p.last_ns) for g, p in parts]
+        _write(rows, np.array(found), np.array([part.transactions for _, part in parts]), names)
 
 
 def record_waiting_agents(rows: RowStream, agent_model: AgentModel, regions: Sequence[str]) -> None:
@@ -45,13 +46,13 @@ def record_waiting_agents(rows: RowStream, agent_model: AgentModel, regions: Seq
 
 def _write(rows: RowStream, found: I64, counts: I64, regions: Sequence[str]) -> None:
     """Sum the counts of requests, given as rows of kind, region, flood flag and age."""
-    lows_ns = np.array([bucket_edges(bucket)[0] for bucket in range(BUCKETS)])
-    buckets = np.searchsorted(lows_ns, found[:, 3].clip(min=0), side="right") - 1
+    buckets = buckets_of(found[:, 3].clip(min=0))
     shape = (len(KINDS), len(regions), len(_ORIGINS), BUCKETS)
     places = np.ravel_multi_index((*found[:, :3].T, buckets), shape)
     keys, inverse = np.unique(places, return_inverse=True)
     sums = zip(*np.unravel_index(keys, shape), np.bincount(inverse, counts), strict=True)
     values = [
-        (KINDS[k], regions[r], _ORIGINS[f], int(lows_ns[b]), int(n)) for k, r, f, b, n in sums
+        (KINDS[k], regions[r], _ORIGINS[f], bucket_edges(int(b))[0], int(n))
+        for k, r, f, b, n in sums
     ]
     rows.append_rows("waiting", table_of("waiting").names, values)

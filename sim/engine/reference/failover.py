@@ -63,12 +63,6 @@ class FailoverReference:
         pairs = zip(self.population.home.tolist(), self.population.secondary.tolist(), strict=True)
         self.first_gateways: list[tuple[int, int]] = list(pairs)
 
-    def detour_ns(self, agent: int, gateway: int) -> int:
-        """Return the delay that a gateway in a distant region adds to an agent's access link."""
-        if self.p.failover is None:
-            return 0
-        return self.neighbours.detour_ns[int(self.population.region[agent])][gateway]
-
     # -- judging the gateways -----------------------------------------------------------------
 
     def watch_commits(self, boundary_ns: int) -> None:

@@ -412,7 +412,8 @@ class Reference:
         median = last_mile.delay_ns
         spread = last_mile.spread_ns
         delay_ns = jittered(median, spread, self.links.access_shape, bits)
-        yield self.env.timeout(delay_ns + self.failover.detour_ns(agent, gateway))
+        detour_ns = self.registry.neighbours.detour_ns[int(self.population.region[agent])][gateway]
+        yield self.env.timeout(delay_ns + detour_ns)
 
     def wire_bytes(self, m: Message) -> int:
         """Return a message's size inside a batch. Signatures do not compress."""

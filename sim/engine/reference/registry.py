@@ -525,7 +525,7 @@ class RegistryReference:
     def links_changed(self, change: LinkChange) -> None:
         """Replicate the writes that a blocked link has delayed, if that link is open again."""
         if self.dht is not None:
-            self.dht.nodes.cut(change)
+            self.dht.nodes.cut(change, self.env.now)
         links = self.model.links
         for write in self.written:
             write.missed = self._still_missed(write.missed, write.node, write.query.key, links)

@@ -107,6 +107,8 @@ class NetworkPaths:
         self._rules_of_backoff: list[LinkRule] | None = []
         self._queue: EventQueue | None = None
         self._watched_ns = FOREVER_NS
+        self._edits = 0
+        """How often the rules have been changed other than by their own times."""
         self._medians_ns: list[list[int]] = tables.median_ns.tolist()
         self._loss_ppb: list[list[int]] = tables.loss_ppb.tolist()
 
@@ -291,19 +293,26 @@ class NetworkPaths:
         """Return when a link rule next begins or ends, or FOREVER_NS."""
         return self._links.next_change_ns(now_ns)
 
+    def revision(self, now_ns: int) -> tuple[int, int]:
+        """Return a value that stays the same for as long as the link rules do."""
+        return self._edits, self.next_change_ns(now_ns)
+
     def suspend(self, cause: str, *, on: bool) -> None:
         """Suspend the rules of a cause regardless of their times, or reinstate them."""
         self._links.suspend(cause, on=on)
+        self._edits += 1
         self.announce()
 
     def stand_in(self, node: int, other: int) -> None:
         """From now on, apply the rules for `other` to `node`. Passing `node` twice undoes this."""
         self._links.stand_in(node, other)
+        self._edits += 1
         self.announce()
 
     def replace_rules(self, rules: Iterable[LinkRule]) -> None:
         """Use other link rules from now on."""
         self._links = LinkRules(rules, self.sites)
+        self._edits += 1
         self.announce()
 
     def watch(self, queue: EventQueue) -> None:

@@ -80,6 +80,10 @@ class ScriptRunner:
         self._is_corrupted = False
         self._active: list[tuple[int, ScriptRule]] = []
         """The rules of this round, with their indices."""
+        self._by_view: dict[int | None, list[tuple[int, ScriptRule]]] = {}
+        """Those that change messages, by the views that they list, or else under None."""
+        self._by_slot: dict[tuple[Any, ...], list[tuple[int, ScriptRule]]] = {}
+        """Those that match each phase, view and height that has been sent in this round."""
         self._late: dict[int, list[Send]] = {}
         """The delayed messages, by the round in which they are sent."""
         self._sent: set[tuple[int, str, int, int]] = set()
@@ -97,6 +101,11 @@ class ScriptRunner:
         """The blocks that rules have made with `new block 1 on ...`, by their numbers."""
         return self._invented.blocks
 
+    @property
+    def delayed(self) -> list[tuple[int, Send]]:
+        """The messages that rules are holding back, each with the round in which it is sent."""
+        return [(due, send) for due, sends in self._late.items() for send in sends]
+
     def apply(self, number: int, core: Any, effects: list[Any]) -> list[Any]:
         """Return the effects of round `number` as the script changes them."""
         me = core.me
@@ -111,6 +120,7 @@ class ScriptRunner:
             for index, rule in enumerate(self.script)
             if (is_early if rule.round is None else number in rule.round)
         ]
+        self._index_rules()
         for effect in effects:
             kind = type(effect)
             if kind is Broadcast and self._is_touched(me, effect.message):
@@ -138,18 +148,33 @@ class ScriptRunner:
 
     def _rule(self, by: int, to: int | None, message: Any) -> int | None:
         """Return the index of the first rule that matches a message to `to`, or to anybody."""
-        phase, view, height = slot_of(message) or (type(message).__name__, None, None)
-        for index, rule in self._active:
-            if (
-                rule.does != "send"
-                and _among(by, rule.source)
-                and (to is None or _among(to, rule.target))
-                and _among(phase, rule.phase)
-                and _among(view, rule.view)
-                and _among(height, rule.height)
-            ):
+        slot = slot_of(message) or (type(message).__name__, None, None)
+        if slot not in self._by_slot:
+            self._by_slot[slot] = self._matching(*slot)
+        for index, rule in self._by_slot[slot]:
+            if _among(by, rule.source) and (to is None or _among(to, rule.target)):
                 return index
         return None
+
+    def _index_rules(self) -> None:
+        """Sort the rules of this round by view. A long attack of `explore` has hundreds of them."""
+        self._by_slot = {}
+        self._by_view = {None: []}
+        for index, rule in self._active:
+            if rule.does != "send":
+                for view in (rule.view and rule.view.listed) or (None,):
+                    self._by_view.setdefault(view, []).append((index, rule))
+
+    def _matching(
+        self, phase: str, view: int | None, height: int | None
+    ) -> list[tuple[int, ScriptRule]]:
+        """Return the rules that match a slot, in the order of the script."""
+        candidates = dict(self._by_view[None] + self._by_view.get(view, []))
+        return [
+            (index, rule)
+            for index, rule in sorted(candidates.items())
+            if _among(phase, rule.phase) and _among(view, rule.view) and _among(height, rule.height)
+        ]
 
     def _route(self, core: Any, to: int, message: Any) -> None:
         index = self._rule(core.me, to, message)

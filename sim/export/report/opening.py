@@ -20,6 +20,7 @@ from sim.analysis.events import EventLane, disturbances, merged
 from sim.analysis.formatting import capitalised, rounded, thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.stats.intervals import F64
+from sim.analysis.story.incidents import told_in_turn
 from sim.protocol.units import SECOND_NS
 
 MOST_ROWS = 10
@@ -104,17 +105,14 @@ def incident_rows(diagnosis: Diagnosis) -> list[IncidentRow]:
 
     Unserved users and failed expectations follow.
     """
-    in_time = sorted(diagnosis.incidents, key=lambda each: each.from_ns)
-    return [
-        IncidentRow(
-            kind=each.kind,
-            when=each.when,
-            what=each.what,
-            why=capitalised(each.reason),
-            evidence=" ".join(each.sentences),
-        )
-        for each in (*in_time, *diagnosis.shortfalls)
-    ]
+    rows = []
+    for each, sentences in told_in_turn(diagnosis.incidents, diagnosis.shortfalls):
+        # Without tested causes, how it happened says more than a list of suspects.
+        how = () if each.causes or not each.suspects else each.how
+        why = " ".join(how).removesuffix(".") or capitalised(each.reason)
+        evidence = " ".join(text for text in sentences if text not in how)
+        rows.append(IncidentRow(each.kind, each.when, each.what, why, evidence))
+    return rows
 
 
 def unlisted_pauses(diagnosis: Diagnosis) -> int:

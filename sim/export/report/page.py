@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from math import isfinite
 from pathlib import Path
 from statistics import fmean
@@ -20,15 +21,25 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from sim.analysis.card import title_of
 from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.events import forks
-from sim.analysis.formatting import in_words, metric_label, quantity, time_text
+from sim.analysis.formatting import (
+    DIGITS,
+    in_words,
+    join,
+    metric_label,
+    quantity,
+    quantity_spread,
+    rounded_up,
+    time_text,
+)
 from sim.analysis.replicate import RunData
-from sim.analysis.results import settings_text, shown_replicate
+from sim.analysis.results import point_label, shown_replicate, stored_result
 from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
-from sim.analysis.stats.intervals import mean_interval
+from sim.analysis.stats.intervals import Interval, mean_interval
 from sim.analysis.story.answer import answer
 from sim.analysis.story.expectations import parsed, verdict_lines, with_remarks
 from sim.analysis.story.headlines import EVIDENCE, Headlines, Line
+from sim.analysis.story.poor_service import reservation_of
 from sim.analysis.story.requests import (
     OUTCOME_WORDS,
     by_attackers,
@@ -38,7 +49,9 @@ from sim.analysis.story.requests import (
 )
 from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.analysis.utilisation import resource_name
+from sim.escapes import command_line
 from sim.export.report.controls import compliance_section
+from sim.export.report.navigation import with_navigation
 from sim.export.report.opening import (
     block_curves,
     incident_rows,
@@ -48,16 +61,16 @@ from sim.export.report.opening import (
 )
 from sim.export.report.simplifications import HEADINGS, simplifications
 from sim.export.report.study import study_section
-from sim.extras import install_command
 from sim.monitor.verdict import VerdictLine, tally
 from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import can_draw, svg
-from sim.record.folder.runs import Run, RunError, read_result, restored_metrics
+from sim.record.folder.runs import Run, RunError, restored_metrics
 from sim.record.folder.store import write_text
 from sim.record.metrics.asked import metric_named
 from sim.record.metrics.outcomes import GROUPS, OUTCOMES
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
+from sim.scenario.names import Names
 from sim.scenario.sections.checks import HONEST
 from sim.scenario.sybils import groups_of
 from sim.settings import alerting
@@ -137,7 +150,7 @@ def filled(template: str, values: Mapping[str, Any]) -> str:
         lstrip_blocks=True,
     )
     environment.filters |= {"words": lambda name: name.replace("_", " "), "watched": _watched}
-    return environment.get_template(template).render(values, biases=biases())
+    return with_navigation(environment.get_template(template).render(values, biases=biases()))
 
 
 def content(run: Run) -> dict[str, Any]:
@@ -154,9 +167,7 @@ def content(run: Run) -> dict[str, Any]:
         point = shown.result.point
         replicate = shown.result.replicate
     entry = summary["replicates"][places.index((point, replicate))]
-    of_point = (
-        f" of point {point} ({settings_text(run.settings[point])})" if len(run.settings) > 1 else ""
-    )
+    of_point = f" of point {point} ({point_label(run, point)})" if len(run.settings) > 1 else ""
     data = RunData(run, scenario.points()[point].scenario, point, replicate)
     parts = _Parts(data)
     drawn = [parts.make(draw) for draw in FIGURES] if can_draw() else []
@@ -165,6 +176,7 @@ def content(run: Run) -> dict[str, Any]:
     lines = parts.make(lambda _: story.in_full()) if story else None
     opening = parts.make(lambda _: _opening(story.diagnosis, parts)) if story else None
     metrics = restored_metrics(entry)
+    but = reservation_of(run)
     return {
         **sections,
         **_sorted_lines(lines or [], study_troubles(run, scenario) if len(places) > 1 else None),
@@ -174,7 +186,8 @@ def content(run: Run) -> dict[str, Any]:
         "outcomes": _outcomes(metrics),
         "damaged": list(parts.damaged),
         "title": title_of(scenario),
-        "heading": f"{run.verdict}: {title_of(scenario)}",
+        "heading": f"{join(run.verdict, but, by=', ')}: {title_of(scenario)}",
+        "reservation": but,
         "answer": answer(run),
         "question": scenario.question,
         "state": run.state,
@@ -187,7 +200,7 @@ def content(run: Run) -> dict[str, Any]:
         "of": f"replicate {replicate}{of_point}",
         "replicates": len(places),
         "figures": [svg(figure) for figure in drawn if figure is not None],
-        "install": "" if can_draw() else install_command("matplotlib"),
+        "lacks_matplotlib": not can_draw(),
         "study": study_section(run, with_figures=can_draw()),
         "metrics": _metrics(metrics),
     }
@@ -233,7 +246,7 @@ def _how_to_repeat(run: Run, scenario: Scenario) -> dict[str, Any]:
     return {
         "facts": _facts(scenario, run),
         "command": shlex.join(without_time_limit(manifest["command"])),
-        "verify": None if run.is_collected else shlex.join(["creto-sim", "verify", str(run.path)]),
+        "verify": None if run.is_collected else command_line("verify", run.path),
         "digest": run.digest or "none: the run did not end",
         "seed": scenario.seed,
         "versions": sorted(manifest["versions"].items()),
@@ -317,7 +330,7 @@ def _in_words(lines: Sequence[VerdictLine]) -> list[tuple[str, str, str]]:
 
 def _story(data: RunData) -> Headlines | None:
     """Return the headlines and the diagnosis of a replicate; None if it has no result."""
-    stored = read_result(data.run.folder(data.point, data.replicate))
+    stored = stored_result(data.run, data.point, data.replicate)
     return None if stored is None else Headlines(data.run, data.scenario, stored.result)
 
 
@@ -334,10 +347,28 @@ def _outcomes(metrics: dict[str, int | None]) -> list[tuple[str, list[str]]]:
     return rows
 
 
+def _mean_spread(name: str, mean: Interval) -> str:
+    """Describe the confidence interval of a metric's mean over several replicates."""
+    if mean.width == 0:
+        return f"the same in all {mean.n} replicates"
+    reach = f",{quantity_spread(name, mean)} with 95 % confidence" if mean.reach > 0 else ""
+    return f"mean of {mean.n} replicates{reach}"
+
+
+def _metrics_of(run: Run, entry: dict[str, Any]) -> dict[str, int | None]:
+    """Return the metrics of a replicate in the summary, with all that is known of their ranges."""
+    with suppress(RunError):
+        if "ranges" not in entry and (
+            stored := stored_result(run, entry["point"], entry["replicate"])
+        ):
+            return dict(stored.result.metrics)
+    return restored_metrics(entry)
+
+
 def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict[str, str]]:
     """Return the name, value, meaning and uncertainty of each headline metric of a point."""
     of_point = [entry for entry in entries if entry["point"] == point]
-    whole = [restored_metrics(entry) for entry in of_point]
+    whole = [_metrics_of(run, entry) for entry in of_point]
     chosen = [of_honest_users(metrics) for metrics in whole]
     has_attackers = chosen != whole
     tiles = []
@@ -347,10 +378,7 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
             continue
         spread = ""
         if len(values) > 1:
-            half = mean_interval(values).half_width
-            spread = (
-                f"mean of {len(values)} replicates, ± {quantity(name, half)} with 95 % confidence"
-            )
+            spread = _mean_spread(name, mean_interval(values))
         elif name == "commit_latency_p99_ns" and not (
             has_attackers or isinstance(values[0], AtLeast)
         ):
@@ -375,12 +403,17 @@ def _commit_spread(run: Run, point: int, replicate: int) -> str:
     found = survival_of(transaction_times(run, point, replicate)).quantile(0.99)
     if not isfinite(found.upper):
         return ""
-    lower, upper = (time_text(round(end)) for end in (found.lower, found.upper))
-    return "" if lower == upper else f"between {lower} and {upper} with 95 % confidence"
+    if time_text(round(found.lower)) == time_text(round(found.upper)):
+        return ""
+    # Both ends are rounded outwards, at the last digit that is printed of the upper one.
+    decimals = DIGITS - len(str(round(found.upper)))
+    ends = -rounded_up(-found.lower, decimals), rounded_up(found.upper, decimals)
+    lower, upper = (time_text(round(end)) for end in ends)
+    return f"between {lower} and {upper} with 95 % confidence"
 
 
 def _faults(data: RunData) -> list[dict[str, Any]]:
-    """Return one row for each fault or attack: when, how often, and on how many validators."""
+    """Return one row for each fault or attack: when, how often, and on which validators."""
     begun, ended = (pl.col("time_ns").filter(pl.col("event") == word) for word in ("begin", "end"))
     rows = (
         data.table("faults")
@@ -391,10 +424,14 @@ def _faults(data: RunData) -> list[dict[str, Any]]:
             first_ns=begun.min(),
             last_ns=pl.when(begun.len() == ended.len()).then(ended.max()),
             times=begun.n_unique(),
-            validators=pl.col("node").filter(pl.col("node") >= 0).n_unique(),
+            validators=pl.col("node").filter(pl.col("node") >= 0).unique().sort(),
         )
     )
-    return rows.collect().to_dicts()
+    names = Names(data.scenario)
+    return [
+        row | {"validators": names.several(row["validators"]) if row["validators"] else "none"}
+        for row in rows.collect().to_dicts()
+    ]
 
 
 def _rollouts(data: RunData) -> list[tuple[str, str, str, str, str]]:
@@ -457,7 +494,11 @@ def _busiest(data: RunData) -> list[dict[str, Any]]:
     # Work that begins late in one second ends in the next, so a second can exceed 100 %.
     shares = pl.col("mean", "p99", "largest").clip(upper_bound=100.0)
     rows = utilisation(data).with_columns(shares, step=pl.lit(data.step_name)).to_dicts()
-    return [row | {"resource": resource_name(row["class"], row["lane"])} for row in rows]
+    names = Names(data.scenario)
+    for row in rows:
+        row["resource"] = resource_name(row["class"], row["lane"])
+        row["station"] = names.short(row["station"])
+    return rows
 
 
 SECTIONS: dict[str, tuple[str, Callable[[RunData], Any]]] = {

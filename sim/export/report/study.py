@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from math import isnan
 from typing import TYPE_CHECKING, Any
 
-from sim.analysis.formatting import quantity
-from sim.analysis.results import PointRow, settings_text
+from sim.analysis.formatting import open_side, quantity, quantity_spread
+from sim.analysis.results import PointRow, Settings, point_labels
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.sweep_axes import Study, against_first, is_sobol
 from sim.plots import study as study_figures
@@ -37,12 +36,13 @@ def study_section(run: Run, *, with_figures: bool = True) -> dict[str, Any] | No
         drawn, silent = _indices(study)
     elif with_figures:
         drawn = _figures(study)
+    labels = point_labels(run.settings)
     return {
         "metrics": [metric.title for metric in study.metrics],
-        "points": [_point(study, row) for row in study.rows[:POINTS]],
+        "points": [_point(study, row, labels[row.settings]) for row in study.rows[:POINTS]],
         "more": max(0, len(study.rows) - POINTS),
-        "pairs": [] if is_sobol(study) else _pairs(study),
-        "first": settings_text(study.rows[0].settings),
+        "pairs": [] if is_sobol(study) else _pairs(study, labels),
+        "first": labels[study.rows[0].settings],
         "figures": [svg(figure) for figure in drawn],
         "failures": failures,
         "silent": silent,
@@ -67,14 +67,14 @@ def _indices(study: Study) -> tuple[list[Figure], str]:
     return drawn, "; ".join(silent)
 
 
-def _point(study: Study, row: PointRow) -> dict[str, Any]:
+def _point(study: Study, row: PointRow, label: str) -> dict[str, Any]:
     verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
     return {
         "number": row.point,
-        "point": settings_text(row.settings),
+        "point": label,
         "verdicts": verdicts or "none complete",
         "bad": any(word in row.verdicts for word in ("violated", "missed")),
-        "runs": f"{row.replicates}" + (f" (-{row.missing})" if row.missing else ""),
+        "runs": row.runs_text,
         "values": [_mean(study, row, metric.name) for metric in study.metrics],
     }
 
@@ -85,17 +85,18 @@ def _mean(study: Study, row: PointRow, name: str) -> str:
     return (mark or "-") if mean is None else mark + _interval(name, mean)
 
 
-def _pairs(study: Study) -> list[dict[str, Any]]:
+def _pairs(study: Study, labels: dict[Settings, str]) -> list[dict[str, Any]]:
     """Return a row for each point, with its paired differences from the first point."""
     rows: dict[int, dict[str, Any]] = {}
     for place, metric in enumerate(study.metrics):
         for found in against_first(study, metric):
             empty = {
-                "point": settings_text(study.rows[found.point].settings),
+                "point": labels[found.settings],
                 "values": [("-", False)] * len(study.metrics),
             }
             row = rows.setdefault(found.point, empty)
-            row["values"][place] = (_interval(metric.name, found.difference, "+"), found.clear)
+            text = open_side(found.difference) + _interval(metric.name, found.difference, "+")
+            row["values"][place] = (text, found.clear)
     return [rows[point] for point in sorted(rows)][: POINTS - 1]
 
 
@@ -104,5 +105,4 @@ def _interval(name: str, value: Interval | None, sign: str = "") -> str:
         return "-"
     estimate = quantity(name, abs(value.estimate))
     sign = "-" if value.estimate < 0 else sign if value.estimate > 0 else ""
-    half = "" if isnan(value.half_width) else f" ± {quantity(name, value.half_width)}"
-    return f"{sign}{estimate}{half}"
+    return f"{sign}{estimate}{quantity_spread(name, value)}"

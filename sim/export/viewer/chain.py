@@ -5,16 +5,18 @@ A long run keeps single views and blocks around its notable moments, and merges 
 
 from __future__ import annotations
 
-import re
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
 import polars as pl
 
+from sim.analysis.diagnosis import Incident
+from sim.analysis.diagnosis.account_text import failure_text
+from sim.analysis.diagnosis.views import KEY, scheduled_leaders
 from sim.analysis.formatting import plural
 from sim.export.viewer.source import ReplicateWindow, columns, is_near
-from sim.protocol.pacemaker import leader, shared_seed, vrf_output
-from sim.protocol.types import EpochParameters, WeightTable
+from sim.scenario.names import Names
 
 MOST_VIEWS = 4_000
 """The number of single views, and of blocks and certificates, that a page holds."""
@@ -25,17 +27,13 @@ UNCOMMITTED = -1
 """The branch of a block that no honest validator committed. The surviving chain is branch 0."""
 _BRANCHES = 4
 """Later branches share the number of the last one."""
-_KEY = ("epoch", "view")
-_SHARED_SEED_SINCE = (0, 6)
-"""In earlier versions, the VRF was that of the last proposer, and leaders were drawn by the weights
-of their own epoch."""
 
 
 def blocks_of(source: ReplicateWindow) -> pl.DataFrame:
     """Return every block with its `branch`, in the order proposed. Ids are reduced to hashes."""
     kept = ("height", "proposer", "status", "proposed_ns", "committed_ns", "transactions")
     size = pl.col("size_bytes") + pl.col("payload_bytes")
-    rows = source.table("blocks").select(pl.col("block", "parent").hash(), *_KEY, *kept, size=size)
+    rows = source.table("blocks").select(pl.col("block", "parent").hash(), *KEY, *kept, size=size)
     blocks = rows.sort("proposed_ns", "height", "proposer", "block").collect()
     undone = blocks.filter(pl.col("committed_ns") >= 0, status="orphaned").sort("height")
     branches: dict[int, int] = {}
@@ -97,47 +95,35 @@ def certificates(source: ReplicateWindow, moments_ns: list[int]) -> dict[str, li
     return columns(rows.select("time_ns", timeout=pl.col("kind") == "timeout", share=share))
 
 
-def views_of(source: ReplicateWindow, blocks: pl.DataFrame, has_stopped: bool) -> pl.DataFrame:
-    """Return each view with its period, leader, outcome and block, in the order of time."""
+def with_outcomes(views: pl.DataFrame, blocks: pl.DataFrame, has_stopped: bool) -> pl.DataFrame:
+    """Return the views of the diagnosis, each with its outcome and its block."""
     best = blocks.sort(pl.col("branch") != 0, pl.col("branch") < 0, maintain_order=True)
-    proposer = pl.col("proposer")
-    proposed = best.group_by(_KEY).agg(
-        pl.col("height", "size", "transactions", "status", "branch").first(),
-        pl.col("proposed_ns").min(),
-        blocks=pl.len(),
-        leader=pl.when(proposer.n_unique() == 1, proposer.first() >= 0).then(proposer.first()),
+    facts = best.group_by(KEY).agg(
+        pl.col("height", "size", "transactions", "status", "branch").first()
     )
-    rounds = source.table("rounds").sort("first_ns", "reason").group_by(_KEY)
-    entered = rounds.agg(pl.col("first_ns", "reason").first(), entered=pl.col("validators").sum())
-    rows = proposed.join(entered.collect(), on=_KEY, how="full", coalesce=True)
-    rows = rows.with_columns(from_ns=pl.min_horizontal("first_ns", "proposed_ns"))
-    rows = rows.sort("from_ns", *_KEY)
-    # A view timed out if the next one was entered by timeout. PBFT numbers its view changes apart
-    # from its blocks, so there the next one is the next in time.
-    follows = (pl.col("view").shift(-1) == pl.col("view") + 1).over("epoch").fill_null(False)
-    by_timeout = pl.col("reason") == "timeout"
-    has_no_predecessor = pl.col("view").shift().over("epoch").is_null()
-    timed_out = (follows & by_timeout.shift(-1).over("epoch")).fill_null(False)
-    timed_out |= (by_timeout & has_no_predecessor).shift(-1).fill_null(False)
-    ended = source.table("certificates").filter(kind="timeout").select(pl.struct(_KEY)).collect()
-    timed_out |= pl.struct(_KEY).is_in(ended.to_series().implode())
+    rows = views.join(facts, on=KEY, how="left", maintain_order="left")
     is_last = pl.int_range(pl.len()) == pl.len() - 1
     outcome = (
         pl.when(is_last & has_stopped).then(OUTCOMES.index("never ended"))
-        .when(timed_out).then(OUTCOMES.index("timed out"))
+        .when("timed_out").then(OUTCOMES.index("timed out"))
         .when(pl.col("branch") == 0).then(OUTCOMES.index("committed"))
         .when(pl.col("branch") > 0).then(OUTCOMES.index("undone"))
         .otherwise(OUTCOMES.index("not committed"))
     )  # fmt: skip
-    to_ns = pl.col("from_ns").shift(-1).fill_null(source.end_ns)
-    rows = rows.with_columns(outcome=outcome, to_ns=to_ns)
-    return rows.filter(pl.col("to_ns") >= source.from_ns, pl.col("from_ns") <= source.to_ns)
+    return rows.with_columns(outcome=outcome)
 
 
 def view_strip(
-    source: ReplicateWindow, views: pl.DataFrame, moments_ns: list[int]
+    source: ReplicateWindow,
+    every_view: pl.DataFrame,
+    moments_ns: list[int],
+    incidents: Sequence[Incident],
 ) -> dict[str, list[Any]]:
-    """Return the views to draw. A row with a `count` above 1 stands for that many views."""
+    """Return the views to draw. A row with a `count` above 1 stands for that many views.
+
+    `why` says why a view of one of the `incidents` failed.
+    """
+    views = every_view.filter(pl.col("to_ns") >= source.from_ns, pl.col("from_ns") <= source.to_ns)
     if views.height > MOST_VIEWS:
         source.note(
             f"Of {plural(views.height, 'view')}, the {MOST_VIEWS:,} around the first faults, the "
@@ -147,7 +133,7 @@ def view_strip(
     own = -1 - pl.int_range(pl.len())
     near = is_near("from_ns", moments_ns, MOST_VIEWS)
     group = pl.when(near).then(own).otherwise(_period(source, "from_ns")).rle_id()
-    firsts = (*_KEY, "from_ns", "leader", "height", "status", "blocks", "entered")
+    firsts = (*KEY, "from_ns", "leader", "height", "status", "blocks", "entered")
     rows = views.group_by(group.alias("group"), maintain_order=True).agg(
         pl.col(firsts).first(),
         pl.col("to_ns").last(),
@@ -157,60 +143,23 @@ def view_strip(
         timeouts=(pl.col("outcome") == OUTCOMES.index("timed out")).sum(),
     )
     strip = columns(rows.drop("group"))
-    _add_scheduled_leaders(source, strip)
+    singles = {
+        place: (strip["epoch"][place], strip["view"][place])
+        for place, count in enumerate(strip["count"])
+        if count == 1
+    }
+    leaderless = {place: key for place, key in singles.items() if strip["leader"][place] is None}
+    scheduled = scheduled_leaders(source, every_view, leaderless.values())
+    for place, key in leaderless.items():
+        strip["leader"][place] = scheduled.get(key)
+    accounts = (each.account for each in incidents if each.account is not None)
+    failed = {(view.epoch, view.view): view for each in accounts for view in each.views}
+    names = Names(source.data.scenario)
+    strip["why"] = [None] * rows.height
+    for place, key in singles.items():
+        if key in failed:
+            strip["why"][place] = failure_text(failed[key], names).replace("`", "")
     return strip
-
-
-def _weights_of(source: ReplicateWindow, epochs: list[int]) -> dict[int, WeightTable]:
-    """Return the voting weights of those of some epochs that the run has."""
-    accounts = source.table("validators").filter(pl.col("epoch").is_in(epochs)).sort("validator")
-    rows = accounts.group_by("epoch").agg("weight").collect().iter_rows()
-    return {epoch: WeightTable(tuple(weights), sum(weights)) for epoch, weights in rows}
-
-
-def _draw_of(
-    source: ReplicateWindow, epoch: int, weights: dict[int, WeightTable]
-) -> EpochParameters:
-    """Return those parameters of an epoch that decide its leaders."""
-    roots = dict(source.epochs.select("epoch", "root").iter_rows())
-    seed = bytes.fromhex(roots[epoch])
-    draw_weights = None
-    # The genesis block seeds the first epoch itself.
-    if source.data.scenario.consensus.leader_seed == "vrf" and epoch > min(roots):
-        genesis = bytes.fromhex(roots[min(roots)])
-        version = re.findall(r"\d+", source.data.run.manifest["versions"]["creto-sim"])
-        if tuple(map(int, version)) >= _SHARED_SEED_SINCE:
-            seed = shared_seed(genesis, epoch - 1)
-            draw_weights = weights.get(epoch - 1)
-        else:
-            root = source.table("blocks").filter(block=roots[epoch]).select("proposer", *_KEY)
-            seed = vrf_output(genesis, *root.collect().row(0))
-    return EpochParameters(epoch, seed, 0, weights[epoch], 0, 0, 0, seed, draw_weights)
-
-
-def _add_scheduled_leaders(source: ReplicateWindow, strip: dict[str, list[Any]]) -> None:
-    """Fill in the leaders of views without a proposal, from the main protocol's schedule."""
-    scenario = source.data.scenario
-    if scenario.protocol.kind != "creto":
-        return
-    places = [place for place, count in enumerate(strip["count"]) if count == 1]
-    wanted = {strip["epoch"][place] for place in places if strip["leader"][place] is None}
-    weights = _weights_of(source, [*wanted, *(epoch - 1 for epoch in wanted)])
-    for epoch in wanted & weights.keys():
-        parameters = _draw_of(source, epoch, weights)
-        scheduled = {
-            place: leader(parameters, strip["view"][place], scenario.consensus.leader)
-            for place in places
-            if strip["epoch"][place] == epoch
-        }
-        known = [(who, strip["leader"][place]) for place, who in scheduled.items()]
-        others = sum(proposer not in (None, who) for who, proposer in known)
-        # Another release, or another branch of a fork, may have had another schedule. Leader
-        # reputation replaces a few leaders, which the page says beside a scheduled one.
-        if others <= (0 if scenario.consensus.leader_reputation is None else len(known) // 3):
-            for place, who in scheduled.items():
-                if strip["leader"][place] is None:
-                    strip["leader"][place] = who
 
 
 def commit_bands(

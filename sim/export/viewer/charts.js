@@ -168,14 +168,17 @@ function drawViews() {
     Math.max(views.from[i], shown.range[0]),
     Math.min(views.to[i], shown.range[1]),
   ];
-  const labelled = led.filter(
-    i => pixels(ends(i)[1] - ends(i)[0]) > 2 + 7 * `${views.leader[i]}`.length,
-  );
+  /** Return the leader's name if the view has room for it, or else its number, or nothing. */
+  const labelOf = i =>
+    [validators[views.leader[i]].name, `${views.leader[i]}`].find(
+      text => text && pixels(ends(i)[1] - ends(i)[0]) > 2 + 7 * text.length,
+    );
+  const labelled = led.filter(labelOf);
   traces.push({
     mode: "text",
     x: labelled.map(i => (ends(i)[0] + ends(i)[1]) / 2),
     y: labelled.map(() => 0.5),
-    text: labelled.map(i => views.leader[i] + (isDoubtful(i) ? "?" : "")),
+    text: labelled.map(i => literal(labelOf(i)) + (isDoubtful(i) ? "?" : "")),
     textfont: { color: colour("page"), weight: 700 },
   });
   const chosen =

@@ -26,6 +26,7 @@ function viewFacts(i) {
   const unknown = views.blocks[i] ? "several proposers" : "not recorded";
   return [
     ["outcome", `${data.outcomes[views.outcome[i]]}, after ${clock(views.to[i] - views.from[i])}`],
+    ...(views.why[i] ? [["failed", views.why[i]]] : []),
     [
       "leader",
       leader === null ? unknown : `${nameOf(leader)}, ${stateOf(leader, views.from[i])}${doubt}`,

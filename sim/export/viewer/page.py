@@ -17,20 +17,22 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from sim.analysis.card import title_of
 from sim.analysis.diagnosis import Diagnosis, Incident, diagnose
-from sim.analysis.diagnosis.incidents import MOST_PAUSES
 from sim.analysis.diagnosis.service import honest_outcomes
 from sim.analysis.events import EventLane, lanes, merged
 from sim.analysis.formatting import in_words, join, plural, time_text
 from sim.analysis.replicate import RunData
-from sim.analysis.results import is_single, settings_text, shown_replicate
+from sim.analysis.results import is_single, point_label, shown_replicate, stored_result
+from sim.analysis.story.incidents import told_in_turn
+from sim.analysis.story.poor_service import reservation
 from sim.analysis.story.troubles import troubles_of
 from sim.export.viewer import chain, load
 from sim.export.viewer.messages import messages_of
 from sim.export.viewer.source import ReplicateWindow, seconds
 from sim.export.viewer.standing import MOST_CELLS, STATES, Standing, standing_of
 from sim.extras import missing_library
-from sim.record.folder.runs import Run, RunError, StoredResult, read_result
+from sim.record.folder.runs import Run, RunError, StoredResult
 from sim.record.folder.store import write_text
+from sim.scenario.names import Names
 
 _ASSETS = ("viewer.css", "drawing.js", "charts.js", "cursor.js", "messages.js", "input.js")
 _MOST_SPANS = 400
@@ -126,7 +128,7 @@ def content(source: ReplicateWindow) -> dict[str, Any]:
     """Return the content of the page, by the names that its template uses."""
     data = source.data
     diagnosis = diagnose(data.run, data.point, data.replicate)
-    stored = read_result(data.run.folder(data.point, data.replicate))
+    stored = stored_result(data.run, data.point, data.replicate)
     assert stored is not None, "`diagnose` refuses a replicate that has not ended"
     found = diagnosis.between(source.from_ns, source.to_ns)
     events = _lanes(source)
@@ -139,7 +141,7 @@ def content(source: ReplicateWindow) -> dict[str, Any]:
     kept = [*moments, *(time_ns for each in stalls for time_ns in (each.at_ns, each.to_ns))]
     standing = standing_of(source, diagnosis.course, found, kept)
     blocks = chain.blocks_of(source)
-    views = chain.views_of(source, blocks, diagnosis.stop is not None)
+    views = chain.with_outcomes(diagnosis.course.views, blocks, diagnosis.stop is not None)
     outcomes, whose = honest_outcomes(data.run, stored.result)
     cursor_ns = found[0].at_ns if found else (source.from_ns + source.to_ns) // 2
     troubles = [(label, _plain(text)) for label, text in troubles_of(diagnosis)]
@@ -158,7 +160,7 @@ def content(source: ReplicateWindow) -> dict[str, Any]:
         "validators": _validators(source, standing),
         "commits": chain.commit_bands(source, blocks, count, min(_MOST_BANDS, MOST_CELLS // count)),
         "outcomes": chain.OUTCOMES,
-        "views": chain.view_strip(source, views, moments),
+        "views": chain.view_strip(source, views, moments, found),
         "blocks": chain.block_tree(source, blocks, moments),
         "certificates": chain.certificates(source, moments),
         "messages": messages_of(source, moments[0]),
@@ -179,16 +181,9 @@ def content(source: ReplicateWindow) -> dict[str, Any]:
 
 
 def _findings(incidents: list[Incident]) -> list[tuple[str, float, str]]:
-    """Return the title, the time and the text of each incident, without repeating sentences."""
-    found = []
-    said = set[str]()
-    for each in incidents:
-        is_alike = bool(each.causes) and each.sentences[0] in said
-        new = [text for text in each.sentences if not is_alike or text not in said]
-        text = " ".join(["As above.", *new] if is_alike else new)
-        found.append((each.title, seconds(each.at_ns), _plain(text)))
-        said = set(each.sentences)
-    return found
+    """Return the title, the time and the text of each incident, in the order of time."""
+    told = told_in_turn(incidents)
+    return [(each.title, seconds(each.at_ns), _plain(" ".join(text))) for each, text in told]
 
 
 def _plain(text: str) -> str:
@@ -200,8 +195,8 @@ def _notes(source: ReplicateWindow, diagnosis: Diagnosis) -> list[str]:
     """Return the sentences about what the page leaves out."""
     for name in {**source.damaged, **diagnosis.recorded.damaged}:
         source.note(f"The table {name} is missing or damaged, so the page is incomplete.")
-    if (pauses := len(diagnosis.pauses(source.from_ns, source.to_ns))) > MOST_PAUSES:
-        source.note(f"Of {pauses:,} pauses, the {MOST_PAUSES} longest are explained.")
+    if omitted := diagnosis.omitted_pauses_text(source.from_ns, source.to_ns):
+        source.note(omitted)
     return list(source.notes)
 
 
@@ -215,7 +210,7 @@ def _heading(source: ReplicateWindow, stored: StoredResult, standing: Standing) 
     others = len(standing.regions) - count
     facts = [
         data.caption,
-        settings_text(data.run.settings[data.point]) if len(data.run.settings) > 1 else "",
+        point_label(data.run, data.point) if len(data.run.settings) > 1 else "",
         plural(count, "validator") + (f" and {plural(others, 'candidate')}" if others > 0 else ""),
         f"{plural(blocks, 'block')} committed in {time_text(source.end_ns)}",
         f"showing {start} to {end}" if is_part else "",
@@ -227,6 +222,7 @@ def _heading(source: ReplicateWindow, stored: StoredResult, standing: Standing) 
     return {
         "title": title_of(data.scenario),
         "verdict": result.verdict.replace("_", " "),
+        "reservation": reservation(result.verdict, [result.metrics]),
         "caption": join(*facts, by=" · "),
         "expectations": [line for line in lines if line[0] != "met"],
         "met": sum(line[0] == "met" for line in lines),
@@ -279,14 +275,15 @@ def _standing(standing: Standing) -> dict[str, Any]:
 def _validators(source: ReplicateWindow, standing: Standing) -> list[dict[str, Any]]:
     """Return each validator's region, name, labels and largest share of the weight in per cent."""
     roster = {row["validator"]: row for row in source.table("roster").collect().to_dicts()}
+    names = Names(source.data.scenario)
     found = []
     for node, region in enumerate(standing.regions):
-        row = roster.get(node, {"name": "", "labels": "{}"})
+        row = roster.get(node, {"labels": "{}"})
         labels = ", ".join(f"{key}: {text}" for key, text in json.loads(row["labels"]).items())
         found.append(
             {
                 "region": region,
-                "name": row["name"],
+                "name": names.own(node),
                 "labels": labels,
                 "weight": round(100 * float(standing.weights[:, node].max()), 2),
                 "attacker": bool(standing.attackers[node]),

@@ -94,7 +94,7 @@ def standing_of(
         row[is_honest & ~sides[0]] = CUT_OFF
     states[weights == 0] = NO_WEIGHT
     return Standing(
-        course.regions, starts, states, weights, quorum, signing, voting, second, attackers
+        course.places, starts, states, weights, quorum, signing, voting, second, attackers
     )
 
 

@@ -4,7 +4,7 @@
         manifest.json      written at the start; its state is `running`, then how the run ended
         RUNNING            the lock of the process that writes the run; see `locks.py`
         scenario.yaml      the resolved scenario
-        [point=NNN/]replicate=NNN/<table>.parquet
+        [point=NNN/]replicate=NNN/<table>.parquet, or <table>.parquet/<table>.NNNNNN.parquet
         runs.parquet, summary.json
         DONE               written last; holds the state and the digest
 
@@ -28,11 +28,12 @@ from sim.record import machine
 from sim.record.folder.locks import lock_is_held
 from sim.record.folder.store import write_json
 from sim.record.forked_process import refuse_broken_fork
+from sim.record.metrics.histogram import from_upper_edge
 from sim.record.tables.definitions import TABLES, TableDefinition, table_of
 from sim.record.tables.digests import TableDigest, canonical, replicate_digest
 from sim.record.tables.recorder import PARTS, Window
 from sim.scenario.loading.run_folders import pinned
-from sim.settings.quantities import AtLeast, Between
+from sim.settings.quantities import Approximate, AtLeast, Between
 
 SCHEMA = "creto-sim-run/1"
 _LATER = ("ending", "slashes")
@@ -80,6 +81,8 @@ RESULT = "result.json"
 _RESULT_SCHEMA = "creto-sim-result/1"
 _FIGURES = ("point", "replicate", "simulated_ns", "wall_ns", "cpu_ns", "peak_memory_bytes")
 _WORDS = ("state", "verdict")
+_PERCENTILE = re.compile(r"_latency_p[0-9]")
+"""Finds the percentiles among the names of the metrics that earlier releases stored."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +98,8 @@ class StoredResult:
     identity: str
     remarked: tuple[int, ...] = ()
     """The positions of the lines with a remark that some part of the scenario went untested."""
+    has_ranges: bool = True
+    """False if the release that stored it did not note the errors of its estimates."""
 
 
 def write_result(
@@ -120,10 +125,15 @@ def write_result(
 
 
 def stored_metrics(metrics: Mapping[str, int | None]) -> dict[str, Any]:
-    """Return metrics in their JSON form, with the names of those that are only lower bounds."""
+    """Return metrics in their JSON form, with the names of lower bounds and estimates' ranges."""
     open_ended = [name for name, value in metrics.items() if isinstance(value, AtLeast)]
     most = {name: value.most for name, value in metrics.items() if isinstance(value, Between)}
     stored: dict[str, Any] = {"metrics": dict(metrics), "at_least": open_ended}
+    stored["ranges"] = {
+        name: [value.least, value.most]
+        for name, value in metrics.items()
+        if isinstance(value, Approximate)
+    }
     if most:
         stored["at_most"] = most
     return stored
@@ -136,7 +146,17 @@ def restored_metrics(value: Mapping[str, Any]) -> dict[str, int | None]:
     """
     open_ended = {name: AtLeast(value["metrics"][name]) for name in value.get("at_least", ())}
     ranges = {n: Between(open_ended[n], most) for n, most in value.get("at_most", {}).items()}
-    return with_open_gap({**value["metrics"], **open_ended, **ranges})
+    return with_open_gap({**value["metrics"], **_estimates(value), **open_ended, **ranges})
+
+
+def _estimates(value: Mapping[str, Any]) -> dict[str, int]:
+    """Return the metrics of a stored entry that come from a histogram, with their ranges."""
+    metrics = value["metrics"]
+    if "ranges" in value:
+        return {name: Approximate(metrics[name], *ends) for name, ends in value["ranges"].items()}
+    # Releases that stored no ranges gave a percentile as the upper edge of its bucket.
+    percentiles = (name for name in metrics if _PERCENTILE.search(name) and metrics[name])
+    return {name: from_upper_edge(metrics[name]) for name in percentiles}
 
 
 def with_open_gap(metrics: dict[str, int | None]) -> dict[str, int | None]:
@@ -181,7 +201,7 @@ def read_result(folder: Path) -> StoredResult | None:
         raise RunError(f"{name}: damaged: {type(error).__name__}: {error}") from None
     if digest != result.digest:
         raise RunError(f"{name}: damaged: its digest does not match those of its tables")
-    return StoredResult(result, lines, identity, remarked)
+    return StoredResult(result, lines, identity, remarked, has_ranges="ranges" in value)
 
 
 def _remarked(lines: Sequence[tuple[str, str, str]]) -> tuple[int, ...]:

@@ -44,6 +44,8 @@ class Availability:
     """The longest wait for service; an `AtLeast` if agents still waited when the run ended."""
     open_since_ns: int | None = None
     """When the outage began that lasted until the run ended, or None."""
+    lost_ns: int = 0
+    """`minutes_lost` before it is rounded."""
 
 
 def overall(tables: Tables, table: str = "service") -> Availability:
@@ -80,6 +82,7 @@ def _of_requests(regions: Collection[RegionService]) -> Availability:
         stranded=round(sum(each.unserved_agents[-1] for each in regions)),
         recovery_ns=longest_ns if open_since_ns is None else AtLeast(longest_ns),
         open_since_ns=open_since_ns,
+        lost_ns=round(lost_ns),
     )
 
 
@@ -165,6 +168,7 @@ def _availability(rows: pl.DataFrame, waits: pl.DataFrame | None, tables: Tables
         stranded=steps[-1][2],
         recovery_ns=recovery_ns,
         open_since_ns=since_ns,
+        lost_ns=lost_ns,
     )
 
 
@@ -202,7 +206,7 @@ MEASURES: dict[str, tuple[str, str, Measure]] = {
         SharedFigure(_worst_region_ppm),
     ),
     "agent_minutes_lost": (
-        "agent-minutes without service",
+        "agent-minutes lost, rounded up",
         "minutes for which online agents were not served, summed and rounded up",
         SharedFigure(partial(_of_service, "minutes_lost")),
     ),

@@ -149,6 +149,8 @@ _SLASHED = ("stake_slashed", "attacker_stake_slashed", "victim_stake_slashed")
 _UNITS = {**dict.fromkeys(_SLASHED, "stake units"), "level_max": "level", "level_last": "level"}
 _BETWEEN_REGIONS = pl.col("source_region") != pl.col("destination_region")
 _BETWEEN_VALIDATORS = pl.col("lane") != "agents"
+_RECEIVED = (pl.col("outcome") == "delivered") | (pl.col("reason") == "duplicate")
+"""A receiver drops the surplus copies of gossip and coded blocks, but they have used its link."""
 _RISE = pl.col("new_level") - pl.col("old_level")
 _SEEN = pl.col("visible_ns") >= 0
 _TRAIL_DELAY = (pl.col("visible_ns") - pl.col("time_ns")).filter(_SEEN)
@@ -287,13 +289,13 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         consensus_messages=(
             "consensus messages",
-            "consensus messages delivered between validators",
-            total("traffic", "messages", lane="consensus", outcome="delivered"),
+            "consensus messages that validators received from each other, duplicates included",
+            total("traffic", "messages", _RECEIVED, lane="consensus"),
         ),
         consensus_bytes=(
             "consensus traffic",
-            "bytes of the consensus messages delivered between validators",
-            total("traffic", "bytes", lane="consensus", outcome="delivered"),
+            "bytes of `consensus_messages`; `network_bytes` also counts those that were lost",
+            total("traffic", "bytes", _RECEIVED, lane="consensus"),
         ),
         network_bytes=(
             "traffic between validators",

@@ -12,9 +12,9 @@ from functools import cached_property
 from typing import NamedTuple
 
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.metrics.histogram import bucket_edges, open_quantile_ns, quantile_ns
+from sim.record.metrics.histogram import LatencyHistogram, bucket_edges, quantile_ns
 from sim.record.metrics.outcomes import RequestCounts
-from sim.settings.quantities import AtLeast, Between
+from sim.settings.quantities import Approximate, AtLeast, Between, estimated, range_of
 
 _USERS_OWN = frozenset(
     (
@@ -24,6 +24,8 @@ _USERS_OWN = frozenset(
 )
 """The reasons for which a request is dropped because an agent is unregistered or offline, or no
 longer needs it."""
+_EXCUSED = _USERS_OWN - {"sender_offline"}
+"""Those of them for which `setbacks` excuses a request."""
 _CLEARLY = 1.2
 """A time is clearly longer than another if it is this many times as long."""
 _MANY_PPM = 5_000
@@ -37,6 +39,15 @@ class BlameSums(NamedTuple):
     wrongly_refused: int = 0
 
 
+class SetbackSums(NamedTuple):
+    """The sums of the table `setbacks` for one group of requests, by outcome."""
+
+    excused: int = 0
+    late: int = 0
+    retrying: int = 0
+    waiting: int = 0
+
+
 class Timeliness(NamedTuple):
     """How many requests of one group were judged, and how many of them are served in time.
 
@@ -46,6 +57,9 @@ class Timeliness(NamedTuple):
     judged: int
     least: float
     most: float
+    fewer: float = 0
+    more: float = 0
+    """How many fewer or more may be in time, because the deadline lies inside a bucket."""
 
 
 @dataclass(frozen=True)
@@ -59,6 +73,12 @@ class Waits:
     """The longest latency before the last quarter of the run; None if none was served by then."""
     has_halted: bool = False
     """Whether the waiting requests can never be served."""
+    finer: LatencyHistogram | None = None
+    """The latencies of `served`, if they are known more finely."""
+
+    @cached_property
+    def _latencies(self) -> LatencyHistogram:
+        return self.finer or LatencyHistogram.of_buckets(self.served)
 
     @cached_property
     def is_falling_behind(self) -> bool:
@@ -74,18 +94,30 @@ class Waits:
 
     def latency_ns(self, ppm: int) -> int | None:
         """Return a latency quantile of the admitted requests; unanswered ones count as late."""
-        ages_ns = self.requests.late_ages_ns(self.served)
-        found = open_quantile_ns(self.served, ages_ns, ppm)
+        found = self._estimate_ns(ppm)
+        if not isinstance(found, AtLeast):
+            return found
+        # Whatever the estimate says, no request can take less than it has already waited.
+        slowest_ns = self._latencies.longest_ns
+        ages_ns = self.requests.least_ages_ns(slowest_ns)
+        return AtLeast(max(found, self._latencies.if_all_ended(ppm, ages_ns)))
+
+    def _estimate_ns(self, ppm: int) -> int | None:
+        """Return the Kaplan-Meier estimate of a quantile, or a lower bound if there is none."""
+        slowest_ns = self._latencies.longest_ns
+        ages_ns = self.requests.unanswered_ages_ns(slowest_ns)
+        found = self._latencies.quantile_ns(ppm, ages_ns)
         if found is None or not self.is_falling_behind:
             return found
-        slowest_ns = bucket_edges(max(self.served, default=0))[1]
         as_slowest = Counter[int]()
         for age_ns, count in ages_ns.items():
             as_slowest[max(age_ns, slowest_ns)] += count
-        worst = open_quantile_ns(self.served, as_slowest, ppm) or 0
+        worst = self._latencies.quantile_ns(ppm, as_slowest) or 0
         if isinstance(worst, AtLeast) and self.has_halted:
             return worst
-        return AtLeast(found) if isinstance(worst, AtLeast) or worst > 1.05 * found else found
+        if isinstance(worst, AtLeast) or worst > 1.05 * found:
+            return AtLeast(range_of(found)[0])
+        return found
 
     def timeliness(self, blame: BlameSums, deadline_ns: int) -> Timeliness:
         """Judge the requests by a deadline.
@@ -93,10 +125,54 @@ class Waits:
         A waiting request fares like the served ones that had waited as long (a Kaplan-Meier
         estimate). Where these predict nothing, it may or may not be in time until its deadline.
         """
+        within = self._latencies.count_within(deadline_ns)
+        found = self._timeliness(blame, deadline_ns, within)
+        if not isinstance(within, Approximate):
+            return found
+        fewer = found.least - self._timeliness(blame, deadline_ns, within.least).least
+        more = self._timeliness(blame, deadline_ns, within.most).most - found.most
+        return found._replace(fewer=max(0, fewer), more=max(0, more))
+
+    def without_failovers(
+        self, whole: Timeliness, blame: BlameSums, setbacks: SetbackSums
+    ) -> Timeliness:
+        """Take the registrations of failovers, which no user has asked for, out of `whole`.
+
+        Only `setbacks` tells them apart. It lists each of them as excused, like the requests that
+        an agent is to blame for, and it gives every other request its exact outcome.
+        """
+        requests = self.requests
+        dropped = {why: int(counts.sum()) for why, counts in requests.dropped.items()}
+        own = sum(n for why, n in dropped.items() if why in _EXCUSED) - blame.wrongly_refused
+        failovers = setbacks.excused - own
+        if failovers <= 0:
+            return whole
+        lost = sum(n for why, n in dropped.items() if why not in _USERS_OWN) + blame.wrongly_refused
+        young = setbacks.retrying + setbacks.waiting
+        # A period may serve requests that were offered before it, so its count can be negative.
+        waiting = max(requests.count("waiting"), sum(requests.recorded_ages.values()))
+        sure = max(0, requests.count("served") + waiting - failovers - setbacks.late - young)
+        decided = sure + setbacks.late
+        judged = decided + young + lost
+        if self.is_falling_behind or not decided:
+            return Timeliness(judged, sure, sure + young)
+        estimate = sure + young * sure / decided
+        return Timeliness(judged, estimate, estimate)
+
+    def _fastest(self, count: int) -> dict[int, int]:
+        """Return how many of the `count` fastest served requests are in each bucket."""
+        buckets = {}
+        for bucket in sorted(self.served):
+            if taken := min(count, self.served[bucket]):
+                buckets[bucket] = taken
+                count -= taken
+        return buckets
+
+    def _timeliness(self, blame: BlameSums, deadline_ns: int, sure: int) -> Timeliness:
+        """Judge the requests, given that `sure` of the served ones were in time."""
         requests = self.requests
         served = self.served
-        in_time = {b: served[b] for b in sorted(served) if bucket_edges(b)[1] <= deadline_ns}
-        sure = sum(in_time.values())
+        in_time = self._fastest(sure)
         overdue = requests.older_than(deadline_ns)
         young = max(0, requests.count("waiting") - overdue)
         # A message whose receiver came back after the deadline is served late or still under way.
@@ -125,11 +201,12 @@ class Waits:
 
 def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
     """Return the share of these groups' requests that was served in time; None without requests."""
-    judged, least, most = map(sum, zip(*groups, strict=True))
+    judged, least, most, fewer, more = map(sum, zip(*groups, strict=True))
     if not judged:
         return None
-    least_ppm = round(least * PPM / judged)
-    most_ppm = round(most * PPM / judged)
-    if least_ppm == most_ppm:
-        return least_ppm
+    least_ppm = max(0, round((least - fewer) * PPM / judged))
+    most_ppm = min(PPM, round((most + more) * PPM / judged))
+    estimate_ppm = round(least * PPM / judged)
+    if estimate_ppm == round(most * PPM / judged):
+        return estimated(estimate_ppm, least_ppm, most_ppm)
     return AtLeast(least_ppm) if most_ppm == PPM else Between(least_ppm, most_ppm)

@@ -2,7 +2,8 @@
 
 A measure returns an integer, or None if there was nothing to measure: without a submitted
 transaction there is no commit latency. An `AtLeast` is a lower bound, because what it measures was
-still in progress when the run ended. `catalogue` says which metric has which measure.
+still in progress when the run ended. An `Approximate` comes from a histogram, and has the range in
+which the true value lies. `catalogue` says which metric has which measure.
 """
 
 from __future__ import annotations
@@ -16,9 +17,11 @@ from typing import TypeAlias
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
+from sim.record.folder.runs import NotRecorded
 from sim.record.metrics import unfinished
-from sim.record.metrics.histogram import bucket_edges, open_quantile_ns, quantile_ns
-from sim.record.metrics.in_time import BlameSums, Timeliness, Waits, in_time_ppm
+from sim.record.metrics.histogram import LatencyHistogram, bucket_edges
+from sim.record.metrics.in_time import BlameSums, SetbackSums, Timeliness, Waits, in_time_ppm
+from sim.record.metrics.latencies import latency_histogram, refined
 from sim.record.metrics.outcomes import (
     GROUPS,
     Outcomes,
@@ -88,7 +91,21 @@ class SharedMetricData:
         """Return how many requests of some kinds were served by the deadline."""
         sums = self._blame.filter(pl.col("kind").is_in(kinds)).select(BlameSums._fields).sum()
         blame = BlameSums(*sums.row(0))
-        return self._waits_of(kinds).timeliness(blame, self.deadline_ns)
+        waits = self._waits_of(kinds)
+        whole = waits.timeliness(blame, self.deadline_ns)
+        if kinds != GROUPS["registrations"] or not whole.judged:
+            return whole
+        return waits.without_failovers(whole, blame, self._setbacks(kinds))
+
+    def _setbacks(self, kinds: tuple[str, ...]) -> SetbackSums:
+        try:
+            rows = self.tables("setbacks").filter(pl.col("kind").is_in(kinds))
+        except NotRecorded:
+            return SetbackSums()
+        counts = (
+            pl.col("count").filter(outcome=name).sum().alias(name) for name in SetbackSums._fields
+        )
+        return SetbackSums(*few(rows.select(counts)).row(0))
 
     @cached_property
     def _blame(self) -> pl.DataFrame:
@@ -105,7 +122,10 @@ class SharedMetricData:
                     if first_second < requests.end_ns * 3 // 4 // SECOND_NS:
                         earlier.append(bucket_edges(bucket)[1])
             has_halted = self._halted_since_ns is not None and kinds == GROUPS["transactions"]
-            self._waits[kinds] = Waits(requests, served, max(earlier, default=None), has_halted)
+            coarse = LatencyHistogram.of_buckets(served)
+            finer = refined(coarse, self.tables, "latency", pl.col("kind").is_in(kinds))
+            earlier_ns = max(earlier, default=None)
+            self._waits[kinds] = Waits(requests, served, earlier_ns, has_halted, finer)
         return self._waits[kinds]
 
 
@@ -177,14 +197,8 @@ def share_of(table: str, column: str, part: pl.Expr, whole: pl.Expr) -> TableFig
 
 def quantile(ppm: int, table: str, *conditions: pl.Expr, **words: Words) -> Measure:
     """Return a quantile of the latencies in a histogram table."""
-
-    return lambda tables: quantile_ns(_buckets(tables, table, *conditions, **words), ppm)
-
-
-def _buckets(tables: Tables, table: str, *conditions: pl.Expr, **words: Words) -> dict[int, int]:
-    """Return how many latencies lie in each bucket of a table."""
-    rows = tables(table).filter(*_where(conditions, words)).group_by("bucket")
-    return dict(rows.agg(pl.col("count").sum()).collect(engine="streaming").iter_rows())
+    where = _where(conditions, words)
+    return lambda tables: latency_histogram(tables, table, *where).quantile_ns(ppm)
 
 
 def of_requests(group: str, value: Callable[[RequestCounts], int | None]) -> SharedFigure:
@@ -223,7 +237,7 @@ def _block_latency(ppm: int, shared: SharedMetricData) -> int | None:
     ended, waiting = shared.blocks
     if not ended:
         return None
-    found = open_quantile_ns(ended, waiting, ppm, exact=True)
+    found = LatencyHistogram.of_values(ended).quantile_ns(ppm, waiting)
     since_ns = shared.stopped_since_ns
     owed_ns = unfinished.owed_ns(shared.tables, since_ns, 1_000_000 - ppm) if since_ns else 0
     return AtLeast(max(found or 0, owed_ns)) if owed_ns else found

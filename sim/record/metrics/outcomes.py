@@ -21,7 +21,6 @@ import polars as pl
 
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded
-from sim.record.metrics.histogram import bucket_edges
 from sim.record.tables.definitions import table_of
 from sim.world.chance import I64
 
@@ -120,6 +119,8 @@ def _without_attacks(tables: Tables, name: str) -> pl.LazyFrame:
     """Return a table, from whose sums those of the attackers have been subtracted."""
     if name == "waiting":
         return tables(name).filter(origin="workload")
+    if name == "fine_latency":
+        return _fine_without_attacks(tables(name))
     if name not in _WITH_ATTACKS:
         return tables(name)
     whole = tables(name)
@@ -130,6 +131,16 @@ def _without_attacks(tables: Tables, name: str) -> pl.LazyFrame:
     both = pl.concat([whole, attacks.select(pl.col(n).cast(kind) for n, kind in schema.items())])
     left = both.group_by(n for n in schema if n not in sums).agg(pl.col(sums).sum())
     return left.filter(pl.col(sums[0]) > 0).select(*schema)
+
+
+def _fine_without_attacks(whole: pl.LazyFrame) -> pl.LazyFrame:
+    """Subtract the attackers' rows of `fine_latency` from those of all requests."""
+    sign = pl.when(histogram="attack_latency").then(-1).otherwise(1)
+    both = whole.with_columns(
+        pl.col("histogram").replace("attack_latency", "latency"), pl.col("count") * sign
+    )
+    left = both.group_by(pl.exclude("count")).agg(pl.sum("count"))
+    return left.filter(pl.col("count") > 0)
 
 
 @dataclass(frozen=True)
@@ -210,10 +221,18 @@ class RequestCounts:
         """Count the admitted requests that are waiting or have failed, by age.
 
         Those that are not `stuck` have their ages in whole seconds, which all releases record.
+        Failed ones count as at least `failed_at_least_ns` old, such as the longest latency.
         """
         waiting = self.count("waiting") - self.stuck.total()
         others = self._newest(waiting, self.entered["failed"].tolist(), failed_at_least_ns)
         return dict(others + self.stuck)
+
+    def least_ages_ns(self, failed_at_least_ns: int) -> Counter[int]:
+        """Return `unanswered_ages_ns`, but with every age that is recorded."""
+        waiting = self.count("waiting")
+        unanswered = self._newest(waiting, self.entered["failed"].tolist(), failed_at_least_ns)
+        failed = unanswered - self._newest(waiting, [0] * len(self.offered))
+        return Counter(self.waiting_ages_ns) + failed
 
     def _newest(
         self, waiting: int, failures: list[int], failed_at_least_ns: int = 0
@@ -233,13 +252,6 @@ class RequestCounts:
             ages[age_ns] += of_waiting
             ages[max(age_ns, failed_at_least_ns)] += of_failed
         return +ages
-
-    def late_ages_ns(self, served: Mapping[int, int]) -> dict[int, int]:
-        """Return the ages of unanswered requests, with failed ones counted as the slowest.
-
-        `served` maps latency buckets to the number of served requests.
-        """
-        return self.unanswered_ages_ns(bucket_edges(max(served, default=0))[1])
 
     @property
     def overloaded_since_ns(self) -> int | None:

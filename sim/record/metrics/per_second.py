@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import polars as pl
 
-from sim.record.metrics.histogram import bucket_edges
+from sim.record.metrics.latencies import timeliness_by_second
 from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables, honest_tables
 from sim.world.chance import I64
 
@@ -20,15 +20,13 @@ def service_per_second(tables: Tables, deadline_ns: int) -> pl.DataFrame:
     requests = Outcomes(tables, honest=True).of(*kinds)
     seconds = len(requests.backlog)
     honest = honest_tables(tables)
-    latencies = honest("latency").collect()
-    in_time = [b for b in latencies["bucket"].unique() if bucket_edges(b)[1] <= deadline_ns]
-    served = latencies.filter(pl.col("bucket").is_in(in_time))
+    served = timeliness_by_second(honest, deadline_ns)
     retries = honest("traffic").filter(lane="agents", outcome="retried").collect()
     return pl.DataFrame(
         {
             "second": np.arange(seconds),
             "offered": requests.offered[:seconds],
-            "served": _by_second(served, "count", seconds),
+            "served": _by_second(served, "in_time", seconds),
             "retried": _by_second(retries, "messages", seconds),
             "lost": (requests.entered["failed"] + requests.over_a_limit)[:seconds],
             "waiting": requests.backlog,
@@ -38,4 +36,4 @@ def service_per_second(tables: Tables, deadline_ns: int) -> pl.DataFrame:
 
 def _by_second(rows: pl.DataFrame, column: str, seconds: int) -> I64:
     sums = np.bincount(rows["second"].to_numpy(), rows[column].to_numpy(), minlength=seconds)
-    return sums[:seconds].astype(np.int64)
+    return sums[:seconds].round().astype(np.int64)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
-from sim.record.metrics.histogram import bucket_edges
+from sim.record.metrics.latencies import timeliness_by_second
 from sim.record.metrics.outcomes import Outcomes, RequestCounts, Tables, ended_ns, few
 from sim.record.metrics.service import TOLERATED, ServiceOutage, recorded_service
 from sim.settings.quantities import AtLeast
@@ -27,16 +27,12 @@ def _served_late(tables: Tables, deadline_ns: int) -> list[ServiceOutage]:
     A client never retries, so its transaction waits from its submission until service is back.
     That time is known only to the second, and is rounded down.
     """
-    sums = tables("latency").filter(kind="transaction").group_by("second", "bucket")
-    rows = few(sums.agg(pl.sum("count")))
-    late = [b for b in rows["bucket"].unique().to_list() if bucket_edges(b)[0] > deadline_ns]
-    is_late = pl.col("bucket").is_in(late)
-    seconds = rows.group_by("second").agg(
-        pl.max("bucket"), share=pl.col("count").filter(is_late).sum() / pl.sum("count")
-    )
+    rows = timeliness_by_second(tables, deadline_ns, pl.col("kind") == "transaction")
+    late_share = 1 - pl.sum("in_time") / pl.sum("count")
+    seconds = rows.group_by("second").agg(pl.max("least_ns"), share=late_share)
     return [
-        ServiceOutage(second * SECOND_NS - bucket_edges(bucket)[0], second * SECOND_NS, False)
-        for second, bucket, _ in seconds.filter(pl.col("share") > TOLERATED).rows()
+        ServiceOutage(second * SECOND_NS - longest_ns, second * SECOND_NS, False)
+        for second, longest_ns, _ in seconds.filter(pl.col("share") > TOLERATED).rows()
     ]
 
 

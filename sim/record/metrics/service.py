@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise, starmap
+from math import comb
 from typing import NamedTuple
 
 import numpy as np
@@ -157,7 +158,17 @@ class RegionService:
             served_ns = max(int(self.time_ns[last + 1]), self._last_failure_ns(first, last))
             end_ns = min(end_ns, served_ns)
         failed, decided = self._counts(first, int(self.time_ns.searchsorted(end_ns)) - 1)
-        return ServiceOutage(begin_ns, end_ns, is_open) if failed > TOLERATED * decided else None
+        # The last steps of a run have no later requests that could show a stray failure to be one.
+        is_stray = is_open and self._was_served(first) and _may_be_chance(failed, decided)
+        if is_stray or failed <= TOLERATED * decided:
+            return None
+        return ServiceOutage(begin_ns, end_ns, is_open)
+
+    def _was_served(self, step: int) -> bool:
+        """Return whether the requests since the last span before a step show a good service."""
+        earlier = max((last for _, last in self._failing_spans if last < step), default=-1)
+        _, requests = self._counts(earlier + 1, step - 1)
+        return requests >= _CONVINCING_REQUESTS
 
     def _last_failure_ns(self, first: int, last: int) -> int:
         """Return when all but the tolerated share of a span's unserved requests had last failed."""
@@ -165,6 +176,17 @@ class RegionService:
         rows = self.failures.filter(is_within).sort("until_ns")
         so_far = rows["count"].cum_sum().to_numpy()
         return int(rows["until_ns"][int(so_far.searchsorted((1 - TOLERATED) * so_far[-1]))])
+
+
+def _may_be_chance(failed: int, decided: int) -> bool:
+    """Return whether failures are a handful that the tolerated share would often give as well."""
+    if failed > TOLERATED * _CONVINCING_REQUESTS:
+        return False
+    fewer = sum(
+        comb(decided, count) * TOLERATED**count * (1 - TOLERATED) ** (decided - count)
+        for count in range(failed)
+    )
+    return 1 - fewer > _CHANCE
 
 
 def service_by_region(tables: Tables) -> dict[str, RegionService]:

@@ -153,31 +153,47 @@ def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:
     return next((min(w, open_ns) for w, all_ns in sums if all_ns * 10**6 > end_ns * share_ppm), 0)
 
 
-def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
-    """Return the latencies of proposed blocks and the ages of open ones, each as time -> count.
+def block_latencies(tables: Tables) -> dict[int, int]:
+    """Return the latencies of proposed blocks as time -> count, from the table `blocks` alone.
 
     A latency ends when a quorum has committed the block or, for an orphan, the block that replaced
-    it. The empty blocks that close an epoch are left out: they are not meant to be committed.
-    Nor is a block of a DAG waiting if it was lost with its proposer, and later ones were committed.
+    it.
+    """
+    own_commit = pl.col("status") == "committed"
+    times = few(_proposed_blocks(tables).select("proposed_ns", "had_ns", own_commit))
+    proposed_ns, had_ns, is_committed = (column.to_numpy() for column in times)
+    # A rival block counts only if it was proposed before its height was committed.
+    has_ended = (had_ns > proposed_ns) | (is_committed & (had_ns == proposed_ns))
+    return Counter((had_ns - proposed_ns)[has_ended].tolist())
+
+
+def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
+    """Return `block_latencies` and the ages of the open blocks, each as time -> count.
+
+    A block of a DAG is not open if it was lost with its proposer, and later ones were committed.
     """
     end_ns = ended_ns(tables) or 0
-    blocks = tables("blocks").filter(pl.col("status") != "tail", pl.col("proposer").ne_missing(-1))
-    lasted = blocks.filter(pl.col("quorum_committed_ns") >= 0, status="committed")
+    blocks = _proposed_blocks(tables)
     if down := _down_at_the_end(tables):
         latest_ns = pl.col("proposed_ns").filter(status="committed").max().fill_null(-1)
         is_lost = pl.col("proposer").is_in(down) & (pl.col("proposed_ns") < latest_ns)
         blocks = blocks.filter(~(is_lost & (pl.col("status") == "pending")))
-    both = blocks.join(
-        lasted.select("height", had_ns="quorum_committed_ns"), on="height", how="left"
+    still_open = blocks.filter(pl.col("had_ns") < 0, pl.col("proposed_ns") <= end_ns)
+    ages_ns = end_ns - few(still_open.select("proposed_ns"))["proposed_ns"].to_numpy()
+    return block_latencies(tables), Counter(ages_ns.tolist())
+
+
+def _proposed_blocks(tables: Tables) -> pl.LazyFrame:
+    """Return the blocks with `had_ns`: when a quorum had committed their height, or else -1.
+
+    The empty blocks that close an epoch are left out: they are not meant to be committed.
+    """
+    blocks = tables("blocks").filter(pl.col("status") != "tail", pl.col("proposer").ne_missing(-1))
+    lasted = blocks.filter(pl.col("quorum_committed_ns") >= 0, status="committed")
+    heights = lasted.select("height", had_ns="quorum_committed_ns")
+    return blocks.join(heights, on="height", how="left").with_columns(
+        pl.col("had_ns").fill_null(-1)
     )
-    own_commit = pl.col("status") == "committed"
-    times = few(both.select("proposed_ns", pl.col("had_ns").fill_null(-1), own_commit))
-    proposed_ns, had_ns, is_committed = (column.to_numpy() for column in times)
-    # A rival block counts only if it was proposed before its height was committed.
-    has_ended = (had_ns > proposed_ns) | (is_committed & (had_ns == proposed_ns))
-    ended = (had_ns - proposed_ns)[has_ended]
-    waiting = end_ns - proposed_ns[(had_ns < 0) & (proposed_ns <= end_ns)]
-    return Counter(ended.tolist()), Counter(waiting.tolist())
 
 
 def _down_at_the_end(tables: Tables) -> list[int]:

@@ -165,7 +165,9 @@ class TableWriter:
         try:
             for piece in canonical_pieces(self._table, due.rows(self._table), self._piece_rows):
                 self._hash.update(piece)
-                write_frame(self._staging / f"{self._pieces:06d}.parquet", piece)
+                # With this name, the glob `**/TABLE.*parquet` finds a table as a file or in pieces.
+                name = f"{self._table.name}.{self._pieces:06d}.parquet"
+                write_frame(self._staging / name, piece)
                 self._pieces += 1
         except BaseException:
             shutil.rmtree(self._staging, ignore_errors=True)

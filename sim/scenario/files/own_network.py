@@ -20,7 +20,7 @@ from sim.world.network.latency_tables import LatencyTable, read_latencies
 _TEXT = """\
 # creto-sim check FILE says what was read from the data files, creto-sim run FILE simulates the
 # network, and creto-sim resilience FILE finds the fewest losses that halt it.
-schema: creto-sim/1
+schema: creto-sim/2
 title: My own network
 question: Does this network stay safe and keep committing?
 duration: 30 s
@@ -75,7 +75,7 @@ def network_text(
     its `places`. A file that cannot be read is named all the same, so that checking the scenario
     reports its errors.
     """
-    delays: dict[str, Any] = {"kind": "regional", "edition": 2025}
+    delays: dict[str, Any] = {"kind": "regional"}
     places: list[str] = []
     if latency is not None:
         keys: dict[str, Any] = {"measures": measures, "unit": unit}

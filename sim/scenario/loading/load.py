@@ -14,11 +14,12 @@ from typing import Any, TypeAlias
 
 from sim.faults.base import OwnFault
 from sim.scenario.files.placing import complete_validators
+from sim.scenario.formats.filling import is_switch
 from sim.scenario.loading import library, own
 from sim.scenario.loading.inputs import read_files
 from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.run_folders import LATEST, pinned
-from sim.scenario.loading.settle import AmbiguityResolver, settled
+from sim.scenario.loading.settle import AmbiguityResolver, format_of, settled
 from sim.scenario.model import (
     DURATION_NS,
     Point,
@@ -46,12 +47,13 @@ from sim.settings.fields import is_settings, item_of, without_none
 from sim.settings.quantities import DURATION, QuantityError
 from sim.settings.reading import MISSING, read_fields
 from sim.settings.values import tree_of
+from sim.settings.variants import stale_defaults
 from sim.text import TextError, read_text
 
 __all__ = ["Point", "Scenario", "ScenarioError", "ScenarioErrors", "load_scenario"]
 
 MAX_PARENTS = 16
-NOT_INHERITED = ("name", "title", "question", "sweep")
+NOT_INHERITED = ("name", "title", "question", "sweep", "defaulted")
 """Keys that a scenario does not inherit through `extends`."""
 _GIVEN_BY_FILE = ("count", "placement", "stake")
 """Keys of `validators` that give way to a `file` in a child scenario or in an override."""
@@ -155,6 +157,13 @@ def _resolved(
     if found or scenario is None:
         raise ScenarioErrors(sorted(found, key=_file_order(path)))
     return scenario
+
+
+def name_in(file: FilePath) -> str:
+    """Return the name of the scenario in a file, even if the scenario has errors."""
+    root = _read(str(file), (), [])
+    stated = root.content.get("name") if root and isinstance(root.content, dict) else None
+    return stated.content if stated and isinstance(stated.content, str) else own_name(file.stem)
 
 
 def _is_stored(path: FilePath) -> bool:
@@ -348,6 +357,14 @@ def _drop_stated_validators(root: YamlNode) -> None:
         }
 
 
+def _switches_off(root: YamlNode, names: list[str]) -> bool:
+    """Return whether a null at a path switches off a default that the scenario would have."""
+    assert isinstance(root.content, dict)
+    section = root.content.get(names[0])
+    is_there = section is not None and isinstance(section.content, dict)
+    return (is_there or names[0] == "network") and is_switch(format_of(root), ".".join(names))
+
+
 def _put(
     root: YamlNode,
     path: str,
@@ -355,13 +372,22 @@ def _put(
     place: SourcePlace,
     errors: list[ScenarioError],
 ) -> None:
-    """Set the value at a dotted path, or remove it if `value` is None."""
-    names, annotation = AmbiguityResolver(root, errors).locate(path.split("."))
+    """Set the value at a dotted path, or remove it or switch it off if `value` is None."""
+    resolver = AmbiguityResolver(root, errors)
+    names, annotation = resolver.locate(path.split("."))
+    if value is not None and annotation is not None:
+        # A later override may lead into this value, and names its keys in their canonical form.
+        resolver.settle(value, annotation, tuple(names))
+    if value is None and _switches_off(root, names):
+        value = YamlNode(place, NullValue("null"))
     if names[0] == "extends":
         errors.append(place.error("`extends` cannot be overridden"))
         return
     if names == ["validators", "file"] and value is not None:
         _drop_stated_validators(root)
+    if names[-1] == "kind" and value is not None:
+        for key in stale_defaults(Scenario, root.plain(), names[:-1], value.content):
+            _put(root, ".".join([*names[:-1], key]), None, place, errors)
     at = root
     for index, name in enumerate(names):
         if isinstance(at.content, NullValue):

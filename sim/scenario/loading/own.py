@@ -12,6 +12,7 @@ from typing import Any
 
 from sim.attacks.base import ValidatorAttack
 from sim.faults.base import ValidatorFault
+from sim.protocol.dag_rules import DagRules
 from sim.protocol.invariant import Invariant
 from sim.protocol.rules import AuthorError, Rules
 from sim.protocol.words import Certificate, phases_of
@@ -101,11 +102,21 @@ def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError
         if issubclass(made, Rules):
             findings += [((*path, "kind"), text) for text in _wrong_declarations(made)]
             findings += [((*path, "kind"), text) for text in _wrong_lanes(made)]
+            findings += [((*path, "kind"), text) for text in _missing_votes(made)]
             errors += [
                 ScenarioError(_shown(kind, file), node.lineno, node.col_offset + 1, text)
                 for file, node, text in _mistakes(made, located(kind))
             ]
     return findings, errors
+
+
+def _missing_votes(made: type[Rules]) -> Iterator[str]:
+    """Yield an error if a certified DAG would deliver its blocks without any certificate."""
+    if issubclass(made, DagRules) and made.certified_by and made.received is DagRules.received:
+        yield (
+            f"`{made.__name__}` has `certified_by`, but never votes: define `received`, or "
+            "subclass `sim.protocol.baselines.narwhal.Narwhal`"
+        )
 
 
 def _shown(kind: str, name: str) -> str:

@@ -6,10 +6,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import fields
 from typing import Any
 
+from sim.scenario.formats.filling import is_switch, leave_out_defaults
+from sim.scenario.loading.settle import AmbiguityResolver
 from sim.scenario.model import Scenario, validate
+from sim.scenario.sections.sweep import set_path
+from sim.settings.document import SourcePlace
 from sim.settings.errors import Path, ScenarioError, ScenarioErrors
 from sim.settings.fields import is_settings, members_of, to_plain, yaml_key
 from sim.settings.spellings import hint
+from sim.settings.values import tree_of
 
 _DEPENDENT_LISTS = ("expect", "faults", "adversaries", "operations")
 _OF_OFFENCES = ("offenders_accused", "offenders_punished", "stake_slashed", "forks", "violations")
@@ -26,7 +31,10 @@ def without(scenario: Scenario, paths: Sequence[str]) -> dict[str, Any]:
     as well. Raises ScenarioErrors if a path names no setting.
     """
     plain: dict[str, Any] = to_plain(scenario)
+    resolver = AmbiguityResolver(tree_of(plain, SourcePlace("", 0, 0), []), [])
+    paths = [".".join(resolver.locate(path.split("."))[0]) for path in paths]
     doomed = [_steps(plain, path) for path in paths]
+    leave_out_defaults(scenario, plain, paths)
     while doomed:
         before = {section: bool(plain.get(section)) for section in _DEPENDENT_LISTS}
         # Later items go first, so that the indices of earlier ones stay valid.
@@ -38,7 +46,10 @@ def without(scenario: Scenario, paths: Sequence[str]) -> dict[str, Any]:
 
 
 def before_changes(scenario: Scenario, changes: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a scenario's YAML values, without the defaults of each part whose `kind` changes."""
+    """Return a scenario's YAML values, without the defaults that some changes may outdate.
+
+    These are the defaults of its format, and those of each part whose `kind` changes.
+    """
     plain: dict[str, Any] = to_plain(scenario)
     for path in (path for path in changes if path.endswith(".kind")):
         part: Any = scenario
@@ -57,6 +68,7 @@ def before_changes(scenario: Scenario, changes: Mapping[str, Any]) -> dict[str, 
             for field in fields(part):
                 if field.name != "kind" and getattr(part, field.name) == field.default:
                     at.pop(yaml_key(field.name), None)
+    leave_out_defaults(scenario, plain, changes)
     return plain
 
 
@@ -86,8 +98,10 @@ def _remove(plain: dict[str, Any], steps: Path) -> None:
     *outer, last = steps
     at: Any = plain
     for step in outer:
-        at = at[step]
-    if isinstance(last, int) or last in at:
+        at = at[step] if isinstance(step, int) else at.get(step) or {}
+    if is_switch(plain.get("schema"), key := ".".join(map(str, steps))):
+        set_path(plain, key, None)
+    elif isinstance(last, int) or last in at:
         del at[last]
     prefix = [str(step) for step in outer]
     for kind, axes in list(plain.get("sweep", {}).items()):

@@ -12,7 +12,8 @@ from typing import Any
 log = logging.getLogger("creto-sim")
 
 LATEST = "latest"
-_RUN = re.compile(r"\d{8}T\d{6}Z-[0-9a-f]{8}(-\d+)?")
+RUN_NAME = re.compile(r"(?P<started>\d{8}T\d{6})Z-[0-9a-f]{8}(-\d+)?")
+"""The name that a run's folder gets: its start in UTC, the scenario's digest, and a number."""
 
 
 def manifest_of(folder: Path) -> dict[str, Any] | None:
@@ -36,7 +37,7 @@ def pinned(path: Path) -> Path:
     shown = path.parent / os.readlink(path) if path.is_symlink() else path
     manifest = manifest_of(shown)
     since = _last_start(manifest) if manifest else ""
-    runs = [each for each in path.parent.iterdir() if _RUN.fullmatch(each.name)]
+    runs = [each for each in path.parent.iterdir() if RUN_NAME.fullmatch(each.name)]
     # A run that was resumed has an older name, so only a good link spares reading all manifests.
     if manifest and path.is_symlink():
         runs = [each for each in runs if each.name[:16] > since]

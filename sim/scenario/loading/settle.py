@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from sim.scenario.formats.filling import is_switch
 from sim.scenario.model import Scenario
 from sim.scenario.sections.sweep import LEFT_OUT, Axes, Ranges
 from sim.settings.document import (
@@ -23,6 +24,8 @@ from sim.settings.document import (
 )
 from sim.settings.errors import Path, ScenarioError
 from sim.settings.fields import (
+    ALL,
+    ByKey,
     Choice,
     Marker,
     OneOf,
@@ -35,8 +38,9 @@ from sim.settings.fields import (
     without_none,
 )
 from sim.settings.labels import LabelValues
+from sim.settings.other_keys import TIME_KEYS, time_aliases
 from sim.settings.quantities import QuantityError
-from sim.settings.spellings import one_of, unwrapped
+from sim.settings.spellings import folded, one_of, unwrapped
 
 
 @dataclass(slots=True)
@@ -66,6 +70,8 @@ class AmbiguityResolver:
                 self.settle(item, item_of(annotation, index), (*path, index))
         elif isinstance(node.content, str) and typing.get_origin(annotation) is typing.Literal:
             node.content = one_of(node.content, typing.get_args(annotation))
+        elif _selects_all(node, annotation):
+            node.content = {"share": YamlNode(node.place, "100 %")}
 
     def _marked(self, node: YamlNode, marker: Marker, path: Path) -> None:
         if isinstance(marker, Axes | Ranges) and isinstance(node.content, dict):
@@ -85,7 +91,7 @@ class AmbiguityResolver:
                     # The country NO and the version 010 are meant as they are written.
                     if isinstance(item.content, AmbiguousScalar):
                         item.content = str(item.content)
-        elif not isinstance(node.content, RefusedValue | list | dict):
+        elif not isinstance(node.content, RefusedValue | list | dict | None):
             try:
                 node.content = marker.spelled(node.content)
             except QuantityError as error:
@@ -102,18 +108,26 @@ class AmbiguityResolver:
         else:
             known = _known_keys(kinds_of(annotation))
             self._rename(node, {key: one_of(key, known) for key in node.content})
-            self._drop_nulls(node, known)
+            if any(folded(key) in TIME_KEYS for key in node.content):
+                kind = _chosen(node, annotation)
+                self._rename(node, {key: _time_key(key, kind) for key in node.content})
+            self._drop_nulls(node, known, path)
             annotation = _chosen(node, annotation)
             _fill_empty(node, annotation)
         for key, value in node.content.items():
             self.settle(value, item_of(annotation, key), (*path, key))
 
-    def _drop_nulls(self, node: YamlNode, known: Mapping[str, None]) -> None:
-        """Remove keys whose value is `null`, once that value has replaced the inherited one."""
+    def _drop_nulls(self, node: YamlNode, known: Mapping[str, None], path: Path) -> None:
+        """Remove keys whose value is `null`, once that value has replaced the inherited one.
+
+        A null that switches a default of the format off stays.
+        """
         assert isinstance(node.content, dict)
         for key, value in list(node.content.items()) if self.own is not None else ():
             is_null = isinstance(value.content, NullValue) and value.content.text
-            if is_null and key in known:
+            if is_null and is_switch(format_of(self.root), _setting_at((*path, key))):
+                value.content = None
+            elif is_null and key in known:
                 del node.content[key]
 
     def _places(self, node: YamlNode) -> None:
@@ -145,7 +159,8 @@ class AmbiguityResolver:
         for key, value in node.content.items():
             name = names[key]
             if name in content:
-                message = f"`{key}` is `{name}`, which already appears at line {keys[name].line}"
+                first = next(each for each in node.content if names[each] == name)
+                message = _duplicate(first, key, name, keys[name].line)
                 self.errors.append(node.keys.get(key, value.place).error(message))
                 continue
             content[name] = value
@@ -160,11 +175,11 @@ class AmbiguityResolver:
         self._rename(node, {key: ".".join(names) for key, (names, _) in found.items()})
         for names, annotation in found.values():
             values = node.content.get(".".join(names))
-            if annotation is not None and values is not None and isinstance(values.content, list):
+            if values is not None and isinstance(values.content, list):
                 for index, value in enumerate(values.content):
                     if isinstance(value.content, NullValue) and value.content.text:
                         value.content = LEFT_OUT
-                    if value.content != LEFT_OUT:
+                    if annotation is not None and value.content != LEFT_OUT:
                         self.settle(value, annotation, (*path, ".".join(names), index))
 
     def locate(self, names: Iterable[str]) -> tuple[list[str], Any]:
@@ -177,6 +192,7 @@ class AmbiguityResolver:
             if kinds:
                 name = one_of(name, _known_keys(kinds))
                 chosen = _chosen(at, annotation)
+                name = _time_key(name, chosen)
                 options = [item_of(kind, name) for kind in ([chosen] if chosen else kinds.values())]
                 options = [each for each in options if each is not None]
                 alike = bool(options) and all(each == options[0] for each in options)
@@ -200,6 +216,39 @@ def settled(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None
         regions = _inside(network, "regions")
         own = regions.content if regions is not None and isinstance(regions.content, dict) else ()
     AmbiguityResolver(root, errors, own).settle(root, Scenario)
+
+
+def _selects_all(node: YamlNode, annotation: Any) -> bool:
+    """Return whether a value is the word `all`, in a field that takes it."""
+    choice = marker_of(annotation, ByKey)
+    is_all = isinstance(node.content, str) and folded(node.content) == ALL
+    return is_all and choice is not None and choice.takes_all
+
+
+def _time_key(key: str, kind: Any) -> str:
+    """Return the own key of a class for another word for its start or end, or else `key`."""
+    return time_aliases(kind).get(folded(key), key)
+
+
+def _duplicate(first: str, second: str, name: str, line: int) -> str:
+    """Return the error for two spellings of the key `name`. `line` is 0 for values from Python."""
+    appears = f"already appears at line {line}" if line else "already appears"
+    if second == name:
+        return f"`{name}` {appears}, as `{first}`"
+    return f"`{second}` is `{name}`, which {appears}"
+
+
+def format_of(root: YamlNode) -> object:
+    """Return the `schema` that a tree states, or None."""
+    schema = _inside(root, "schema")
+    return None if schema is None else schema.content
+
+
+def _setting_at(path: Path) -> str:
+    """Return the dotted key of the setting at a path, also if that lies in a value of a sweep."""
+    if path[:1] == ("sweep",):
+        path = (*path[2:3], *path[4:])  # The path of the axis, and the keys inside its value.
+    return ".".join(map(str, path))
 
 
 def _fill_empty(node: YamlNode, kind: Any) -> None:

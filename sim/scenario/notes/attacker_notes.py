@@ -15,6 +15,7 @@ from sim.protocol.units import PPM
 from sim.scenario.coalitions import are_allied, differ_only_in_nodes, overlap_in_time
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, named
+from sim.scenario.notes.notable import differs
 from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import DEALT_STAKES
@@ -34,8 +35,6 @@ from sim.settings.selection import (
 )
 from sim.world.chance import Chance
 
-_NOTABLE_PPM = 10_000
-"""A share that is off by less than one percentage point is reported only if it crosses a third."""
 _TRIAL_DRAWS = 16
 """The number of orders that are tried to see how little a random selection may hold."""
 
@@ -56,12 +55,6 @@ def attacker_warnings(scenario: Scenario) -> list[str]:
         if first.kind == second.kind and are_allied(first, second):
             found += [f"{key}: {text}" for text in _of_pair(scenario, earlier, first, second)]
     return found
-
-
-def _differs(stated_ppm: int, held_ppm: int) -> bool:
-    """Return whether a share differs enough from the stated one to change a conclusion."""
-    crosses_a_third = (3 * stated_ppm > PPM) != (3 * held_ppm > PPM)
-    return crosses_a_third or abs(stated_ppm - held_ppm) >= _NOTABLE_PPM
 
 
 def _percent(share_ppm: int) -> str:
@@ -92,7 +85,7 @@ def _of_selection(scenario: Scenario, nodes: Any) -> Iterator[str]:
         stated_ppm = nodes.heaviest_ppm if isinstance(nodes, Heaviest) else nodes.lightest_ppm
         choices = [up_to_share(amounts, stated_ppm, heaviest=isinstance(nodes, Heaviest))]
     shares_ppm = [_share_ppm(amounts, chosen) for chosen in choices]
-    if _differs(stated_ppm, min(shares_ppm)):
+    if differs(stated_ppm, min(shares_ppm)):
         when = "" if min(shares_ppm) == max(shares_ppm) else " in some draws"
         yield (
             f"validators are taken whole, so the attackers get {_percent(min(shares_ppm))}{when} "
@@ -166,14 +159,14 @@ def _stakes_after_joining(
 def _of_stake(scenario: Scenario, group: Sybils, stakes: list[int], own: range) -> Iterator[str]:
     stated = SHARE.format(group.stake_ppm)
     held_ppm = _share_ppm(stakes, own)
-    if _differs(group.stake_ppm, held_ppm):
+    if differs(group.stake_ppm, held_ppm):
         yield (
             f"stakes are rounded up to whole units, so the identities get {_percent(held_ppm)} of "
             f"the stake instead of {stated}; state the validators' stakes in smaller units"
         )
     added = sum(each.amount for each in scenario.operations if each.kind in ("register", "top_up"))
     diluted_ppm = _share_ppm([*stakes, added], own)
-    if _differs(held_ppm, diluted_ppm):
+    if differs(held_ppm, diluted_ppm):
         yield (
             f"`operations` add stake, which lowers the identities' share from {stated} to "
             f"{_percent(diluted_ppm)}"
@@ -201,7 +194,7 @@ def _of_weight(scenario: Scenario, group: Sybils, stakes: list[int], own: range)
     }
     for limit, unlimited in without_limit.items():
         free_ppm = _share_ppm(voting_weights(unlimited, stakes), own)
-        if weight_ppm < free_ppm and _differs(free_ppm, weight_ppm):
+        if weight_ppm < free_ppm and differs(free_ppm, weight_ppm):
             yield (
                 f"`{limit}` leaves the identities {_percent(weight_ppm)} of the voting weight "
                 f"instead of {_percent(free_ppm)}; another number of identities may get more"

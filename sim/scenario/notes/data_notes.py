@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 import numpy as np
 
@@ -25,16 +24,18 @@ from sim.scenario.model import Scenario
 from sim.scenario.rules.faults import homes
 from sim.scenario.rules.rulebook import inside
 from sim.scenario.sections.dissemination import Mesh
-from sim.scenario.sections.protocols import Regional
 from sim.scenario.sybils import groups_of
 from sim.settings.quantities import plural
 from sim.world.cloud.machines import read_types
 from sim.world.network.graphs import GraphFile, LinkGraph, Underlay, read_graph
 from sim.world.network.latency_tables import LatencyTable, read_latencies
-from sim.world.network.paths import KINDS, LATEST_EDITION, NEARBY_KM, PlaceMatrix
+from sim.world.network.paths import KINDS, NEARBY_KM, PlaceMatrix
 
 _SLOWEST_NS = 2 * 10**9
 """A usual round trip longer than this suggests a wrong unit. Those on Earth take under 0.5 s."""
+_NOTABLY_FITTED = 0.05
+"""From this share on, fitted links are noted. A fit is usually off by about 15 %, so fewer of them
+move the mean delay by less than one per cent."""
 _PEERS_NAMED = 5
 _FROM_TABLE = [KINDS.index(kind) for kind in ("given", "mirrored", "nearby", "relayed")]
 _FILLED = {
@@ -183,20 +184,12 @@ def _incidents(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
 
 
 def _fitted_links(scenario: Scenario) -> Iterator[str]:
-    delays = scenario.network.delays
-    nodes = homes(scenario.validators)
-    shares = links_by_kind(scenario.network, nodes)
-    if "fitted" not in shares:
+    shares = links_by_kind(scenario.network, homes(scenario.validators))
+    if shares.get("fitted", 0) < _NOTABLY_FITTED:
         return
     text = f"latency: {_percent(shares.pop('fitted'))} of the links between validators are fitted"
     others = ", ".join(f"{_percent(share)} {kind}" for kind, share in shares.items())
     text += " from distance" + (others and f" ({others})")
-    if isinstance(delays, Regional) and delays.edition is None:
-        latest = replace(scenario.network, delays=Regional(edition=LATEST_EDITION))
-        fitted = links_by_kind(latest, nodes).get("fitted", 0)
-        if fitted < 1 - sum(shares.values()) - 0.005:
-            key = f"network.delays: {{kind: regional, edition: {LATEST_EDITION}}}"
-            text += f"; with `{key}`, {_percent(fitted)} are"
     yield text
 
 
@@ -216,8 +209,8 @@ def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     filled = ", ".join(f"{counts[kind]:,} {how}" for kind, how in _FILLED.items() if counts[kind])
     missing = f"{len(kinds) - counts['given']:,} missing, filled in: {filled}"
     yield f"{len(kinds):,} pairs in use, {missing if filled else 'none missing'}"
-    if counts["fitted"]:
-        share = links_by_kind(scenario.network, homes(scenario.validators)).get("fitted", 0)
+    share = links_by_kind(scenario.network, homes(scenario.validators)).get("fitted", 0)
+    if share >= _NOTABLY_FITTED:
         yield f"{_percent(share)} of the links between validators are fitted from distance"
     how = scenario.consensus.dissemination
     if table.bits_per_s is not None and isinstance(how, Mesh) and how.graph is None:

@@ -15,6 +15,7 @@ from sim.readers.table.files import some
 from sim.scenario.files.roster import Roster, RosterPlacement
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes, genesis_weights
+from sim.scenario.notes.notable import is_notable, is_reweighted
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import ListedStake, Validators
@@ -75,13 +76,16 @@ def stake_warnings(scenario: Scenario) -> list[str]:
 
 
 def _listed_by_region(validators: Validators) -> Iterator[str]:
-    """Warn that a list of stakes fills one region after the other."""
+    """Warn that a list of stakes fills one region after the other, if that favours a region."""
     if not isinstance(validators.stake, ListedStake) or len(set(validators.stake.amounts)) == 1:
         return
     stakes = validators.stake.amounts
     regions = validators.placement.each(validators.count)
     first = regions.count(regions[0])
-    if first < len(regions):
+    held = Counter[str]()
+    for region, stake in zip(regions, stakes, strict=False):
+        held[region] += stake
+    if is_reweighted(list(held.values()), [regions.count(region) for region in held]):
         yield (
             f"validators.stake: listed stakes fill one region after the other, so {regions[0]} "
             f"gets the first {first}, which are {_share(stakes[:first], stakes)} of the stake; to "
@@ -93,6 +97,8 @@ def _assumed_places(
     validators: Validators, placement: RosterPlacement, stakes: Sequence[int]
 ) -> Iterator[str]:
     if not placement.unplaced or validators.unplaced:
+        return
+    if not _matter([stakes[index] for index in placement.unplaced], stakes):
         return
     if len(placement.unplaced) == validators.count:
         what = "gives no places, so the validators take turns in the five default regions"
@@ -120,7 +126,7 @@ def _distorted(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
     """Warn of validators without a vote, and of default weights that differ from the stakes."""
     least = scenario.ledger.min_stake
     weights = scenario.weights
-    if small := [stake for stake in stakes if stake < least]:
+    if _matter(small := [stake for stake in stakes if stake < least], stakes):
         yield (
             f"ledger.min_stake: no vote for {plural(len(small), 'validator')} with "
             f"{_share(small, stakes)} of the stake, below {least:,} stake units each; "
@@ -129,7 +135,8 @@ def _distorted(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
     voting = voting_weights(scenario, stakes)
     largest = f"{_share([max(stakes)], stakes)} of the stake"
     has = f"the largest validator has {largest} and {_share([max(voting)], voting)} of the weight"
-    if min(stakes) == max(stakes):
+    voters = [stake if stake >= least else 0 for stake in stakes]
+    if not is_reweighted(voters, voting):
         return
     if weights.one_vote_each or weights.combine == "raw_scores":
         yield f"weights: the number of validators counts for more than their stake, so {has}"
@@ -141,6 +148,14 @@ def _distorted(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
         )
     elif weights.cap_ppm == Weights().cap_ppm and max(stakes) * PPM > weights.cap_ppm * sum(stakes):
         yield f"weights.cap: {has}; `cap: 100 %` lifts the cap"
+
+
+def _matter(part: Sequence[int], stakes: Sequence[int]) -> bool:
+    """Return whether some validators are notable by their stake, or by their number.
+
+    Their number sets the traffic, and the weight that they get for each identity.
+    """
+    return is_notable(sum(part), sum(stakes)) or is_notable(len(part), len(stakes))
 
 
 def _share(part: Sequence[int], whole: Sequence[int]) -> str:

@@ -20,8 +20,10 @@ from sim.scenario.notes.exposure import (
     unavailable_ppm,
 )
 from sim.scenario.notes.fault_model import fault_model_warnings
+from sim.scenario.notes.notable import is_reweighted
 from sim.scenario.notes.offered import offered
 from sim.scenario.notes.stake_notes import stake_warnings
+from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.checks import CountCheck, LivenessCheck
 from sim.scenario.sections.protocols import Creto
 from sim.scenario.sizing import machine_warnings
@@ -36,7 +38,6 @@ OF = {
     "transactions_committed": "transactions",
 }
 """The offered load that limits each metric."""
-_CPU_BOUND_NHZ = 100_000 * 10**9
 _DELAYS_PER_TIMER = 16
 """The argument for liveness assumes a view timer of at least this many message delays."""
 
@@ -54,7 +55,7 @@ def warnings_of(scenario: Scenario) -> list[str]:
             "clients: without `batches`, transactions travel inside the leader's blocks and not in "
             "Autobahn's lanes, so its throughput is too low; add `clients.batches`"
         )
-    return found + _demand(scenario) + _free_transactions(scenario) + machine_warnings(scenario)
+    return found + _demand(scenario) + machine_warnings(scenario)
 
 
 def _look_alikes(key: str, text: str) -> list[str]:
@@ -69,10 +70,13 @@ def _look_alikes(key: str, text: str) -> list[str]:
 
 
 def _effective_cap(scenario: Scenario) -> list[str]:
+    """Warn of a cap that cannot hold, if it is the author's own or levels unequal stakes."""
     weights = scenario.weights
-    members = sum(
-        stake >= scenario.ledger.min_stake for stake in genesis_stakes(scenario.validators)
-    )
+    least = scenario.ledger.min_stake
+    stakes = [stake for stake in genesis_stakes(scenario.validators) if stake >= least]
+    members = len(stakes)
+    if weights.cap_ppm == Weights().cap_ppm and not is_reweighted(stakes, [1] * members):
+        return []
     parameters = WeightParameters(
         stake_ppm=weights.stake_ppm,
         reputation_ppm=weights.reputation_ppm,
@@ -118,19 +122,6 @@ def _unstable(scenario: Scenario) -> list[str]:
         f"consensus.stable_from: assumes that a message takes at most {DURATION.format(allowed_ns)}"
         ", a sixteenth of `timer_base`, but the mean link is slower; a breach of `bounded_waits` "
         "then shows no fault of the protocol"
-    ]
-
-
-def _free_transactions(scenario: Scenario) -> list[str]:
-    """Warn of a load at which published deployments are limited by their CPUs."""
-    clients = scenario.clients
-    if clients is None or clients.costs is not None:
-        return []
-    if clients.profile().highest_nhz(scenario.duration_ns) <= _CPU_BOUND_NHZ:
-        return []
-    return [
-        "clients: transactions cost no CPU time, so a load above 100,000 /s may be carried here "
-        "although real validators would saturate; add `costs: {}`, or use `creto-sim fit`"
     ]
 
 

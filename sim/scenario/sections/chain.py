@@ -154,8 +154,10 @@ class Consensus:
     epochs."""
     leader: Literal["weighted", "round_robin", "shuffled"] = "weighted"
     """How the leader of a view is chosen. `weighted` draws it at random by voting weight.
-    `round_robin` takes the validators in turn, beginning region by region. `shuffled` takes them in
-    turn in a random order that is fixed for an epoch, as sorted public keys would be."""
+    `round_robin` takes the validators in turn, beginning region by region. The main protocol then
+    draws a new order after every second rotation, since a fixed one might never have three working
+    leaders in a row. `shuffled` takes them in turn in a random order that is fixed for an epoch, as
+    sorted public keys would be."""
     first_leader: Selection | None = None
     """Only schedules of leaders that begin with one of these validators are drawn. It matters where
     a leader stays until it fails, as in PBFT. The main protocol does not support it. Default: any

@@ -24,7 +24,7 @@ OWN_KEYS = (
 )
 """Keys that a sweep cannot vary: replicates vary the seed, the others do not change a run."""
 LEFT_OUT = "null"
-"""The value with which a point leaves a setting out, so that it has its default."""
+"""The value with which a point leaves a setting out, so that it has its default or is off."""
 
 Value: TypeAlias = str | int | bool | Decimal | list[Any] | dict[str, Any]
 Axis: TypeAlias = tuple[str, tuple[Value, ...]]
@@ -70,7 +70,9 @@ class GridDesign:
 
     grid: Annotated[tuple[Axis, ...], Axes()]
     """The values of each setting, by its dotted path: `validators.count: [50, 100, 150]`. A number
-    in a path is an index into a list, as in `faults.0.at`."""
+    in a path is an index into a list, as in `faults.0.at`. If a `kind` varies, a key that both
+    kinds have keeps the value that it has under the scenario's own kind, even if that is a default.
+    To give each kind its own defaults, vary the whole map."""
 
     @property
     def axes(self) -> tuple[Axis, ...]:
@@ -283,7 +285,8 @@ def set_path(plain: dict[str, Any], path: str, value: Any) -> Path:
         last = rank == len(names) - 1
         if isinstance(at, dict):
             steps.append(name)
-            at[name] = value if last else at.get(name, {})
+            inner = at.get(name)
+            at[name] = value if last else ({} if inner is None else inner)
             at = at.pop(name) if last and value == LEFT_OUT else at[name]
         elif isinstance(at, list) and name.isdecimal() and int(name) < len(at):
             steps.append(int(name))
@@ -300,4 +303,6 @@ def value_text(value: Any) -> str:
         return "{" + ", ".join(f"{key}: {value_text(item)}" for key, item in value.items()) + "}"
     if isinstance(value, list):
         return "[" + ", ".join(value_text(item) for item in value) + "]"
+    if value is None:
+        return LEFT_OUT
     return str(value).lower() if isinstance(value, bool) else str(value)

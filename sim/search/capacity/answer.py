@@ -13,8 +13,21 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.analysis.card import Card, TextTable, title_of
-from sim.analysis.diagnosis.limits import OF_EDGES, lane_remark, unlimited_link
-from sim.analysis.formatting import amount, in_words, plural, rounded, time_text
+from sim.analysis.diagnosis.limits import (
+    NOTABLE_LINK_BITS_PER_S,
+    OF_EDGES,
+    lane_remark,
+    unlimited_link,
+)
+from sim.analysis.formatting import (
+    amount,
+    as_printed,
+    in_words,
+    plural,
+    printed_reach,
+    rounded,
+    time_text,
+)
 from sim.analysis.load.judgement import NOUNS
 from sim.analysis.utilisation import ClassLoad, limited_graph
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
@@ -61,7 +74,7 @@ class Capacity(SearchResult, Answer):
         If a recovery was asked for, the scenario must also be at most the amount that recovered.
         """
         own = self.trial(self.own)
-        if own is None or own.verdict in ("inconclusive", "not tested"):
+        if own is None or own.is_undecided:
             return INCONCLUSIVE
         recovers = self.recovery is None or (self.recovery.bracket.held or 0) >= self.own
         return MET if own.held and recovers else FAILED
@@ -91,14 +104,17 @@ class Capacity(SearchResult, Answer):
         edge = self.bracket
         if edge.held is None:
             limit = f"No trial met the scenario's expectations: {edge.why}"
+            if self.exit_code == INCONCLUSIVE:
+                limit = "The capacity is unknown, because no trial clearly held"
         else:
             limit = self._holds(edge.held) + self._in_requests(edge.held)
         failure = cause = ""
         if (failed := self.trial(edge.failed)) is not None and failed.missed:
             why = f": {in_words(failed.missed[0])}"
-            if failed.reason in NOUNS:
+            if failed.reason in NOUNS and self.has_failed:
                 why = f" because of {NOUNS[failed.reason]}"
-            failure = f"At {amount_text(of, failed.amount)}, the network fails{why}"
+            outcome = "the network fails" if self.has_failed else "the runs cannot tell"
+            failure = f"At {amount_text(of, failed.amount)}, {outcome}{why}"
         if self.bottleneck is not None and self.confirmed:
             relief = self._relief(self.reliefs[-1])
             cause = f"The bottleneck is the {self.bottleneck.located}. "
@@ -118,12 +134,15 @@ class Capacity(SearchResult, Answer):
     def _holds(self, held: int) -> str:
         """Return a sentence on the capacity, compared with the scenario's own setting."""
         of = self.plan.of
-        least = "at least " if self.bracket.failed is None else ""
+        least = "" if self.has_failed else "at least "
         words = f"The network holds {least}{'up' if grows(of) else 'down'} to "
         words += amount_text(of, held)
         words += {"load": " the scenario's load", "bandwidth": " of bandwidth"}.get(of, "")
         if (headroom := self.headroom or 0) < 0:
-            return f"{words}, so it does not hold at {self._own_words}"
+            if self.exit_code == INCONCLUSIVE:
+                return f"{words}; whether it holds at {self._own_words} is undecided"
+            link = "so" if self.has_failed else "and"
+            return f"{words}, {link} it does not hold at {self._own_words}"
         words += f", which is a headroom of {headroom * 100:.0f} %"
         return words if of == "load" else f"{words} over {self._own_words}"
 
@@ -177,7 +196,8 @@ class Capacity(SearchResult, Answer):
             if served is None:
                 return ""
             return f". Then the closed loop commits {rounded(served, 3)} transactions per second"
-        words = f". The capacity is a mean demand of {rounded(rate, 3)} requests per second"
+        least = "" if self.has_failed else "at least "
+        words = f". The capacity is {least}a mean demand of {rounded(rate, 3)} requests per second"
         if of == "load" and agents is not None:
             # More agents would also need more connections and memory, which more load does not.
             words += f" from the same {agents.count:,} agents"
@@ -195,7 +215,7 @@ class Capacity(SearchResult, Answer):
         if (trial := self.at_limit) is not None:
             rate = max((run.between_clouds_bits_per_s or 0 for run in trial.runs), default=0)
             where = amount_text(self.plan.of, trial.amount)
-            if rate:
+            if rate >= NOTABLE_LINK_BITS_PER_S:
                 yield "unlimited", unlimited_link(self.scenario, rate, f" at {where}")
 
     def facts(self) -> list[tuple[str, str]]:
@@ -208,13 +228,14 @@ class Capacity(SearchResult, Answer):
         if beyond := self._beyond_limits():
             facts.append(("cannot be bought", beyond))
         if self.headroom is not None:
-            more = "at least " if edge.failed is None else ""
+            more = "" if self.has_failed else "at least "
             share = f"{self.headroom * 100:+.0f} %"
             facts.append(("headroom", f"{more}{share}, compared with {self._own_words}"))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.peaks)))
         if (failed := self.trial(edge.failed)) is not None:
-            facts.append(("fails by", in_words("; ".join(failed.missed[:MOST_MISSED]))))
+            label = "fails by" if self.has_failed else "undecided"
+            facts.append((label, in_words("; ".join(failed.missed[:MOST_MISSED]))))
         facts += [*self._bottleneck_facts(), *self._unlimited()]
         if sizing.edge_fleet(self.scenario):
             facts.append(("note", sizing.EDGES_ASSUMED))
@@ -316,11 +337,13 @@ class Capacity(SearchResult, Answer):
         of = self.plan.of
         edge = self.bracket
         if edge.held is None:
-            return f"nothing held: {edge.why}"
+            is_unknown = self.exit_code == INCONCLUSIVE
+            return "unknown: no trial clearly held" if is_unknown else f"nothing held: {edge.why}"
         held = amount_text(of, edge.held)
         if edge.failed is None:
             return f"{'at least' if grows(of) else 'at most'} {held} holds: {edge.why}"
-        return f"{held} holds, {amount_text(of, edge.failed)} does not"
+        beyond = "does not" if self.has_failed else "is undecided"
+        return f"{held} holds, {amount_text(of, edge.failed)} {beyond}"
 
     def _recovery_limit(self, edge: Bracket) -> str:
         if edge.held is None:
@@ -338,7 +361,8 @@ class Capacity(SearchResult, Answer):
                 doubt = trial.runs[0].block_latency_doubt_ns
                 if mean is not None and doubt is not None:
                     where = amount_text(self.plan.of, trial.amount)
-                    yield f"{amount(mean, 'ns', 3)} ± {amount(doubt, 'ns', 2)} at {where}"
+                    reach = printed_reach(doubt, mean, as_printed(mean, "ns", 3))
+                    yield f"{amount(mean, 'ns', 3)} ± {amount(reach, 'ns', 2)} at {where}"
 
     def _bottleneck_facts(self) -> Iterator[tuple[str, str]]:
         """Yield the bottleneck, and each resource that was ruled out."""
@@ -347,8 +371,9 @@ class Capacity(SearchResult, Answer):
         if self.confirmed:
             yield "bottleneck", "; together with ".join(map(self._described, self.bottlenecks))
             yield "confirmed", self._relief(self.reliefs[-1])
-        elif self.bracket.failed is None:
-            yield "bottleneck", "unknown, because no trial failed"
+        elif not self.has_failed:
+            why = "no trial failed" if self.bracket.failed is None else "the limit is undecided"
+            yield "bottleneck", f"unknown, because {why}"
             yield "busiest", self._described(self.bottleneck)
         else:
             yield "bottleneck", "none confirmed: no resource that was doubled moved the capacity"
@@ -356,7 +381,13 @@ class Capacity(SearchResult, Answer):
             # One of several resources that bind together does not help alone, but is not ruled out.
             if not each.moved and not each.others and each.load not in self.bottlenecks:
                 label = "not tried" if each.bracket.why else "ruled out"
+                label = "undecided" if self._is_undecided(each) else label
                 yield label, f"{self._described(each.load)}; {self._relief(each)}"
+
+    def _is_undecided(self, relieved: Relieved) -> bool:
+        """Return whether the trial with a doubled resource has neither held nor failed."""
+        trial = self.trial(self.bracket.failed, relieved.relief.setting)
+        return trial is not None and trial.is_undecided
 
     def _relief(self, relieved: Relieved) -> str:
         """Describe how doubling one resource moved the capacity limit."""
@@ -367,6 +398,8 @@ class Capacity(SearchResult, Answer):
         if not relieved.moved and new.why:
             return new.why
         step = relief.step
+        if self._is_undecided(relieved):
+            return f"the runs cannot tell whether {step} moves the capacity"
         if not relieved.moved or new.held is None:
             return f"{step} does not move the capacity"
         trial = self.trial(new.held, relief.setting)

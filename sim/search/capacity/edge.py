@@ -7,7 +7,7 @@ search doubles the amount and then bisects.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import isqrt, sqrt
 
 from sim.answers.errors import Unworkable
@@ -43,8 +43,8 @@ def find_edge(
     """Return a bracket around the limit, with ends within `precision_ppm` of each other.
 
     The search doubles or halves the amount from `start`, by a factor of at most `reach`. Amounts
-    are positive integers. `holds` may raise Unworkable for an amount that cannot be tried, which
-    ends the search without deciding that amount. `predict(amount)` estimates the largest amount
+    are positive integers. `holds` may raise Unworkable for an amount that cannot be tried, and the
+    search then keeps to the amounts before that one. `predict(amount)` estimates the largest amount
     that holds from a trial that held, or returns None.
     """
     # A step is "harder" or "easier", so the same loop searches upwards and downwards.
@@ -58,14 +58,7 @@ def find_edge(
         try:
             fine = holds(at)
         except Unworkable as error:
-            if limit is None or held is None or at <= 2 * held:
-                why = str(error)
-                break
-            # The prediction went too far, but smaller steps may still be possible.
-            at = 2 * held
-            predicted = _PREDICTIONS
-            limit = None
-            continue
+            return _halve(Bracket(held, failed, str(error)), holds, precision_ppm, untried=at)
         if fine:
             held = at
         else:
@@ -89,7 +82,7 @@ def find_edge(
     # Latency usually exceeds its bound a little before a resource is full.
     is_close = limit is not None and failed * 2 > limit
     first = -(-failed * PPM // (PPM + precision_ppm)) if is_close else None
-    return _halve(held, failed, holds, precision_ppm, first)
+    return _halve(Bracket(held, failed), holds, precision_ppm, first=first)
 
 
 def _towards(held: int, limit: float, precision_ppm: int) -> int:
@@ -103,22 +96,37 @@ def _towards(held: int, limit: float, precision_ppm: int) -> int:
 
 
 def _halve(
-    held: int, failed: int, holds: Callable[[int], bool], precision_ppm: int, first: int | None
+    found: Bracket,
+    holds: Callable[[int], bool],
+    precision_ppm: int,
+    *,
+    first: int | None = None,
+    untried: int | None = None,
 ) -> Bracket:
-    """Bisect a bracket, beginning with the amount `first` if there is one."""
+    """Bisect a bracket, beginning with the amount `first` if there is one.
+
+    An amount that cannot be tried, `untried`, stands in for the far end until a trial finds one.
+    """
     while True:
-        low, high = min(held, failed), max(held, failed)
+        near = found.held or found.failed
+        far = untried or found.failed
+        if near is None or far is None:
+            return found
+        low, high = min(near, far), max(near, far)
         middle = first or isqrt(low * high)
         first = None
-        near = high * PPM <= low * (PPM + precision_ppm)
-        if near or middle == high or high - low < 2:
-            return Bracket(held, failed)
+        is_precise = high * PPM <= low * (PPM + precision_ppm)
+        if is_precise or middle == high or high - low < 2:
+            return found
         middle = max(middle, low + 1)
         try:
             fine = holds(middle)
         except Unworkable as error:
-            return Bracket(held, failed, str(error))
-        if fine:
-            held = middle
-        else:
-            failed = middle
+            untried = middle
+            found = replace(found, why=str(error))
+            continue
+        is_far_end = fine != (found.held is not None)
+        found = replace(found, held=middle) if fine else replace(found, failed=middle)
+        if is_far_end:
+            untried = None
+            found = replace(found, why="")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import log
 from typing import TYPE_CHECKING
 
-from sim.analysis.formatting import metric_label, plural, rounded, time_text
+from sim.analysis.formatting import deadline_text, metric_label, plural, rounded, time_text
 from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
 from sim.search.capacity.recovery import Disturbance
 from sim.search.capacity.resources import WHOLE, amount_text
@@ -62,7 +62,8 @@ def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
     if rows == 2:
         _draw_latencies(axes[1], capacity, trials, unit)
     edge = capacity.bracket
-    for amount, words, line in ((edge.held, "holds", "--"), (edge.failed, "fails", ":")):
+    ends = (edge.held, "holds", "--"), (edge.failed, capacity.beyond_mark, ":")
+    for amount, words, line in ends:
         for each in axes if amount is not None else ():
             label = f"{words} at {amount_text(plan.of, amount or 0)}" if each is axis else ""
             each.axvline((amount or 0) / unit, color=INK, linestyle=line, lw=1, label=label)
@@ -107,7 +108,7 @@ def draw_recovery(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
             axis.axvline(rates[amount], color=INK, linestyle=line, lw=1, label=label)
     axis.set_title(f"Recovery: {literal(capacity.scenario.title)}")
     axis.set(xlabel="offered (requests per second)", xlim=(0, None))
-    axis.set_ylabel(f"served within {time_text(capacity.scenario.deadline_ns)}\n(per second)")
+    axis.set_ylabel(f"served within {deadline_text(capacity.scenario.deadline_ns)}\n(per second)")
     axis.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
     return figure
 

@@ -121,6 +121,17 @@ class SearchResult:
         return self.trial(self.bracket.held) or self.trial(self.bracket.failed)
 
     @property
+    def has_failed(self) -> bool:
+        """Whether the trial beyond the limit has clearly failed. Otherwise more might hold."""
+        beyond = self.trial(self.bracket.failed)
+        return beyond is not None and not beyond.is_undecided
+
+    @property
+    def beyond_mark(self) -> str:
+        """The words with which tables and figures mark the trial beyond the limit."""
+        return "fails" if self.has_failed else "is undecided"
+
+    @property
     def suspects(self) -> list[ClassLoad]:
         """The resources that may set the limit, the most likely first.
 

@@ -327,7 +327,8 @@ class _CapacitySearch:
             return
         text = partial(resources.amount_text, self.plan.of)
         easiest = min if grows(self.plan.of) else max
-        failed = easiest((trial.amount for trial in plain if not trial.held), default=None)
+        failures = (trial for trial in plain if not trial.held and not trial.is_undecided)
+        failed = easiest((trial.amount for trial in failures), default=None)
         beyond = "" if failed is None else f", {text(failed)} does not"
         self.work.so_far(f"{text(nearest.amount)} holds{beyond}")
 
@@ -498,10 +499,10 @@ class _CapacitySearch:
 
     def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:
         """Double the busiest resources, alone and then together, until the capacity limit moves."""
-        if bracket.failed is None:
+        found = self.found(bracket)
+        if bracket.failed is None or not found.has_failed:
             return
         failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
-        found = self.found(bracket)
         attempt = partial(self._relieved, bracket)
         yield from relieve_in_turn(failing, found.suspects, attempt, found.pressure)
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from sim.analysis.card import TextTable
-from sim.analysis.formatting import amount, in_words, percent
+from sim.analysis.formatting import amount, as_printed, in_words, percent, printed_reach
+from sim.analysis.utilisation import ClassLoad
+from sim.scenario.names import place_text
 from sim.search.capacity.resources import amount_text
 from sim.search.capacity.result import Forecast, SearchResult
 
@@ -28,7 +30,7 @@ def utilisation_table(found: SearchResult) -> TextTable:
     shown = [t for t in plain if t.amount in (found.own, edge.held, edge.failed)]
     below = [t for t in plain if t not in shown and t.held]
     shown = sorted([*below[:1], *shown], key=lambda t: t.amount)
-    marks = {edge.held: " holds", edge.failed: " fails"}
+    marks = {edge.held: " holds", edge.failed: f" {found.beyond_mark}"}
     heads = [
         amount_text(of, t.amount).removesuffix(f" {of}") + marks.get(t.amount, "") for t in shown
     ]
@@ -36,12 +38,19 @@ def utilisation_table(found: SearchResult) -> TextTable:
     rows = [
         (
             load.resource,
-            f"{load.node} {load.region}" if load.node >= 0 else "-",
+            _busiest_validator(load),
             *(each.get(load.name, "-") for each in used),
         )
         for load in (found.at_limit.loads[:_RESOURCES] if found.at_limit else ())
     ]
     return TextTable(("utilisation of", "busiest validator", *heads), rows, 2)
+
+
+def _busiest_validator(load: ClassLoad) -> str:
+    if load.node < 0:
+        return "-"
+    place = place_text(load.region)
+    return f"{load.node_name} ({place})" if load.node_name else f"{load.node} {place}"
 
 
 def forecast_table(found: SearchResult) -> TextTable | None:
@@ -75,16 +84,19 @@ def _forecast(each: Forecast) -> str:
     value = each.value.estimate
     half = round(each.value.half_width, 9)  # An exact line leaves only rounding errors.
     if each.figure == "memory_bytes":
-        return f"{amount(value, 'bytes', 3)} ± {amount(half, 'bytes', 2)}"
+        reach = printed_reach(half, value, as_printed(value, "bytes", 3))
+        return f"{amount(value, 'bytes', 3)} ± {amount(reach, 'bytes', 2)}"
     if each.figure in SIMULATOR:
-        return f"{_plain(value)} ± {_plain(half)}"
+        return _plus_minus(value, half, "")
     if value >= _TIMES:
-        return f"{_plain(value)} times ± {_plain(half)}"
-    return f"{_plain(value * 100)} % ± {_plain(half * 100)}"
+        return _plus_minus(value, half, " times")
+    return _plus_minus(value * 100, half * 100, " %")
 
 
-def _plain(value: float) -> str:
-    return f"{value:,.0f}" if abs(value) >= 10 else f"{value:.2g}"
+def _plus_minus(value: float, half: float, unit: str) -> str:
+    shown = as_printed(value, "", 2)
+    reach = printed_reach(half, round(value, 9), shown)
+    return f"{amount(shown, '', 2)}{unit} ± {amount(reach, '', 2)}"
 
 
 def trial_table(found: SearchResult) -> TextTable:

@@ -104,6 +104,11 @@ class Trial:
         return self.verdict == "met"
 
     @property
+    def is_undecided(self) -> bool:
+        """Whether the runs cannot tell if the amount holds. The search goes no further than it."""
+        return self.verdict in (NOT_TESTED, "inconclusive")
+
+    @property
     def is_overloaded(self) -> bool:
         """Whether the trial failed because a machine was asked for more than it has."""
         return self.reason == "machine"

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
-from math import isnan, nan
+from math import isinf, nan
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,8 +14,9 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable
 from sim.analysis.diagnosis.limits import unlimited_link
-from sim.analysis.formatting import amount, join, rounded
+from sim.analysis.formatting import amount, join, rounded, spread
 from sim.analysis.frames import csv_text
+from sim.analysis.stats.intervals import Interval
 from sim.answers.answer import FAILED, MET, Answer
 from sim.answers.errors import Unworkable
 from sim.answers.work import Work
@@ -62,8 +63,9 @@ def _mark(point: CurvePoint) -> Mark | None:
     if (latency := point.latency_ms()) is None:
         return None
     rate = point.throughput
-    ranges = ((max(each.lower, 0), each.upper) for each in (rate, latency))
-    return Mark(rate.estimate, latency.estimate, *ranges)
+    rates, latencies = ((max(each.lower, 0), each.upper) for each in (rate, latency))
+    is_bound = bool(point.overload) or isinf(latency.upper)
+    return Mark(rate.estimate, latency.estimate, rates, latencies, is_bound)
 
 
 def simulated_line(label: str, points: Sequence[CurvePoint], look: int) -> Line:
@@ -219,12 +221,8 @@ class Curves(Answer):
                 knee = "knee" if point is knee_of(points) else ""
                 state = join(knee, "saturated" if behind else "", by=", ")
                 latency = point.latency_ms()
-                rate = point.throughput
-                spread = "" if isnan(rate.half_width) else f" ± {significant(rate.half_width, 1)}"
-                took = "-" if latency is None else significant(latency.estimate)
-                if latency is not None and latency.n > 1:
-                    took += f" ± {significant(latency.half_width, 1)}"
-                rates = significant(point.offered), significant(rate.estimate) + spread
+                took = "-" if latency is None else _with_spread(latency)
+                rates = significant(point.offered), _with_spread(point.throughput)
                 use = f"{100 * point.busiest.utilisation:.0f} %"
                 rows.append((label if point is points[0] else "", state, *rates, took, use))
         latencies = f"{STATISTICS[self.statistic]} latency, ms"
@@ -244,6 +242,11 @@ class Curves(Answer):
 
 def _name(series: MeasuredCurve) -> str:
     return join(series.system, series.network, by=", ")
+
+
+def _with_spread(mean: Interval) -> str:
+    shown = significant(mean.estimate)
+    return shown + spread(mean, float(shown.replace(",", "")))
 
 
 def _knee_sentence(per_s: float, latency_ms: float) -> str:

@@ -15,7 +15,7 @@ from typing import Protocol, TypeVar
 
 from sim.analysis.load.judge import is_full
 from sim.analysis.load.judgement import LoadState
-from sim.analysis.stats.intervals import Interval, mean_interval
+from sim.analysis.stats.intervals import Interval, bounded_interval, mean_interval
 from sim.search.curve.samples import MOST_PER_S, Sample, Statistic
 
 _IDLE = 0.05
@@ -82,8 +82,8 @@ class CurvePoint:
     def latency_ms(self, statistic: str = "") -> Interval | None:
         """Return the latency over the replicates that committed anything, or None if none did."""
         name = statistic or self.statistic
-        values = [each.latency_ms[name] for each in self.samples if each.latency_ms]
-        return mean_interval(values) if values else None
+        values = [each.bounded_ms(name) for each in self.samples if each.latency_ms]
+        return bounded_interval(values) if values else None
 
     @property
     def power(self) -> float:

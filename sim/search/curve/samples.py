@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
-from statistics import fmean
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal, TypeAlias
 
 import numpy as np
@@ -14,12 +13,14 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import rounded
 from sim.analysis.load.judge import judge_load
 from sim.analysis.load.judgement import LoadState
+from sim.analysis.stats.intervals import Bounded
 from sim.analysis.utilisation import ClassLoad
 from sim.answers.errors import Unworkable
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.metrics.histogram import bucket_edges, quantile_ns
+from sim.record.metrics.histogram import SUB_BUCKETS
+from sim.record.metrics.latencies import latency_histogram
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
@@ -62,12 +63,25 @@ class Sample:
     """Whether the run carries its load and keeps the scenario's service levels."""
     is_saturated: bool = False
     """Whether that is not so, or is in doubt, because a resource or a limit is used up."""
+    latency_range_ms: dict[str, tuple[float, float]] = field(default_factory=dict)
+    """The least and the most that each of `latency_ms` can be."""
+
+    def bounded_ms(self, statistic: str) -> Bounded:
+        """Return a statistic of the latency with its range."""
+        value = self.latency_ms[statistic]
+        return Bounded(value, *self.latency_range_ms.get(statistic, (value, value)))
 
     @classmethod
     def read(cls, suspects: Sequence[dict[str, Any]] = (), **fields: Any) -> Sample:
         """Return a sample from its fields as JSON has them."""
         loads = tuple(replace(ClassLoad(**each), by_region=()) for each in suspects)
-        return cls(**fields, suspects=loads)
+        # Earlier releases stored no ranges. Their latencies are off by less than a bucket.
+        ranges = {
+            name: (value - value / SUB_BUCKETS, value + value / SUB_BUCKETS)
+            for name, value in fields["latency_ms"].items()
+        }
+        ranges |= {name: tuple(ends) for name, ends in fields.pop("latency_range_ms", {}).items()}
+        return cls(**fields, suspects=loads, latency_range_ms=ranges)
 
 
 def significant(value: float, digits: int = 3) -> str:
@@ -120,11 +134,13 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
     load = judge_load(limits, checks=scenario.expect)
     reasons = {each.reason for each in (*load.findings, *load.doubts)}
     is_behind = load.resource is not None and load.reason in ("backlog", "queue")
+    latencies = _latencies_ms(settled)
     return Sample(
         offered=rates[0],
         # A part at which nothing waits, such as a disk, can still only do all that it has.
         committed=rates[1] / limits.unslowed_excess,
-        latency_ms=_latencies_ms(settled),
+        latency_ms={name: each.value for name, each in latencies.items()},
+        latency_range_ms={name: (each.least, each.most) for name, each in latencies.items()},
         busiest="" if busiest is None else busiest.resource,
         utilisation=share,
         violated=violated,
@@ -147,12 +163,13 @@ def _rate(rows: pl.DataFrame, first: int, seconds: int) -> float:
     return max(0.0, round(float(np.polyfit(np.arange(len(counts)), counts.cumsum(), 1)[0]), 3))
 
 
-def _latencies_ms(settled: Tables) -> dict[str, float]:
-    rows = settled("latency").filter(kind="transaction").group_by("bucket").agg(pl.sum("count"))
-    counts: dict[int, int] = dict(rows.sort("bucket").collect().iter_rows())
-    if not any(counts.values()):
+def _latencies_ms(settled: Tables) -> dict[str, Bounded]:
+    latencies = latency_histogram(settled, "latency", pl.col("kind") == "transaction")
+    if not latencies.total:
         return {}
-    mean_ns = fmean([fmean(bucket_edges(bucket)) for bucket in counts], list(counts.values()))
-    shares = {"p50": 500_000, "p99": 990_000}
-    found = {name: (quantile_ns(counts, ppm) or 0) / _MS for name, ppm in shares.items()}
-    return {"mean": mean_ns / _MS} | found
+    found_ns = {
+        "mean": latencies.mean_ns(),
+        "p50": latencies.quantile_ns(500_000) or 0,
+        "p99": latencies.quantile_ns(990_000) or 0,
+    }
+    return {name: Bounded(*(end / _MS for end in Bounded.of(ns))) for name, ns in found_ns.items()}

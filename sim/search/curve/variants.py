@@ -7,7 +7,7 @@ from itertools import product
 from math import prod
 from typing import Any
 
-from sim.analysis.formatting import join
+from sim.analysis.formatting import class_names, join
 from sim.answers.errors import Unworkable
 from sim.plots.style import COLOURS
 from sim.scenario.loading.load import from_values
@@ -29,12 +29,18 @@ def labelled(
     points = [(scenario.name, point) for scenario in scenarios for point in scenario.points()]
     if not 0 < (count := len(points) * prod(map(len, axes.values()))) <= MOST_CURVES:
         raise Unworkable(f"a figure holds 1 to {MOST_CURVES} curves, and these are {count}")
+    curves = [
+        (name, [*point.settings, *settings], scenario)
+        for name, point in points
+        for settings, scenario in _varied(point.scenario, axes)
+    ]
+    values = [value for _, settings, _ in curves for _, value in settings]
+    shown = dict(zip(values, class_names(values), strict=True))
     found: dict[str, Scenario] = {}
-    for name, point in points:
-        for settings, scenario in _varied(point.scenario, axes):
-            parts = [_setting(*each) for each in (*point.settings, *settings)]
-            label = join(name if len(scenarios) > 1 or not parts else "", *parts, by=", ")
-            found[f"{label} ({len(found) + 1})" if label in found else label] = scenario
+    for name, settings, scenario in curves:
+        parts = [_setting(path, shown[value]) for path, value in settings]
+        label = join(name if len(scenarios) > 1 or not parts else "", *parts, by=", ")
+        found[f"{label} ({len(found) + 1})" if label in found else label] = scenario
     if labels and not len(labels) == len({each.strip() for each in labels} - {""}) == count:
         usual = ", ".join(f"`{each}`" for each in found)
         raise Unworkable(f"give one label for each curve, all different and none empty: {usual}")

@@ -6,15 +6,14 @@ A rule is a place in the protocol's source that sends a message, commits a block
 from __future__ import annotations
 
 import ast
-import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import PurePath
-from textwrap import dedent
 from typing import Any, NamedTuple
 
 from sim.protocol.rules import Rules
+from sim.search.explore.protocol_code import ProtocolCode, definitions, key_of, source_of
 
 _ACTIONS = ("say", "propose", "repeat", "commit", "enter")
 
@@ -63,23 +62,28 @@ class RuleCoverage:
 
 def _sites(protocol: type[Rules]) -> Iterator[tuple[tuple[str, str, int], RuleSite]]:
     """Yield each rule under its action, path and line, once for each line that it spans."""
-    replaced: set[str] = set()
-    for each in protocol.__mro__[: protocol.__mro__.index(Rules)]:
-        for name, method in vars(each).items():
-            if name in replaced or not inspect.isfunction(method):
-                continue
-            if "super" not in method.__code__.co_names:
-                replaced.add(name)
-            with suppress(OSError, SyntaxError):  # The source may not be available.
-                yield from _sites_of(method)
+    code = ProtocolCode(protocol, Rules)
+    of_helpers = {each.__name__ for each in code.functions}
+    for path, functions in code.by_file().items():
+        methods = {each.__name__ for each in functions if code.is_method(each)}
+        keys = {key_of(each.__code__) for each in functions}
+        with suppress(SyntaxError):  # The file may have changed since it was loaded.
+            for definition in definitions(ast.parse(source_of(path)), keys):
+                is_method = getattr(definition, "name", "") in methods
+                given = {each.arg for each in definition.args.args}
+                validators = given if is_method else given - {"self"}
+                for call, owner, action in _actions_in(definition):
+                    # A module, or a helper of the protocol, may have a `repeat` or a `commit` too.
+                    is_ambiguous = owner in functions[0].__globals__ or action in of_helpers
+                    if owner in validators or not is_ambiguous:
+                        site = RuleSite(PurePath(path).name, call.lineno, ast.unparse(call))
+                        for line in range(call.lineno, (call.end_lineno or call.lineno) + 1):
+                            yield (action, path, line), site
 
 
-def _sites_of(method: Any) -> Iterator[tuple[tuple[str, str, int], RuleSite]]:
-    lines, first = inspect.getsourcelines(method)
-    path = method.__code__.co_filename
-    for node in ast.walk(ast.parse(dedent("".join(lines)))):
+def _actions_in(definition: ast.AST) -> Iterator[tuple[ast.Call, str, str]]:
+    """Yield each call that has the name of an action, with the text before and after its dot."""
+    for node in ast.walk(definition):
         match node:
-            case ast.Call(ast.Attribute(ast.Name("self"), action)) if action in _ACTIONS:
-                site = RuleSite(PurePath(path).name, first + node.lineno - 1, ast.unparse(node))
-                for line in range(node.lineno, (node.end_lineno or node.lineno) + 1):
-                    yield (action, path, first + line - 1), site
+            case ast.Call(ast.Attribute(owner, action)) if action in _ACTIONS:
+                yield node, ast.unparse(owner), action

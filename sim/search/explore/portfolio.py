@@ -97,13 +97,13 @@ def explore(
             file, or the values of a scenario's section `protocol`. A scenario's validators are
             tried too, with their stakes, if they are at most 13 and none is a quorum by itself.
         minutes: The budget in minutes, if there is no `budget`.
-        budget: The wall-clock time to search for, such as "10 min". The default is two minutes,
-            except that trying all schedules of up to `faults` faults has no limit.
+        budget: The time to search for: "10 min" on the wall clock, or "10 min CPU" over all
+            workers. The default is two minutes, or none for all schedules of up to `faults` faults.
         seed: The seed of the search and of the order of leaders.
         nodes: The number of validators, from 4 to 13, or 3 for a program. By default the smallest
             network that tolerates a fault is tried, and larger ones; one strategy alone tries four.
         paced: Whether leaders wait for a timer before they propose.
-        strategies: Some of "exhaustive", "random", "timed", "guided", "near_miss"; all by default.
+        strategies: Some or all of "exhaustive", "random", "timed", "guided", "near_miss", "held".
         faults: The largest number of faults in a schedule; 2 by default.
         views: Faults strike for the time that so many views take without any; 3 by default.
         monitors: Whether to check each schedule with all monitors too, which is far slower.
@@ -119,22 +119,22 @@ def explore(
     """
     asked: dict[str, Any] = {"seed": seed, "nodes": nodes, "paced": paced, "strategies": strategies}
     asked |= {"faults": faults, "views": views, "monitors": monitors, "epoch_blocks": epoch_blocks}
-    given = asked
-    asked = _with_defaults(asked)
+    given, asked = asked, _with_defaults(asked)
     if minutes is None and (asked["faults"] is None or asked["strategies"] != (EXHAUSTIVE,)):
         minutes = 2
-    work = Work(workers, progress, budget_of(budget, minutes), _problems(protocol, minutes, asked))
+    problems = _problems(protocol, minutes, asked)
+    work = Work(workers, progress, budget_of(budget, minutes), problems, counts_cpu=True)
     if (scenario := scenario_of(protocol)).protocol.kind == "program":
         return explore_program(scenario, work, given, out, shorten=shorten)
     own = scenario if is_scenario(protocol) else None
     request = _request(parts_of(protocol)["protocol"], own, **asked)
     out = RESUMED.get() or out
     folder = None
-    limit = work.budget_s / 60
     with work:
         if out is not None:
             name = f"{short_name(request.protocol)}-{digest_of(scenario, asked)[:8]}"
-            asked |= {"shorten": shorten, "minutes": None if request.is_finite else limit}
+            minutes = None if request.is_finite else work.budget_s / 60
+            asked |= {"shorten": shorten, "minutes": minutes}
             folder = work.begin("explore", Path(out, name), scenario, **asked)
         result = _searched(request, work, workers, folder, shorten)
         return result if out is None else _stored(result, work, out)
@@ -143,7 +143,9 @@ def explore(
 def _stored(result: Explored, work: Work, out: str | os.PathLike[str]) -> Explored:
     if result.counterexample is not None:
         result.save(out)
-    return work.finish(result, figure="explore", is_complete=result.is_complete)
+    can_go_on = result.counterexample is None and not result.request.is_finite
+    is_complete = result.is_complete
+    return work.finish(result, figure="explore", is_complete=is_complete, can_go_on=can_go_on)
 
 
 def _searched(
@@ -172,7 +174,7 @@ def searched_alone(protocol: dict[str, Any], seed: int, cpu_s: float) -> WorkerC
         return worker.covered.finding is not None or time.process_time() > began_s + share * cpu_s
 
     worker.sample(lambda: is_over(_BEFORE_EXHAUSTING))
-    worker.exhaust(_EXHAUSTING * cpu_s, is_over)
+    worker.exhaust(_EXHAUSTING * cpu_s, is_over, time.process_time)
     worker.sample(is_over)
     return worker.covered
 
@@ -267,11 +269,17 @@ class _PortfolioSearch:
         )
         self._took_s, self._cores, self._covered = kept or (0.0, 1, [])
         self._earlier_s = self._took_s
+        self._earlier_workers = len(self._covered)
         self._begun_s = time.monotonic()
         self._cpu_s = time.process_time()
         self._report_s = 0.0
+        self._shortening_cpu_s = 0.0
         self._worker = Worker(request, len(self._covered))
-        self._all_rules = self._worker.covered.unfired
+        self._untried: dict[str, Any] = {
+            "unfired": self._worker.covered.unfired,
+            "gaps": self._worker.covered.gaps,
+            "why_no_gaps": self._worker.covered.why_no_gaps,
+        }
         self._slots: Sequence[WorkerSlot] = ()
         self._running: dict[WorkerSlot, tuple[ExploreTask, Future[WorkerCoverage]]] = {}
 
@@ -294,11 +302,25 @@ class _PortfolioSearch:
             self._slots = self._work.slots(others)
         if EXHAUSTIVE in request.strategies:
             worker.sample(lambda: self._is_over(_BEFORE_EXHAUSTING))
-            share = _EXHAUSTING * (1 + len(self._slots)) if is_shared else 1
             if not self._is_over():
-                worker.exhaust(share * self._work.budget_s, self._is_over)
+                self._exhaust(is_shared=is_shared)
         worker.sample(self._is_over)
         self._report()
+
+    def _exhaust(self, *, is_shared: bool) -> None:
+        budget = self._work.budget
+        budgets_of_all_cores = 1 if budget.is_cpu else 1 + len(self._slots)
+        share = _EXHAUSTING * budgets_of_all_cores if is_shared else 1
+        clock = time.process_time if budget.is_cpu else time.monotonic
+        self._worker.exhaust(share * budget.seconds, self._is_over, clock)
+
+    def _spent_s(self) -> float:
+        """Return how much of the budget this call has spent, by the budget's own clock."""
+        if not self._work.budget.is_cpu:
+            return time.monotonic() - self._begun_s
+        self._worker.covered.cpu_s = time.process_time() - self._cpu_s
+        self._work.spent_cpu_s = sum(each.cpu_s for each in self._covered[self._earlier_workers :])
+        return self._work.spent_cpu_s
 
     def _finder(self) -> WorkerCoverage | None:
         return next((each for each in self._covered if each.finding), None)
@@ -312,7 +334,7 @@ class _PortfolioSearch:
                 self._keep_busy(slot)
         if time.monotonic() > self._report_s:
             self._report()
-        is_late = time.monotonic() - self._begun_s > share * self._work.budget_s
+        is_late = self._spent_s() > share * self._work.budget_s
         return self._finder() is not None or is_late or self._is_stopped()
 
     def _keep_busy(self, slot: WorkerSlot) -> None:
@@ -320,7 +342,7 @@ class _PortfolioSearch:
         try:
             if task is None or report is None:
                 task = ExploreTask(self._request, len(self._covered))
-                self._covered.append(WorkerCoverage(unfired=self._all_rules))
+                self._covered.append(WorkerCoverage(**self._untried))
             elif report.done():
                 self._covered[task.number] = report.result()
                 self._cores = max(self._cores, 1 + len(self._slots))
@@ -335,21 +357,21 @@ class _PortfolioSearch:
 
     def _report(self) -> None:
         """Store how far the search has got, and show it."""
-        spent_s = time.monotonic() - self._begun_s
         own = self._worker.covered
-        self._took_s = self._earlier_s + spent_s
+        self._took_s = self._earlier_s + time.monotonic() - self._begun_s
         self._report_s = time.monotonic() + REPORT_EVERY_S
         own.cpu_s = time.process_time() - self._cpu_s
-        own.unfired = self._worker.coverage.unfired
+        self._worker.note_coverage()
         self._store()
         exhaustive = self._worker.exploration
-        budget_s = self._work.budget_s
+        budget = self._work.budget
+        left_s = max(0.0, budget.seconds - self._spent_s()) / (self._cores if budget.is_cpu else 1)
         line = join(
             plural(sum(each.schedules.total() for each in self._covered), "schedule"),
             f"{exhaustive.states:,} states, round {exhaustive.round}" if exhaustive else "",
             f"done up to {plural(own.complete, 'fault')}" if own.complete > 0 else "",
             plural(self._cores, "core"),
-            time_left(max(0.0, budget_s - spent_s) if budget_s < inf else None),
+            time_left(left_s if left_s < inf else None),
         )
         self._work.status(line)
 
@@ -364,6 +386,9 @@ class _PortfolioSearch:
         facts = tuple(self._covered), self._worker.coverage.total, self._took_s, found
         model = request.network(request.sizes[0], 1).model
         result = Explored(request, model, *facts, self._is_stopped(), self._cores, folder)
+        result.sites = self._worker.branches.sites
+        result.unwatched = list(self._worker.branches.unwatched)
+        result.shortening_cpu_s = self._shortening_cpu_s
         self._work.cpu_s = result.cpu_s
         if folder is not None and not result.is_complete and self._work.is_late:
             result.shortfall = self._work.shortfall()
@@ -371,7 +396,8 @@ class _PortfolioSearch:
 
     def _counterexample(self, seconds: float) -> Counterexample | None:
         finder = self._finder()
-        end_s = time.process_time() + seconds
+        began_s = time.process_time()
+        end_s = began_s + seconds
         if finder is None or (finding := finder.finding) is None:
             return None
         is_due = seconds and not finding.is_shortened
@@ -387,6 +413,7 @@ class _PortfolioSearch:
         schedule = finding.schedule
         if is_due:
             schedule = shortened(network, schedule, finding.broke, stop)
+            self._shortening_cpu_s = time.process_time() - began_s
             if not self._is_stopped():
                 finder.finding = finding._replace(schedule=schedule, is_shortened=True)
                 self._store()

@@ -20,22 +20,24 @@ from sim.answers.progress_file import INTERRUPTED
 from sim.compiled.cache import SWITCH
 from sim.plots.simple import bars
 from sim.protocol.rules import FaultModel
+from sim.search.explore.branches import LINE, NEVER_TRUE, CodeGap
 from sim.search.explore.counterexample.counterexample import Counterexample, SavedCounterexample
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import fault_count
 from sim.search.explore.rounds.script_rules import listed
 from sim.search.explore.rounds.stakes import Weights, ratio_text
-from sim.search.explore.search import can_copy
+from sim.search.explore.search import can_copy, fault_kinds
 from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
     GUIDED,
+    HELD,
     NEAR_MISS,
     RANDOM,
     TIMED,
     ExploreRequest,
     WorkerCoverage,
-    can_steer,
+    applies,
 )
 from sim.settings.quantities import DURATION
 from sim.settings.user_code.own import is_own
@@ -52,6 +54,7 @@ _NAMES = {
     TIMED: "timed by events",
     GUIDED: "guided by new states",
     NEAR_MISS: "from near misses",
+    HELD: "with held messages",
 }
 
 
@@ -92,6 +95,12 @@ class Explored(Answer):
     kind = "explore"
     saved: SavedCounterexample | None = field(default=None, init=False)
     """The files of the counterexample, once it is saved."""
+    sites: tuple[CodeGap, ...] = field(default=(), init=False)
+    """All statements of the protocol, and both outcomes of each of its conditions."""
+    unwatched: list[str] = field(default_factory=list, init=False)
+    """The code that the protocol may call, but of which the search cannot tell whether it ran."""
+    shortening_cpu_s: float = field(default=0.0, init=False)
+    """The CPU time in which this call shortened the counterexample. It is no part of `cpu_s`."""
 
     @property
     def finding(self) -> str:
@@ -135,6 +144,16 @@ class Explored(Answer):
         return [str(site) for site in first if all(site in each for each in others)]
 
     @property
+    def unreached(self) -> list[str] | None:
+        """The protocol's statements and branches that never ran, or None if that is unknown."""
+        return None if self._gaps is None else [str(each) for each in self._gaps]
+
+    @property
+    def _gaps(self) -> list[CodeGap] | None:
+        known = [{*each.gaps} for each in self.lanes if each.gaps is not None]
+        return sorted(set.intersection(*known)) if len(known) == len(self.lanes) else None
+
+    @property
     def rival_certificates(self) -> dict[str, int]:
         """The number of schedules with certificates for two blocks of one view, by their phase."""
         return dict(sum((each.rival_certificates for each in self.lanes), Counter[str]()))
@@ -176,7 +195,7 @@ class Explored(Answer):
             return f"no counterexample in {plural(self.schedules, 'schedule')}{warning}"
         tried = ""
         if self.complete >= 0:
-            tried = f"no counterexample with up to {plural(self.complete, 'fault')}"
+            tried = f"no counterexample with up to {plural(self.complete, 'fault')} of basic kinds"
         if self.is_complete:
             return tried
         why = ": memory ran short" if self.lanes[-1].lacked_memory else ""
@@ -194,10 +213,13 @@ class Explored(Answer):
         finding = next(each.finding for each in self.lanes if each.finding)
         among = finding.first_network or finding.shape
         text = f"Found among {among} by {strategy}, after {played} and {took}."
-        if finding.first_network:
+        if str(among) != str(finding.shape):
             text += f" It is shown among {finding.shape}."
         if finding.is_shortened and finding.simpler_shapes(self.request.sizes, self.model):
             text += " A short search of simpler networks did not find it."
+        if self.shortening_cpu_s:
+            spent = f"{self.shortening_cpu_s:,.1f} s of CPU time"
+            text += f" Shortening it took another {spent}, which the budget does not count."
         return text
 
     def coverage(self) -> list[str]:
@@ -223,7 +245,9 @@ class Explored(Answer):
                 f"{NO_PROOF}. Those faults are timed by the protocol's events, and often include "
                 "false view changes. To look for them, give a budget and no other option."
             )
-        lines += [self._delays(), *self._leaders(), *self._rules(), self._stakes()]
+        lines += [self._exhausted(), self._delays(), *self._leaders()]
+        lines += self._branches() if self.schedules else ()
+        lines += [*self._rules(), *self._unwatched(), self._stakes()]
         changed = "never changed"
         if reconfigured := sum(each.reconfigured for each in self.lanes):
             changed = f"changed in {plural(reconfigured, 'schedule')}"
@@ -252,7 +276,7 @@ class Explored(Answer):
     def _delays(self) -> str:
         if not (slowed := sum(each.slowed for each in self.lanes)):
             return "After the network had healed, every honest message took one round."
-        limit = "a quarter of the first timer"
+        limit = "a third of the first timer"
         advice = ""
         if self.model.delay_bound_ns is not None:
             limit = "the declared bound"
@@ -298,8 +322,9 @@ class Explored(Answer):
         if not total or (strategy == EXHAUSTIVE and complete < 0):
             if strategy == EXHAUSTIVE and not can_copy(self._network):
                 return f"nothing: compiled validators cannot be copied; start with {SWITCH}=0"
-            if strategy == NEAR_MISS and not can_steer(self._network):
-                return "nothing: it needs a protocol written as rules, without a synchrony bound"
+            if strategy in (NEAR_MISS, HELD) and not applies(strategy, self._network):
+                needs = "a chain" if strategy == HELD else "a protocol"
+                return f"nothing: it needs {needs} written as rules, without a synchrony bound"
             return "nothing: it had no time"
         if strategy == EXHAUSTIVE and not complete:
             some = f"{plural(total, 'schedule')}, but not all of those with one fault"
@@ -313,6 +338,48 @@ class Explored(Answer):
         text = f"{listed(counts)} validators: {plural(total, 'schedule')} of {mean:.0f} faults"
         states = plural(sum(each.states for each in self.lanes), "state")
         return f"{text} on average" + (f", from {states}" if strategy == GUIDED else "")
+
+    def _exhausted(self) -> str:
+        """Return a sentence on the number of faults up to which all schedules were tried."""
+        if self.complete < 1 and not (self.request.is_finite and self.is_complete):
+            return "The search was not exhaustive, even for schedules of one fault."
+        views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
+        return (
+            f"The search was exhaustive up to {plural(self.complete, 'fault')} in the first {views}"
+            f", among {self.request.sizes[0]} validators with equal stakes. "
+            f"That holds only for the basic kinds: {', '.join(fault_kinds(self._network))}. "
+            "A search with a budget samples others, such as extra messages and false fields."
+        )
+
+    def _branches(self) -> Iterator[str]:
+        """Yield what never ran of the protocol's code, or why that is unknown."""
+        if (gaps := self._gaps) is None:
+            why = next(each.why_no_gaps for each in reversed(self.lanes) if each.gaps is None)
+            yield f"The search cannot tell which lines of this protocol ran, because {why}."
+            return
+        total = Counter(each.what == LINE for each in self.sites)
+        ran = total - Counter(each.what == LINE for each in gaps)
+        statements = f"{ran[True]} of {plural(total[True], 'statement')}"
+        branches = f"{ran[False]} of {total[False]} branches"
+        heading = " Not tested:" if gaps else ""
+        yield f"Of the protocol's code, {statements} and {branches} ran.{heading}"
+        # A condition in a statement that never ran needs no line of its own.
+        dead = {(each.file, each.line) for each in gaps if each.what == LINE}
+        missing = Counter(each._replace(what=LINE) for each in gaps if each.what != LINE)
+        for each in gaps:
+            if each.what == LINE:
+                yield f"  {each}"
+            elif (each.file, each.line) in dead:
+                continue
+            elif missing[whole := each._replace(what=LINE)] == 1:
+                yield f"  {each}"
+            elif each.what == NEVER_TRUE:  # It was never false either.
+                yield f"  {whole}"
+
+    def _unwatched(self) -> Iterator[str]:
+        if self.unwatched:
+            yield "The search could not watch this code, or what only this code calls:"
+            yield from (f"  {each}" for each in self.unwatched)
 
     def _rules(self) -> Iterator[str]:
         if not self.rules or self.request.strategies == (EXHAUSTIVE,):
@@ -347,10 +414,10 @@ class Explored(Answer):
 
     def values(self) -> dict[str, Any]:
         """Return the finding, the effort, and how many `states` the exhaustive search visited."""
-        names = ("finding", "strategy", "faults", "nodes", "schedules", "complete", "unfired")
-        values = {
-            name: getattr(self, name) for name in (*names, "rival_certificates", "seconds", "cpu_s")
-        }
+        names = ["finding", "strategy", "faults", "nodes", "schedules", "complete", "unfired"]
+        names += ["unreached", "unwatched", "rival_certificates", "seconds", "cpu_s"]
+        names += ["shortening_cpu_s"]
+        values = {name: getattr(self, name) for name in names}
         return values | {"states": sum(each.enumerated for each in self.lanes)}
 
     def frames(self) -> dict[str, pl.DataFrame]:

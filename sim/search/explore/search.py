@@ -35,6 +35,16 @@ from sim.search.explore.rounds.watched import CONFLICT, Chain
 Post: TypeAlias = tuple[int, ...]
 """For each peer, the number of the bundle of messages to or from it, or 0 if there are none."""
 Move: TypeAlias = tuple[str, tuple[int, ...]]
+_IN_WORDS = {
+    "restart": "restarts",
+    "early": "early timers",
+    "down": "crashes",
+    "stale": "blocks that skip their parent",
+    "rewrite": "blocks that extend genesis",
+    "forge": "forged certificates",
+    "two_faced": "equivocation",
+    "withhold": "withheld messages",
+}
 
 
 @dataclass(slots=True)
@@ -98,6 +108,13 @@ def moves(me: int, network: SmallNetwork) -> tuple[list[Move], list[Move]]:
 def partitions(network: SmallNetwork) -> list[Move]:
     """Return the partitions to try. There are none if the protocol assumes synchrony."""
     return cuts(network.size) if network.most_delay is None else []
+
+
+def fault_kinds(network: SmallNetwork) -> list[str]:
+    """Return the kinds of fault that the exhaustive search tries in a network, in words."""
+    passing, lasting = moves(0, network)
+    kinds = dict.fromkeys(kind for kind, _ in (*passing, *lasting))
+    return ["partitions"] * bool(partitions(network)) + [_IN_WORDS[kind] for kind in kinds]
 
 
 def can_copy(network: SmallNetwork, *, symmetry: bool = True) -> bool:

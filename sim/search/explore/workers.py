@@ -21,9 +21,11 @@ from sim.engine.run import rare_collections
 from sim.protocol.rules import AuthorError, FaultModel
 from sim.scenario.sections.script import Numbers, ScriptRule
 from sim.search.draws import Rng
+from sim.search.explore.branches import BranchCoverage, CodeGap
 from sim.search.explore.counterexample.judging import breach, is_real
 from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.guided import TimedSearch
+from sim.search.explore.held.search import HeldSearch
 from sim.search.explore.near_misses.search import NearMissSearch
 from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import rival_phases
@@ -50,14 +52,23 @@ RANDOM = "random"
 TIMED = "timed"
 GUIDED = "guided"
 NEAR_MISS = "near_miss"
-STRATEGIES = (EXHAUSTIVE, RANDOM, TIMED, GUIDED, NEAR_MISS)
+HELD = "held"
+STRATEGIES = (EXHAUSTIVE, RANDOM, TIMED, GUIDED, NEAR_MISS, HELD)
+_STEERED: dict[str, type[NearMissSearch | HeldSearch]] = {
+    NEAR_MISS: NearMissSearch,
+    HELD: HeldSearch,
+}
+"""The strategies that deliver each message themselves, and write their schedules afterwards."""
 EXHAUSTIVE_VIEWS = 3
 RANDOM_VIEWS = 6
 RANDOM_FAULTS = 10
 _SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
-"""How the work that the exhaustive search and the near misses leave is divided."""
-_NEAR_MISSES = {True: 0.9, False: 0.25}
-"""The work for near misses as a multiple of that work, by whether the blocks form a chain."""
+"""How the work that the exhaustive search and the two strategies below leave is divided."""
+_OF_DAGS = {NEAR_MISS: 0.25}
+_OF_PIPELINES = {NEAR_MISS: 0.7, HELD: 0.9}
+_OF_OTHER_CHAINS = {NEAR_MISS: 1.6, HELD: 0.2}
+"""The work of those two as multiples of that work. Held messages matter most where each block has a
+view of its own, because a commit then rests on several views."""
 REPORT_EVERY_S = 0.5
 """The time between two reports of a worker."""
 _COUNTERS = ("schedules", "faults", "rotation_livelocks", "weighted", "rival_certificates")
@@ -65,6 +76,8 @@ _SHRINKING_SCHEDULES = 300
 """The number of schedules in which simpler networks may show a violation again."""
 _SHRINKING_WORKER = 1_000
 """Workers from this number on play other schedules than those that the search has tried in vain."""
+_RECOMPILE_AFTER = (5, 50, 500)
+"""The numbers of drawn schedules after which reached probes are removed. That takes some time."""
 _GROWTH = 25
 """About how much longer the exhaustive search takes with one more fault."""
 
@@ -168,6 +181,10 @@ class WorkerCoverage:
     """The number of states that the exhaustive search has visited."""
     lacked_memory: bool = False
     unfired: tuple[RuleSite, ...] = ()
+    gaps: tuple[CodeGap, ...] | None = None
+    """The statements and branches of the protocol that have not run, or None if that is unknown."""
+    why_no_gaps: str = ""
+    """Why that is unknown."""
     cpu_s: float = 0.0
     finding: FoundViolation | None = None
 
@@ -184,6 +201,7 @@ class WorkerCoverage:
         values.update({name: Counter(dict(values.get(name, ()))) for name in _COUNTERS})
         covered = cls(**values)
         covered.unfired = tuple(RuleSite(*site) for site in covered.unfired)
+        covered.gaps = covered.gaps and tuple(CodeGap(*each) for each in covered.gaps)
         if covered.finding is not None:
             broke, steps, *rest = values["finding"]
             covered.finding = FoundViolation(broke, tuple(_step(*each) for each in steps), *rest)
@@ -203,9 +221,10 @@ def _step(number: int, kind: str, nodes: tuple[int, ...], detail: Any) -> Step:
     return Step(number, kind, nodes, detail)
 
 
-def can_steer(network: SmallNetwork) -> bool:
-    """Return whether the search from near misses applies, which forges and holds any message."""
-    return network.has_rules and network.most_delay is None
+def applies(strategy: str, network: SmallNetwork) -> bool:
+    """Return whether a strategy that forges and holds any message applies to a protocol."""
+    is_free = network.has_rules and network.most_delay is None
+    return is_free and (network.chained or strategy == NEAR_MISS)
 
 
 def _shares_of(
@@ -221,11 +240,13 @@ def _shares_of(
         for shape in shapes
         if strategy in request.strategies
     }
-    if NEAR_MISS in request.strategies and can_steer(smallest):
-        main = [each for each in shapes if networks[each] >= MAIN / 2 and not each.changes]
-        share = _NEAR_MISSES[smallest.chained] * sum(networks.values())
-        for shape in main:
-            shares[NEAR_MISS, shape._replace(has_short_rounds=True)] = share / len(main)
+    main = [each for each in shapes if networks[each] >= MAIN / 2 and not each.changes]
+    of_chains = _OF_PIPELINES if smallest.has_view_per_block else _OF_OTHER_CHAINS
+    for strategy, multiple in (of_chains if smallest.chained else _OF_DAGS).items():
+        if strategy in request.strategies and applies(strategy, smallest):
+            share = multiple * sum(networks.values())
+            for shape in main:
+                shares[strategy, shape._replace(has_short_rounds=True)] = share / len(main)
     return shares
 
 
@@ -236,27 +257,39 @@ class Worker:
         self._request = request
         self._number = number
         self._searches: dict[NetworkShape, TimedSearch] = {}
-        self._near_misses: dict[NetworkShape, NearMissSearch] = {}
+        self._steered: dict[tuple[str, NetworkShape], NearMissSearch | HeldSearch] = {}
         self._rng = Rng(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
         self.coverage = RuleCoverage(smallest.rules)
-        self.covered = WorkerCoverage(unfired=self.coverage.unfired)
+        self.branches = BranchCoverage(type(smallest.rules) if smallest.has_rules else None)
+        self.covered = WorkerCoverage()
+        self.note_coverage()
         self.exploration: Exploration | None = None
         """The progress of the exhaustive search, while it runs."""
         self._shares = _shares_of(request, smallest)
+        self._drawn = 0
         self._work = dict.fromkeys(self._shares, 0.0)
 
     def sample(self, stop: Callable[[], bool], most: float = inf) -> None:
         """Play at `most` so many drawn schedules, until one shows a violation or `stop` is True."""
-        with rare_collections():
+        with rare_collections(), self.branches.probing():
             while self._work and self.covered.finding is None and most > 0 and not stop():
                 most -= 1
                 turn = min(self._work, key=self._work.__getitem__)
                 strategy, shape = turn
-                work = self._steer(shape) if strategy == NEAR_MISS else self._play(*turn).work
+                work = self._steer(*turn) if strategy in _STEERED else self._play(*turn).work
                 self._work[turn] += (1 + work) * shape.size / self._shares[turn]
-        self.covered.unfired = self.coverage.unfired
+                self._drawn += 1
+                if self._drawn in _RECOMPILE_AFTER:
+                    self.branches.drop_reached_probes()
+        self.note_coverage()
         self.covered.states = sum(search.states for search in self._searches.values())
+
+    def note_coverage(self) -> None:
+        """Bring the rules, statements and branches in `covered` up to date."""
+        self.covered.unfired = self.coverage.unfired
+        self.covered.gaps = self.branches.gaps
+        self.covered.why_no_gaps = self.branches.why_unknown
 
     def _play(self, strategy: str, shape: NetworkShape) -> ScheduleExecution:
         is_first = shape not in self._searches
@@ -285,15 +318,15 @@ class Worker:
         self._count(strategy, network, schedule, broke)
         return execution
 
-    def _steer(self, shape: NetworkShape) -> int:
-        """Play one schedule of the search from near misses, and return its work."""
-        if shape not in self._near_misses:
-            network = self._request.network(shape)
-            self._near_misses[shape] = NearMissSearch(network, self._rng_of(shape), self.coverage)
-        search = self._near_misses[shape]
+    def _steer(self, strategy: str, shape: NetworkShape) -> int:
+        """Play one schedule of a strategy that delivers each message itself; return its work."""
+        if (strategy, shape) not in self._steered:
+            means = self._request.network(shape), self._rng_of(shape), self.coverage
+            self._steered[strategy, shape] = _STEERED[strategy](*means)
+        search = self._steered[strategy, shape]
         played = search.play()
         self.covered.rival_certificates.update(played.rival_phases)
-        self._count(NEAR_MISS, search.network, played.schedule, played.broke)
+        self._count(strategy, search.network, played.schedule, played.broke)
         return played.work
 
     def _rng_of(self, shape: NetworkShape) -> Random:
@@ -305,6 +338,7 @@ class Worker:
         covered = self.covered
         shape = network.shape
         size = shape.size
+        self.branches.check(type(network.rules))
         covered.schedules[strategy, size] += 1
         covered.faults[strategy] += fault_count(schedule)
         if shape.weights and not shape.changes:
@@ -320,13 +354,15 @@ class Worker:
         elif broke:
             covered.false_alarms += 1
 
-    def exhaust(self, seconds: float, stop: Callable[[], bool]) -> None:
-        """Try all schedules of ever more faults than `covered.complete`.
+    def exhaust(
+        self, seconds: float, stop: Callable[[], bool], clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        """Try all schedules of ever more faults than `covered.complete`, for `seconds` of a clock.
 
         Unless the request sets their number, go on as long as the next one may fit the time.
         """
         size = self._request.sizes[0]
-        end_s = time.monotonic() + seconds
+        end_s = clock() + seconds
         most = self._request.faults
         network = self._request.network(size, EXHAUSTIVE_VIEWS)
         covered = self.covered
@@ -337,25 +373,29 @@ class Worker:
             covered.enumerated = found.states
             covered.schedules[EXHAUSTIVE, size] = found.healed
             covered.lacked_memory |= _memory_is_short(int(time.monotonic()))
-            return bool(found.broke) or covered.lacked_memory or stop() or time.monotonic() > end_s
+            return bool(found.broke) or covered.lacked_memory or stop() or clock() > end_s
 
+        self.branches.check(type(network.rules))
         explorer = Explorer(network, is_over)
         found = self.exploration = explorer.found
         found.complete = covered.complete
         while not is_over(found) and found.complete != most:
-            begun_s = time.monotonic()
+            begun_s = clock()
             if most is None and begun_s + _GROWTH * covered.last_level_s > end_s:
                 break
             try:
-                explorer.exhaust(found.complete + 1)
+                with self.branches.probing():
+                    self.branches.drop_reached_probes()
+                    explorer.exhaust(found.complete + 1)
             except AuthorError:
                 if self._work:
                     break  # The other strategies report such an error with its schedule.
                 raise
             if found.complete > covered.complete:
                 covered.complete = found.complete
-                covered.last_level_s = time.monotonic() - begun_s if found.complete else 0.0
+                covered.last_level_s = clock() - begun_s if found.complete else 0.0
         self.exploration = None
+        self.note_coverage()
         covered.false_alarms += found.false_alarms
         if found.broke:
             covered.finding = FoundViolation(

@@ -27,6 +27,7 @@ import polars as pl
 from sim.analysis.card import Card
 from sim.analysis.formatting import join, plural
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.answers.budget import TimeBudget
 from sim.answers.errors import Problem, Unworkable
 from sim.answers.progress_file import INTERRUPTED, ProgressFile, budget_of
 from sim.answers.work import RESUMED, SearchProgress, Work, Workers, digest_of
@@ -47,7 +48,8 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 BATCH = 10
-"""The number of scenarios in a worker's task, which is about a second of work."""
+"""The number of scenarios in a worker's task. Under a budget it is one, since a task runs to its
+end, and only then counts against the budget."""
 BATCH_TIME_S = 600.0
 """The wall-clock time after which a worker counts as hung. It is far longer than a batch takes."""
 MOST_FAILURES = 5
@@ -123,6 +125,11 @@ class Fuzzed(Answer):
         return INCONCLUSIVE if self.errors or not self.tally.runs else MET
 
     @property
+    def shrinking_cpu_ns(self) -> int:
+        """The CPU time in which this call shrank the failures. A budget does not limit it."""
+        return sum(each.shrinking_cpu_ns for each in self.failures)
+
+    @property
     def bound_ppm(self) -> int:
         """The 95 % upper bound on the probability that a scenario within fault tolerance fails."""
         tally = self.tally
@@ -152,6 +159,15 @@ class Fuzzed(Answer):
         counts = {_WITHIN: tally.below, _BEYOND: tally.over}
         return bars(self.card().title, "scenarios", counts | {"failed": tally.failed})
 
+    def _effort(self) -> str:
+        """Say what the scenarios and the shrinking took. Starting a worker belongs to neither."""
+        tally = self.tally
+        rate = f"{tally.runs_per_cpu_minute:,.0f} per CPU-minute"
+        scenarios = f"the scenarios took {tally.cpu_ns / 1e9:,.1f} s of CPU time ({rate})"
+        shrinking_s = self.shrinking_cpu_ns / 1e9
+        shrinking = f", and shrinking took {shrinking_s:,.1f} s" if shrinking_s else ""
+        return f"{self.wall_s:,.1f} s wall clock; {scenarios}{shrinking}"
+
     def card(self) -> Card:
         """Return the failures, the errors, and the confidence bound on the share of failures."""
         tally = self.tally
@@ -173,9 +189,7 @@ class Fuzzed(Answer):
                 "conflicts are expected."
             )
             lines.append((_BEYOND, text))
-        times = f"{self.wall_s:,.1f} s wall clock, {tally.cpu_ns / 1e9:,.1f} s of CPU time"
-        rate = f"{tally.runs_per_cpu_minute:,.0f} scenarios per CPU-minute"
-        lines.append(("effort", f"{times}, {rate}"))
+        lines.append(("effort", self._effort()))
         warnings = [("no result", error) for error in self.errors]
         if self.shortfall or self.interrupted:
             warnings.append(("unfinished", self.shortfall or "The campaign was interrupted."))
@@ -207,10 +221,15 @@ class _Campaign:
     parts: Mapping[str, Any] | None
     file: ProgressFile
     say: Callable[[str], None]
-    until_s: float = inf
+    budget: TimeBudget
+    begun_s: float = 0.0
+    spent_cpu_s: float = 0.0
+    """The CPU time of the batches that have ended in this call."""
     tally: FuzzCounts = field(default_factory=FuzzCounts)
-    ended: set[int] = field(default_factory=set)
-    """The first scenario of each batch that has ended."""
+    ended_in_order: int = 0
+    """The number of scenarios from the first on that have all ended."""
+    ended_later: set[int] = field(default_factory=set)
+    """The other scenarios that have ended, counted from the first."""
     found: dict[str, Failure] = field(default_factory=dict)
     shrinking: set[str] = field(default_factory=set)
     errors: list[str] = field(default_factory=list)
@@ -223,8 +242,9 @@ class _Campaign:
             broken = tuple(BrokenInvariant(*each) for each in breaches)
             plain = draw_around(self.parts, self.seed, number)
             found[monitor] = Failure(number, monitor, broken, plain, tuple(outcomes))
+        self.ended_in_order, later = kept["ended_scenarios"]
+        self.ended_later = {*later}
         self.tally = FuzzCounts(*kept["counts"])
-        self.ended = {*kept["ended"]}
         self.found = found
 
     @property
@@ -232,24 +252,46 @@ class _Campaign:
         """Whether the failures so far end the campaign."""
         return len(self.found) >= self.most or "error" in self.found
 
+    @property
+    def batch(self) -> int:
+        """The largest number of scenarios in a task."""
+        return BATCH if self.budget.seconds == inf else 1
+
+    @property
+    def left_s(self) -> float:
+        """What is left of the budget, by its own clock."""
+        spent_s = self.spent_cpu_s if self.budget.is_cpu else time.monotonic() - self.begun_s
+        return max(0.0, self.budget.seconds - spent_s)
+
     def next(self) -> Task | None:
         for monitor in self.found.keys() - self.shrinking:
             self.shrinking.add(monitor)
             return self.found[monitor]
-        while self.first + self.given in self.ended:
-            self.given += BATCH
-        size = BATCH if self.runs is None else min(BATCH, self.runs - self.given)
-        if size <= 0 or self.has_enough or time.monotonic() >= self.until_s:
+        self.given = max(self.given, self.ended_in_order)
+        while self.given in self.ended_later:
+            self.given += 1
+        start = self.given
+        ends = [start + self.batch, *(each for each in self.ended_later if each > start)]
+        end = min(ends if self.runs is None else [*ends, self.runs])
+        if end <= start or self.has_enough or self.left_s <= 0:
             return None
-        self.given += BATCH
-        return FuzzTask(self.seed, self.first + self.given - BATCH, size, self.parts)
+        self.given = end
+        return FuzzTask(self.seed, self.first + start, end - start, self.parts)
+
+    def _note_end(self, task: FuzzTask) -> None:
+        start = task.first - self.first
+        self.ended_later.update(range(start, start + task.count))
+        while self.ended_in_order in self.ended_later:
+            self.ended_later.remove(self.ended_in_order)
+            self.ended_in_order += 1
 
     def done(self, task: Task, result: Result) -> None:
         if isinstance(result, Failure):
             self.found[result.monitor] = result
         elif isinstance(task, FuzzTask):
             self.tally.add(result[0])
-            self.ended.add(task.first)
+            self.spent_cpu_s += result[0].cpu_ns / 1e9
+            self._note_end(task)
             for failure in result[1]:
                 if self.found.setdefault(failure.monitor, failure) is failure:
                     self.say(f"scenario {failure.number} fails: {failure.monitor}")
@@ -258,7 +300,8 @@ class _Campaign:
             for each in self.found.values()
         ]
         counts = astuple(self.tally)
-        self.file.write({"counts": counts, "ended": sorted(self.ended), "failures": failures})
+        ended = self.ended_in_order, sorted(self.ended_later)
+        self.file.write({"counts": counts, "ended_scenarios": ended, "failures": failures})
 
     def failed(self, task: Task, reason: str) -> None:
         what = (
@@ -268,6 +311,14 @@ class _Campaign:
         )
         self.errors.append(f"{what}: {reason}")
 
+    def save_failures(self, folder: Path) -> tuple[Failure, ...]:
+        """Save each failure as a scenario, and return the failures with their files."""
+        failures = []
+        for each in sorted(self.found.values(), key=lambda each: (each.number, each.monitor)):
+            file = folder / Path(f"{each.monitor}_{self.seed}_{each.number}.yaml").name
+            failures.append(replace(each, path=save(each, file, self.seed)))
+        return tuple(failures)
+
     def line(self, supervisor: Supervisor[Task, Result], pace: Pace) -> str:
         """Return the status line: scenarios, rate, time left and failures."""
         tally = self.tally
@@ -276,7 +327,9 @@ class _Campaign:
         rate = pace.rate()
         workers = len(supervisor.slots)
         runs_left_s = pace.left_s(self.runs) if self.runs else None
-        left_s = min(runs_left_s or inf, max(0, self.until_s - now_s))
+        left_s = min(
+            runs_left_s or inf, self.left_s / (max(1, workers) if self.budget.is_cpu else 1)
+        )
         of_all = f"/{self.runs:,}" if self.runs else ""
         return join(
             f"{tally.runs:,}{of_all} scenarios",
@@ -292,15 +345,16 @@ class _Campaign:
         self.file.read(self.restore)
         earlier = f", after {self.tally.runs:,} that have run before" if self.tally.runs else ""
         self.say(f"running scenarios of seed {self.seed}{earlier}")
-        batches = sys.maxsize if self.runs is None else ceil(self.runs / BATCH)
+        batches = sys.maxsize if self.runs is None else ceil(self.runs / self.batch)
         slots = means.slots(batches, warm=get_ready if self.parts is None else warm_up)
-        self.until_s = time.monotonic() + means.budget_s
+        self.begun_s = time.monotonic()
         pace = Pace()
         with graceful() as stop:
             supervisor = Supervisor(source=self, slots=slots, work=work, time_limit_s=BATCH_TIME_S)
             supervisor.stop = lambda: stop.requested
             supervisor.look = lambda _: means.status(self.line(supervisor, pace))
             supervisor.run()
+        means.spent_cpu_s = self.spent_cpu_s
         return stop.requested
 
 
@@ -368,8 +422,8 @@ def fuzz(
         protocol: A protocol as for `sim.explore`; by default the main one. A scenario also gives
             its user-defined attacks, faults and monitors.
         runs: The number of scenarios. Give this, a `budget`, or both.
-        budget: The wall-clock time after which no further batch of ten scenarios starts, such as
-            "10 min".
+        budget: The time after which no further scenario starts: "10 min" on the wall clock, or
+            "10 min CPU" over all workers.
         minutes: That time in minutes, if there is no `budget`.
         seed: The seed of the random scenarios.
         first: The number of the first scenario.
@@ -387,7 +441,7 @@ def fuzz(
     wrong = _too_small(asked)
     if (budget := budget_of(budget, minutes)) is None and runs is None:
         wrong.append(("runs", "or a budget is needed, such as 1000 runs or '5 min'"))
-    means = Work(workers, progress, budget, wrong)
+    means = Work(workers, progress, budget, wrong, counts_cpu=True)
     began_s = time.monotonic()
     parts = None if protocol is None else parts_of(protocol)
     if parts and parts["protocol"]["kind"] == "program":
@@ -400,18 +454,17 @@ def fuzz(
     with means:
         folder = means.begin("fuzz", place / name, *scenarios, **asked)
         campaign = _Campaign(
-            seed, first, runs, most_failures, parts, ProgressFile(folder), means.say
+            seed, first, runs, most_failures, parts, ProgressFile(folder), means.say, means.budget
         )
         is_interrupted = campaign.run(means)
         tally = campaign.tally
-        failures = []
-        for each in sorted(campaign.found.values(), key=lambda each: (each.number, each.monitor)):
-            file = place / Path(f"{each.monitor}_{seed}_{each.number}.yaml").name
-            failures.append(replace(each, path=save(each, file, seed)))
+        failures = campaign.save_failures(place)
         is_short = tally.runs < (runs or 1) and not campaign.has_enough
-        means.cpu_s = tally.cpu_ns / 1e9
         errors = tuple(campaign.errors)
         shortfall = means.shortfall() if is_short and means.is_late else ""
         ending = is_interrupted, time.monotonic() - began_s, folder, shortfall, runs
-        found = Fuzzed(seed, tally, tuple(failures), errors, *ending)
-        return means.finish(found, is_complete=not (is_short or is_interrupted or errors))
+        found = Fuzzed(seed, tally, failures, errors, *ending)
+        means.cpu_s = (tally.cpu_ns + found.shrinking_cpu_ns) / 1e9
+        is_complete = not (is_short or is_interrupted or errors)
+        can_go_on = runs is None and not campaign.has_enough
+        return means.finish(found, is_complete=is_complete, can_go_on=can_go_on)

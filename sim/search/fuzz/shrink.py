@@ -27,6 +27,7 @@ from sim.answers.errors import Unworkable
 from sim.answers.work import SearchProgress, Work
 from sim.engine.run import rare_collections
 from sim.plots.simple import bars
+from sim.record.machine import cpu_time_ns
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario, validate
@@ -82,6 +83,8 @@ class Failure:
     plain: Mapping[str, Any] = field(compare=False)
     outcomes: tuple[bool, ...] = ()
     path: Path | None = None
+    shrinking_cpu_ns: int = field(default=0, compare=False)
+    """The CPU time in which this call shrank it."""
 
     @property
     def lines(self) -> int:
@@ -207,6 +210,7 @@ def reduced(failure: Failure, stop: Callable[[int], bool] = lambda runs: False) 
 
     The order of the runs is fixed, so those whose `outcomes` the failure has are not repeated.
     """
+    began_ns = cpu_time_ns()
     start = dict(failure.plain)
     monitor = failure.monitor
     if monitor != "liveness" and len(start["expect"]) > 1:
@@ -225,7 +229,8 @@ def reduced(failure: Failure, stop: Callable[[int], bool] = lambda runs: False) 
         short = start | {"duration": f"{broke_ns // 10**9 + 1} s"}
         start = short if not healed and fails(short) else start
         plain = minimise(start, fails, healed=healed, stop=lambda: stop(len(outcomes)))
-    return replace(failure, plain=plain, outcomes=tuple(outcomes))
+    spent_ns = cpu_time_ns() - began_ns
+    return replace(failure, plain=plain, outcomes=tuple(outcomes), shrinking_cpu_ns=spent_ns)
 
 
 def save(failure: Failure, path: Path, seed: int | None = None) -> Path:

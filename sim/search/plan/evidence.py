@@ -12,12 +12,14 @@ from sim.analysis.formatting import in_words
 from sim.analysis.load.caches import levels_for_the_judge
 from sim.analysis.load.disturbance import Aftermath, after_loss
 from sim.analysis.load.judge import judge_load
-from sim.analysis.load.judgement import LoadFinding, LoadJudgement
+from sim.analysis.load.judgement import LoadFinding, LoadJudgement, LoadReason
 from sim.analysis.load.service_levels import bounds_damage, key_of, measured_from
 from sim.engine.judging.machine_use import MachineAccount
+from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run, StoredResult
 from sim.scenario.model import Scenario
+from sim.scenario.names import place_text
 from sim.scenario.sections.checks import Check, DurationCheck, MetricCheck, traits_of
 from sim.search.plan import short_runs
 from sim.search.plan.loads import (
@@ -98,7 +100,8 @@ class PointEvidence:
             if outcome != "met" and check not in judged:
                 setting = key_of(check, self.whole) if check else ""
                 line = f"{words}: {found}"
-                self._broken.append(LoadFinding("expectation", detail=line, setting=setting))
+                reason: LoadReason = "undecided" if outcome == NOT_TESTED else "expectation"
+                self._broken.append(LoadFinding(reason, detail=line, setting=setting))
 
     def _add_loss(self, account: MachineAccount, stored: StoredResult) -> int:
         """Judge the service after the loss apart from its damage. Return when the first begins."""
@@ -163,6 +166,7 @@ class PointEvidence:
             folder=folder,
             setting=next(filter(None, settings), ""),
             spares_chain=bool(findings) and all(each.spares_chain for each in findings),
+            is_undecided=not full and {each.reason for each in findings} == {"undecided"},
             damage=tuple(self._damage),
             pauses_too_long=any(map(_bounds_pause, self._damage.values())),
         )
@@ -186,4 +190,4 @@ def _bounds_pause(check: Check) -> bool:
 
 def overloaded(limit: Limit) -> str:
     """Describe a resource that has no room left."""
-    return f"{limit.resource} in {limit.region}: {limit.used * 100:.0f} % in use"
+    return f"{limit.resource} in {place_text(limit.region)}: {limit.used * 100:.0f} % in use"

@@ -126,11 +126,18 @@ class TestedLoad:
     """The expectations that the loss breaks once, while it disturbs the service."""
     pauses_too_long: bool = False
     """Whether one of those bounds the time without a commit."""
+    is_undecided: bool = False
+    """Whether the runs cannot tell if `missed` is met. A plan does not rely on such a test."""
 
     @property
     def full(self) -> set[str]:
         """The kinds of the resources that had no room left."""
         return {limit.kind for limit in self.limits if limit.used > FULL}
+
+    @property
+    def outcome(self) -> str:
+        """The words for a test that has not held."""
+        return "is undecided" if self.is_undecided else "fails"
 
     @property
     def blames_leaders(self) -> bool:
@@ -245,6 +252,12 @@ class DemandPlan:
         if self.sized_headroom_ppm is None:
             return request
         return replace(request, headroom_ppm=self.sized_headroom_ppm)
+
+    @property
+    def undecided(self) -> Option | None:
+        """The cheapest rejected deployment of which the runs cannot tell whether it holds."""
+        found = [each for each in self.failed if each.failure and each.failure.is_undecided]
+        return found[-1] if found else None
 
     @property
     def next_cheaper(self) -> Option | None:

@@ -18,10 +18,11 @@ from sim.search.capacity.resources import has_own_hardware
 from sim.search.plan.ranges import USUAL_RANGES, range_errors
 from sim.search.plan.records import PlanRequest, Survive
 from sim.search.plan.variants import government_regions
+from sim.settings import spellings
+from sim.settings.quantities import QuantityError
 from sim.settings.selection import MAX_VALIDATORS
 
 MOST_AGENTS = 100_000_000
-_MULTIPLES = {"": 1, "k": 10**3, "m": 10**6, "million": 10**6}
 _SIZES = (1 / 8, 1 / 5, 1 / 3, 1 / 2, 2 / 3, 1, 3 / 2, 2, 3)
 """The numbers of validators that a plan considers, as multiples of the scenario's."""
 
@@ -128,11 +129,12 @@ def _unsuitable(scenario: Scenario) -> list[str]:
 def _agents(value: int | str) -> int | None:
     """Return a number of agents that may be written as 3000000, 3,000,000, 3e6 or 3M."""
     text = re.sub(r"(?<=\d)[,_ ](?=\d{3}(?!\d))", "", str(value).strip().lower())
-    found = re.fullmatch(r"(\d{1,12}(?:\.\d{1,9})?(?:e\d)?) ?(k|m|million|)", text)
-    if found is None:
+    try:
+        # A demand is never a few thousandths of an agent, so `m` has only one meaning here.
+        count = spellings.count(re.sub("m$", "M", text))
+    except QuantityError:
         return None
-    count = Decimal(found[1]) * _MULTIPLES[found[2]]
-    return int(count) if count == int(count) and 2 <= count <= MOST_AGENTS else None
+    return count if 2 <= count <= MOST_AGENTS else None
 
 
 def _headroom_ppm(value: str | float) -> int | None:

@@ -25,7 +25,7 @@ import polars as pl
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.cost.lines import ITEMS
 from sim.analysis.frames import csv_text
-from sim.answers.answer import FAILED, MET, Answer
+from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.plots.simple import bars
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_json, write_text
@@ -73,8 +73,11 @@ class Plan(Answer):
 
     @property
     def exit_code(self) -> int:
-        """1 if a demand has no deployment, and otherwise 0."""
-        return MET if all(each.best for each in self.demands.values()) else FAILED
+        """1 if a demand has no deployment, 3 if the runs cannot tell that, and otherwise 0."""
+        unmet = [each for each in self.demands.values() if each.best is None]
+        if not unmet:
+            return MET
+        return INCONCLUSIVE if all(each.undecided for each in unmet) else FAILED
 
     def values(self) -> dict[str, Any]:
         """Return the monthly cost of the best deployment for each demand, in US dollars."""
@@ -154,6 +157,7 @@ class Plan(Answer):
         limit = None if option.is_untested else binding(option)[0]
         down, dishonest = tolerance.tolerated(self.scenario, deployment.validators)
         items = {name: cost.items.get(name) for name in ITEMS}
+        has_reputation = self.scenario.consensus.leader_reputation is not None
         return {
             "validators": deployment.validators,
             "relays": deployment.relays,
@@ -169,7 +173,7 @@ class Plan(Answer):
             "may_be_down": down,
             "may_be_dishonest": dishonest,
             "min_block_interval_s": deployment.block_interval_ns / 1e9,
-            "leader_reputation": deployment.leader_reputation,
+            "leader_reputation": deployment.leader_reputation or has_reputation,
             "timer_base_s": deployment.timer_ns / 1e9,
             "consensus_share_percent": deployment.consensus_share_ppm / 1e4,
             "dissemination_share_percent": deployment.dissemination_share_ppm / 1e4,

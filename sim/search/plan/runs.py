@@ -166,7 +166,7 @@ class PlanBench:
         damage = next(
             (f", but once misses {d}" for each in found for d in each.evidence.damage), ""
         )
-        self.work.say(f"{words}: {f'fails: {why}' if why else f'holds{damage}'}")
+        self.work.say(f"{words}: {f'{failed.outcome}: {why}' if failed else f'holds{damage}'}")
         return found
 
     def _cleared_up(

@@ -438,7 +438,7 @@ class _PlanSearch:
         return holds
 
     def _confirm(self, found: Candidate) -> bool:
-        """Run a candidate in full with another seed: with the worst loss, without, and to bill."""
+        """Run a candidate in full with another seed: with one loss, without, and to bill."""
         deployment = found.deployment
         words = label(found.deployment)
         scenario = self._with_fresh_seeds(deployment, self.request.replicates)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from sim.analysis.card import TextTable
 from sim.analysis.formatting import join, plural, rounded, time_text
 from sim.scenario import demand
 from sim.scenario.model import Scenario
+from sim.scenario.names import place_text
 from sim.scenario.sizing import edge_fleet
 from sim.search.capacity.bottleneck import tests_text
 from sim.search.capacity.recovery import Disturbance
@@ -37,6 +38,11 @@ from sim.search.plan.variants import agents_of, deployed
 RANKS = ("best", "second", "third")
 _LABELS = {"binds first": "first limit", "confirmed": "no outage"}
 """The labels of `facts`, which programs read, that cards and pages show in plainer words."""
+_TIMES_OF_DAMAGE = {
+    "disturbance_ns": "service settled after",
+    "longest_commit_gap_ns": "longest pause",
+    "agent_recovery_time_ns": "agents back after",
+}
 
 
 def fleet_text(option: Option) -> str:
@@ -50,7 +56,7 @@ def _why_not(option: Option) -> str:
     words = f"{label(option.deployment)}, {money(option.cost)},"
     if last.missed:
         when = f"the first {last.stopped_after_s} s of " if last.stopped_after_s else ""
-        return f"{words} fails in {when}a {last.stage}: {option.reason}"
+        return f"{words} {last.outcome} in {when}a {last.stage}: {option.reason}"
     return f"{words} is a close call: it held in a full run, but failed before: {option.reason}"
 
 
@@ -58,16 +64,21 @@ def _time(test: TestedLoad, words: str, name: str) -> str:
     return f"{words} {time_text(test.metrics[name], 3)}" if test.metrics.get(name) else ""
 
 
-def _damage(test: TestedLoad) -> str:
-    """Say what a loss has cost until the service had settled."""
-    lost = test.metrics.get("requests_lost")
-    return join(
-        _time(test, "service settled after", "disturbance_ns"),
-        _time(test, "longest pause", "longest_commit_gap_ns"),
-        _time(test, "agents back after", "agent_recovery_time_ns"),
-        "" if lost is None else f"{plural(lost, 'request')} failed",
+def _damage(losses: Sequence[TestedLoad]) -> str:
+    """Say what the tested losses have cost at most, until the service had settled."""
+
+    def most(name: str) -> TestedLoad:
+        return max(losses, key=lambda test: test.metrics.get(name, -1))
+
+    costliest = most("requests_lost")
+    lost = costliest.metrics.get("requests_lost")
+    where = f" (without {costliest.lost})" if lost else ""
+    figures = join(
+        *(_time(most(name), words, name) for name, words in _TIMES_OF_DAMAGE.items()),
+        "" if lost is None else f"{plural(lost, 'request')} failed{where}",
         by=", ",
     )
+    return figures and f"{figures}; each is the largest among the tested losses"
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,6 +186,10 @@ class Wording:
         return option.deployment.leader_reputation and not self.scenario.consensus.leader_reputation
 
     def _why_none(self) -> Iterator[str]:
+        if (undecided := self.plan.undecided) is not None:
+            which = label(undecided.deployment)
+            yield f"The runs cannot tell whether {which} does: {undecided.reason}."
+            return
         own = self.scenario.validators.count
         reasons = {each.validators: each.reason for each in self.plan.rejected}
         reasons |= {each.deployment.validators: each.reason for each in reversed(self.plan.failed)}
@@ -221,7 +236,8 @@ class Wording:
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.plan.peaks)))
         facts += [(self._case(test), self._outcome(test)) for test in self._full_runs(best)]
-        facts += [("one-off damage", _damage(test)) for test in self._full_runs(best) if test.lost]
+        if losses := [test for test in best.evidence if test.lost]:
+            facts.append(("one-off damage", _damage(losses)))
         if (cheaper := self.plan.next_cheaper) is not None:
             facts.append(("next cheaper", _why_not(cheaper)))
         return facts
@@ -235,7 +251,7 @@ class Wording:
         assert self.plan.best is not None
         limit, lost = binding(self.plan.best)
         words = (
-            f"{limit.resource} in {limit.region}: {limit.used * 100:.0f} % in use at "
+            f"{limit.resource} in {place_text(limit.region)}: {limit.used * 100:.0f} % in use at "
             f"{self.design_agents:,} agents{f' with {lost} lost' if lost else ''}"
         )
         if limit.used < WORTH_EXTRAPOLATING:
@@ -260,7 +276,7 @@ class Wording:
         return f"{self.request.survive} lost" if test.lost else "confirmed"
 
     def _outcome(self, test: TestedLoad) -> str:
-        without = f" without {test.lost}, which is the worst loss" if test.lost else ""
+        without = f" without {test.lost}, the loss that leaves the least room" if test.lost else ""
         found = _time(test, "p99 commit latency", "commit_latency_p99_ns")
         if test.lost:
             found = found and f"{found} after the disturbance"
@@ -358,7 +374,7 @@ class Wording:
         for option in reversed(self.plan.failed):
             stage = (option.failure or option.evidence[-1]).stage
             rows.append((f"{label(option.deployment)}, {money(option.cost)}", stage, option.reason))
-        return TextTable(("deployment", "test", "why it fails"), rows, 3)
+        return TextTable(("deployment", "test", "why it is not chosen"), rows, 3)
 
     def cautions(self) -> list[str]:
         """Return what a reader must know before relying on the best deployment."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import MISSING, dataclass, fields
+from dataclasses import MISSING, dataclass, fields, replace
 from itertools import pairwise
 from typing import Any
 
@@ -18,6 +18,7 @@ from sim.answers.errors import Unworkable
 from sim.engine.genesis import stakes
 from sim.protocol.rules import FaultModel
 from sim.protocol.units import PPM
+from sim.scenario.formats.defaults import FIRST_FORMAT
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.exposure import genesis_stakes
@@ -266,7 +267,12 @@ def _scaled_scores(weights: Weights, factor: float) -> dict[str, str]:
 
 
 def stated(settings: Any) -> dict[str, Any]:
-    """Return the plain values of settings, without those that equal their defaults."""
+    """Return the plain values of settings, without those that equal their defaults.
+
+    A scenario is written in the first format, in which parts of it can be left out or reused.
+    """
+    if isinstance(settings, Scenario):
+        settings = replace(settings, schema_version=FIRST_FORMAT)
     plain = to_plain(settings)
     found = {}
     for item in fields(settings):

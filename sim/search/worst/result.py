@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass, field, replace
 from operator import le
 from pathlib import Path
@@ -13,6 +12,7 @@ import polars as pl
 from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import plural, rounded, time_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.escapes import command_line
 from sim.protocol.units import PPM
 from sim.scenario.sybils import groups_of
 from sim.search.text import flow
@@ -417,7 +417,7 @@ class Worst(Answer):
         warnings = [("error", text) for text in self.errors]
         if not self.is_complete:
             warnings.append(("unfinished", self.shortfall))
-        repeat = shlex.join(["creto-sim", "run", str(self.scenario_file)])
+        repeat = command_line("run", self.scenario_file)
         return Card(
             title=self.title,
             warnings=warnings,

@@ -242,7 +242,17 @@ def _module(sources: Sources, file: str) -> ModuleType:
 
     def beside_first(wanted: str, *rest: Any) -> ModuleType:
         beside = f"{wanted}.py"
-        return _module(sources, beside) if beside in texts else __import__(wanted, *rest)
+        if beside in texts:
+            return _module(sources, beside)
+        try:
+            return __import__(wanted, *rest)
+        except ModuleNotFoundError as error:
+            if error.name == wanted.partition(".")[0]:
+                error.msg += (
+                    f". Single files beside {file} are loaded with it, but folders are not: "
+                    "move the package's files there, or install the package"
+                )
+            raise
 
     label = f"{_digest(sources)}/{file}"
     code = compile(python_text(texts[file]), label, "exec", dont_inherit=True)

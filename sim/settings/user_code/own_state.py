@@ -13,7 +13,8 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cache, partial
-from types import BuiltinMethodType, MethodType, MethodWrapperType, ModuleType
+from io import BytesIO
+from types import BuiltinMethodType, CodeType, MethodType, MethodWrapperType, ModuleType
 from typing import Any, TypeAlias
 
 import cloudpickle
@@ -65,8 +66,18 @@ def fingerprints(state: State) -> State:
     for key, value in state.items():
         found[key] = object()
         with suppress(Exception):  # A user's object may raise anything when it is pickled.
-            found[key] = cloudpickle.dumps(value)
+            _StatePickler(file := BytesIO()).dump(value)
+            found[key] = file.getvalue()
     return found
+
+
+class _StatePickler(cloudpickle.Pickler):  # type: ignore[misc]
+    """Pickles code as its place in the source, because the probes of `explore` are no state."""
+
+    def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, CodeType):
+            return str, (f"{value.co_filename}:{value.co_firstlineno}:{value.co_qualname}",)
+        return super().reducer_override(value)
 
 
 def _owners(module: ModuleType) -> Iterator[tuple[str, Any]]:

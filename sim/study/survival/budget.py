@@ -38,6 +38,10 @@ class Budget:
         messages = timeouts * scenario.validators.count**2
         return self._spent + messages * _per_message(scenario) < MESSAGES
 
+    def outlasts(self, world: Replicate) -> bool:
+        """Return whether a repetition of a finished run could get further than that did."""
+        return not self.is_spent_by(world)
+
     def is_spent_by(self, world: Replicate) -> bool:
         """Return whether a run that is under way has used up the rest."""
         return self._spent + _work(world) >= MESSAGES

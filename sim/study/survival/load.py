@@ -51,7 +51,8 @@ class _LossRun(NamedTuple):
     recovery_ns: int
     """The agents' longest outage."""
     unserved_share: float
-    """The share of the worst region's requests that were still not served at the end."""
+    """The share of the worst region's requests that were not served after the disturbance."""
+    is_unserved_throughout: bool = False
 
 
 class LoadTrials:
@@ -73,11 +74,13 @@ class LoadTrials:
         if not goes_on:
             return found
         judgements = [down.judgement]
+        if_cut_off = None
         # A failover that has outlasted its long run would do so again.
         is_wanted = also_cut_off and first.agents is not None and not found.is_extrapolated
         if is_wanted and self._budget.affords(first, 0):
             apart = self._decided(first, loss, cut_off=True)
-            judgements.append(apart.judgement)
+            if_cut_off = apart.judgement
+            judgements.append(if_cut_off)
             back_ns = apart.agents.back_ns()
             found = replace(found, cut_off_agents=apart.agents.peak, cut_off_agents_back_ns=back_ns)
         for peak in later:
@@ -89,6 +92,8 @@ class LoadTrials:
             judgements.append(self._decided(peak, loss, cut_off=False).judgement)
         worst = worst_of(judgements)
         why = "" if worst.state == "carried" else in_words(str(worst))
+        if why and worst is if_cut_off:
+            why += ", if it is cut off and not down"
         return replace(found, load=_WORDS[worst.state], load_reason=why)
 
     def _decided(
@@ -109,10 +114,16 @@ class LoadTrials:
             after = after_loss(account, _LOSS_NS, self._checks)
             may_be_served = after.judgement.state == "carried" and after.unserved_share > 0
             may_change = after.may_improve or may_be_served
-            if not may_change or end_ns >= longer_ns or not self._budget.affords(lossy, 0):
+            if not may_change or end_ns >= longer_ns or not self._budget.outlasts(probe.world):
                 break
         recovery_ns = overall(probe.tables).recovery_ns if scenario.agents else 0
-        return _LossRun(agents, after.judgement, int(recovery_ns), after.unserved_share)
+        return _LossRun(
+            agents,
+            after.judgement,
+            int(recovery_ns),
+            after.unserved_share,
+            after.is_unserved_throughout,
+        )
 
     def _run(self, scenario: Scenario, span_ns: int) -> tuple[Probe, _Agents]:
         """Run for `span_ns` after the loss, and further until the agents have moved and retried."""
@@ -149,6 +160,8 @@ def _with_agents(found: LossSurvival, run: _LossRun) -> LossSurvival:
         is_extrapolated=agents.back_ns() is None and agents.extrapolated_ns() is not None,
         served_again_ns=None if stays_unserved else run.recovery_ns,
         stays_unserved=stays_unserved,
+        is_intermittent=stays_unserved and not (is_overloaded or run.is_unserved_throughout),
+        longest_outage_ns=run.recovery_ns,
         unserved_ppm=round(run.unserved_share * PPM),
     )
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from sim.analysis.formatting import time_text
 
@@ -62,6 +62,10 @@ class LossSurvival:
     """Whether agents were still not served when the run ended."""
     unserved_ppm: int = 0
     """The share of the worst region's requests that failed or were late by then, if above 1 %."""
+    is_intermittent: bool = False
+    """Whether requests failed only now and then, so that the run's end may have been bad luck."""
+    longest_outage_ns: int = 0
+    """The agents' longest outage in the run, whether or not it had ended."""
     cut_off_agents: int | None = None
     """The agents that lose their gateways if the place is cut off. None if no run tested that."""
     cut_off_agents_back_ns: int | None = None
@@ -101,8 +105,19 @@ class LossSurvival:
 
     @property
     def is_served_late(self) -> bool:
-        """Whether the load is carried, but too many of a region's requests miss their deadline."""
-        return self.load == CARRIED and self.stays_unserved
+        """Whether the load is carried, but too many of a region's requests keep being late."""
+        return self.load == CARRIED and self.stays_unserved and not self.is_intermittent
+
+    @property
+    def is_recovery_open(self) -> bool:
+        """Whether the run cannot tell if the agents stay unserved for as long as the loss lasts."""
+        return self.stays_unserved and (self.load == UNSETTLED or self.is_intermittent)
+
+    def if_served_again(self) -> LossSurvival:
+        """Return the answer in which a recovery that is open turns out well."""
+        if not self.is_recovery_open:
+            return self
+        return replace(self, stays_unserved=False, served_again_ns=self.longest_outage_ns)
 
     @property
     def agents_recovery_ns(self) -> int | None:

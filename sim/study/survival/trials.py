@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from sim.analysis.connected_weight import ConnectedWeight, bitmap_of
@@ -95,12 +95,12 @@ class Trials:
         return self._with_load(loss, found) if with_load else found
 
     def survives_each(
-        self, losses: Sequence[Loss], *, with_load: bool = True, crowded: Loss | None = None
+        self, losses: Sequence[Loss], *, with_load: bool = True, needed: Collection[Loss] = ()
     ) -> list[LossSurvival]:
         """Return `survives` for each of some losses, which are run the heaviest first.
 
         Unless runs are cheap, those that a heavier loss covers are left out. The load is
-        followed through the `crowded` loss in any case, which is the one that affects most agents.
+        followed through the `needed` losses in any case, such as the one that affects most agents.
         """
         found: dict[Loss, LossSurvival] = {}
         for loss in sorted(losses, key=lambda each: -self._weight(each)):
@@ -108,7 +108,7 @@ class Trials:
             answer = self._inferred(loss, heavier) or self.survives(loss, with_load=False)
             # Otherwise the load needs only the heaviest loss through which the chain goes on.
             is_tested = any(each.load for each in heavier)
-            is_needed = loss == crowded or (answer.chain == GOES_ON and not is_tested)
+            is_needed = loss in needed or (answer.chain == GOES_ON and not is_tested)
             if with_load and (is_needed or self._load_budget.is_ample):
                 answer = self._with_load(loss, answer)
             found[loss] = answer

@@ -72,6 +72,11 @@ class Commits:
         self.second = 0
         """The first second that has not been closed."""
 
+    @property
+    def counts(self) -> TrafficCounts:
+        """The sums of the committed transactions."""
+        return self._state.counts
+
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each call of a kernel that counting and freeing make."""
         rows = state.messages.row

@@ -51,7 +51,8 @@ class DhtNodes:
         dht = parameters.dht
         assert dht is not None
         self.agents = dht.nodes == DHT_AGENTS
-        members = _members(parameters, dht, population)
+        neighbours = Neighbours(parameters, network.median_ns.tolist())
+        members = _members(parameters, dht, population, neighbours)
         site = np.asarray(parameters.node_region)
         region = population.region if self.agents else site[members.host]
         self._byzantine = ByzantineNodes(parameters, dht, members, region, population, chance)
@@ -72,7 +73,7 @@ class DhtNodes:
             self.bundle = with_states(self.bundle, online[order], since_ns[order], before_ns[order])
         numbers: dict[str, int] = {}
         region_of = [numbers.setdefault(split_site(s)[0], len(numbers)) for s in network.regions]
-        served_by = Neighbours(parameters, network.median_ns.tolist()).served_by
+        served_by = neighbours.served_by
         self.askers = LookupOrigins(
             _own_nodes(parameters, dht, self.bundle),
             np.array([region_of[region] for region in served_by], dtype=np.int16),
@@ -82,9 +83,11 @@ class DhtNodes:
         """Record at a step boundary whether each of `members` is up (1) or down (0)."""
         change_states(self.bundle, self.bundle.node_of[members], up, boundary_ns)
 
-    def cut(self, change: LinkChange) -> None:
+    def cut(self, change: LinkChange, now_ns: int) -> None:
         """Record which hosts can reach each other. Extra delay and loss are not recorded here."""
-        nodes.cut_off(self.bundle, change.sources, change.targets, blocked=change.blocked)
+        nodes.cut_off(
+            self.bundle, change.sources, change.targets, blocked=change.blocked, at_ns=now_ns
+        )
 
     def attack(self, on: Collection[int]) -> None:
         """Make the nodes of the attacks in `on` misbehave, and all other nodes behave honestly."""
@@ -204,10 +207,13 @@ class ByzantineNodes:
         )
 
 
-def _members(p: AgentParameters, dht: Dht, population: Population) -> nodes.Members:
+def _members(
+    p: AgentParameters, dht: Dht, population: Population, neighbours: Neighbours
+) -> nodes.Members:
     if dht.nodes == DHT_AGENTS:
         delays = np.array([access.delay_ns for access in p.access], dtype=np.int64)
-        return nodes.agents(population.home, delays[population.access])
+        detours_ns = np.array(neighbours.detour_ns)[population.region, population.home]
+        return nodes.agents(population.home, delays[population.access] + detours_ns)
     if dht.nodes == DHT_ROUTERS:
         return nodes.routers(p.gateways, p.node_region, dht.per_region)
     return nodes.gateways(p.gateways)

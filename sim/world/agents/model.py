@@ -57,6 +57,7 @@ from sim.world.agents.parameters import AgentParameters, DhtAttack
 from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import UNSURE, affine, draw_population
 from sim.world.agents.room import fitted, slice_adds, with_shared, with_step
+from sim.world.agents.service.fine_latencies import FineCounts, SingleLatencies, fine_latencies
 from sim.world.agents.service.setbacks import SetbackJudge
 from sim.world.agents.service.victims import (
     VictimOutcomes,
@@ -569,7 +570,7 @@ class AgentModel:
         if len(self._world.registry.records):
             send_missed(self._world)
         if self._dht is not None:
-            self._dht.cut(change)
+            self._dht.cut(change, self._now_ns)
 
     def _set_waits(self, change: TunnelWaits) -> None:
         links = self._world.links
@@ -754,6 +755,11 @@ class AgentModel:
             for rows in seconds:
                 rows["samples"] = asked_for(rows["samples"], *sample)
         return drained(seconds + self._copies.take() + self._outages.take(present + final))
+
+    def fine_latencies(self) -> list[SingleLatencies | FineCounts]:
+        """Return the latencies since the start. Call this after the final rows were drained."""
+        self._join()
+        return [*fine_latencies(self._world.counts), *fine_latencies(self._commits.counts)]
 
     def unfinished_copies(self, second: int) -> dict[tuple[int, int], int]:
         """Return `BatchNetwork.unfinished` for a second that has just been drained."""

@@ -247,6 +247,8 @@ class AgentParameters:
     """The number of agents in each region."""
     node_region: tuple[int, ...]
     """Region of each validator."""
+    sites: tuple[str, ...] = ()
+    """The name of each region, which may be a zone of a real one; empty if none is."""
     node_zone: tuple[int, ...] = ()
     """Zone of each validator, numbered across all regions; empty if zones play no part."""
     node_weight: tuple[int, ...] = ()
@@ -335,6 +337,13 @@ class AgentParameters:
     def moves(self) -> bool:
         """Whether agents can change their gateways."""
         return self.directory.re_home or self.failover is not None
+
+    @property
+    def has_distant_gateways(self) -> bool:
+        """Whether some agents live in a region that cannot give them both of their gateways."""
+        sites = [self.node_region[gateway] for gateway in self.gateways]
+        inhabited = (region for region, agents in enumerate(self.placement) if agents)
+        return any(sites.count(region) < 2 for region in inhabited)
 
     @property
     def zones(self) -> tuple[int, ...]:

@@ -21,6 +21,7 @@ from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.settings import WeibullSessions
 from sim.world.chance import I64, U64, interpolate_array, mix, mix_array
 from sim.world.kernels.shared import aligned_rows, line_dtype
+from sim.world.network.regions import split_site
 from sim.world.network.tables import NetworkTables
 
 ALWAYS_NS = 1 << 61
@@ -231,15 +232,16 @@ class Neighbours:
         """For each region, the gateways to which its agents may fail over, grouped by region."""
         if parameters.failover is not None and parameters.failover.order == "random":
             self.refuges = [[[g for group in groups for g in group]] for groups in self.refuges]
+        whole = [split_site(site)[0] for site in parameters.sites] or regions
         self.detour_ns = [
             [
-                0 if there in near[here][: 1 + (self.own[here] == 1)] else median_ns[here][there]
+                0 if whole[there] == whole[here] else median_ns[here][there]
                 for there in parameters.node_region
             ]
             for here in regions
         ]
-        """What a failover adds to the delay of an access link, by [agent's region, gateway]. It is
-        zero for the regions that hold the agents' gateways at the start."""
+        """What a gateway in another region adds to the delay of an access link, by [agent's region,
+        gateway]. The link itself covers the way to any zone of the agent's own region."""
 
     def after(self, region: int, gateway: int, left: int, known_down: Sequence[bool]) -> int:
         """Return the new secondary of an agent that moved from `left` to `gateway`.

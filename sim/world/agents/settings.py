@@ -543,7 +543,8 @@ class Agents:
     over."""
     gateways: Selection | None = None
     """The validators that serve agents; all genesis validators if omitted. A region without a
-    gateway is served by the nearest region that has one."""
+    gateway is served by the nearest region that has one, and the delay between the two regions is
+    added to its access links."""
     edge_gateways: Annotated[Placement, Placed(Count(1, 1_000), even=False)] | None = None
     """By region, the number of machines in front of each validator that are not validators. They
     hold its agents' connections and run its `ingress` and `egress` servers. If omitted, each
@@ -553,7 +554,7 @@ class Agents:
     sessions: Sessions = AlwaysOn()
     """When agents are online: always, or in sessions of random length."""
     workload: Workload
-    """The traffic that agents generate."""
+    """The traffic that agents generate. It is required only in `creto-sim/1`."""
     access: tuple[AccessClass, ...] = (AccessClass(),)
     """The classes of access link between agents and gateways. Their shares must add up to 100 %."""
     admission: Admission = Admission()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from sim.world.chance import I64
-from sim.world.latency_buckets import SUB_BITS, bucket_of
+from sim.world.latency_buckets import FINE_BITS, SUB_BITS, bucket_of
 
 OUTCOMES = ("offered", "delivered", "stored", "retried", "dropped", "released")
 OFFERED, DELIVERED, STORED, RETRIED, DROPPED, RELEASED = range(len(OUTCOMES))
@@ -135,6 +135,8 @@ COLUMNS = (
 
 BUCKETS = (45 - SUB_BITS + 1) << SUB_BITS
 """There are 32 buckets per power of two. Latencies above 2**45 ns (ten hours) share the last."""
+FINE_BUCKETS = (45 - FINE_BITS + 1) << FINE_BITS
+"""The fine buckets that cover the same latencies."""
 
 
 class DrainedTables(NamedTuple):

@@ -185,6 +185,8 @@ def drained(seconds: list[Rows]) -> DrainedTables:
 
 def _latency_rows(histogram: Histogram, regions: int, second: int) -> I64:
     """Return the non-empty buckets of a histogram as rows for `second`, and reset them."""
+    histogram.single["second"][histogram.dated.item() : histogram.counted.item()] = second
+    histogram.dated[:] = histogram.counted
     places = np.empty(len(histogram.met), dtype=np.int32)
     places = places[: list_octaves(histogram, places)]
     rows = np.empty((len(tables.LATENCY), len(places) * SUBS), dtype=np.int64)

@@ -229,6 +229,8 @@ class Bundle(NamedTuple):
     """The keys for which nodes with the flag AIMED misbehave, ascending."""
     cut: NDArray[np.uint8]
     """For each pair of hosts, 1 if the link from the first to the second is blocked."""
+    cut_ns: I64
+    """For each blocked link, the time since which it has been blocked."""
     median_ns: I64
     spread_ns: I64
     shape: I64
@@ -349,6 +351,7 @@ def build(
         planted=np.zeros(0, dtype=np.int32),
         aims=np.zeros(0, dtype=np.uint64),
         cut=np.zeros((len(host_site), len(host_site)), dtype=np.uint8),
+        cut_ns=np.zeros((len(host_site), len(host_site)), dtype=np.int64),
         median_ns=_writable(network.median_ns),
         spread_ns=_writable(network.spread_ns),
         shape=_writable(network.shape),
@@ -423,9 +426,12 @@ with_malice = with_behaviours
 """The name that earlier releases offered."""
 
 
-def cut_off(bundle: Bundle, sources: Any, targets: Any, *, blocked: bool) -> None:
+def cut_off(bundle: Bundle, sources: Any, targets: Any, *, blocked: bool, at_ns: int = 0) -> None:
     """Block or unblock the links from some hosts to others. A request needs both directions."""
-    bundle.cut[np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))] = blocked
+    links = np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))
+    if blocked:
+        bundle.cut_ns[links] = np.where(bundle.cut[links], bundle.cut_ns[links], at_ns)
+    bundle.cut[links] = blocked
     bundle.constants["cuts"] = int(bundle.cut.any())
 
 

@@ -201,6 +201,12 @@ class Paths:
             return bool(row["up"])
         return bool(t_ns >= row["before_ns"] and not row["up"])
 
+    def was_heard(self, asker: int, node: int, t_ns: int) -> bool:
+        """Return whether `node` was alive at `t_ns`, and not behind a link blocked ever since."""
+        x, y = (int(self.bundle.node["host"][each]) for each in (asker, node))
+        blocked = (link for link in ((x, y), (y, x)) if self.bundle.cut[link])
+        return self.was_up(node, t_ns) and all(self.bundle.cut_ns[link] > t_ns for link in blocked)
+
     def closer(self, ring: int, node: int, key: int) -> int:
         """Count the live nodes of a ring that are closer to `key` than `node`."""
         own = self.ids[node] ^ key
@@ -277,11 +283,11 @@ class Paths:
         return chosen
 
     def _honest(self, x: int, kind: int, here: list[int], code: int, filled_ns: int) -> list[int]:
-        """Draw a bucket's contacts from the nodes in its range that were alive at `filled_ns`."""
+        """Draw a bucket's contacts from the nodes in its range that x heard at `filled_ns`."""
         c = self.c
         k = int(c.k)
         if len(here) <= k:
-            return [node for node in here if self.was_up(node, filled_ns)]
+            return [node for node in here if self.was_heard(x, node, filled_ns)]
         begun = mix(int(self.bundle.draw[CONTACT_DRAW]), self.ids[x], code)
         near = c.proximity and kind == WORLD and c.regions > 1
         drawn: list[int] = []
@@ -289,7 +295,7 @@ class Paths:
             if len(drawn) >= k and draw >= (2 * k if near else k):
                 break
             node = here[place]
-            if self.was_up(node, filled_ns) and node not in drawn:
+            if self.was_heard(x, node, filled_ns) and node not in drawn:
                 drawn.append(node)
         if near:
             drawn.sort(key=lambda node: self.region[node] != self.region[x])

@@ -336,7 +336,7 @@ def test_the_notes_say_how_little_history_the_bill_pays_for() -> None:
     # Four disks at $0.096 or $0.154 per GiB grow by 864 GiB per day, and have a quarter spare.
     found = bill_of(growth=(5, 0.01 * GIB, 0))
     assert found.disk.usd_per_retained_day == pytest.approx(540, abs=0.5)
-    kept = "The disks keep only the last 1,024 blocks (3.4 minutes) of the chain."
+    kept = "The bill is for keeping only the last 1,024 blocks (3.4 minutes) of the chain."
     assert f"{kept} {found.disk.price_of_a_day}" in found.notes
 
 
@@ -405,8 +405,8 @@ def test_two_runs_differ_by_their_items(tiny: Path, tmp_path: Path) -> None:
     assert math.fsum(row["difference_usd"] for row in rows) == pytest.approx(found.usd)
     axes = found.plot().axes[0]
     assert len(axes.patches) == 2 * len(rows)
-    assert "validators.machine: none in A" in axes.get_title("right")
-    assert "changes  validators.machine: none in A" in str(found)
+    assert "validators.machine: not set in A" in axes.get_title("right")
+    assert "changes  validators.machine: not set in A" in str(found)
 
 
 def test_a_sweep_needs_its_point_and_a_missing_price_gives_exit_code_3(tmp_path: Path) -> None:

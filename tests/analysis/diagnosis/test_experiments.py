@@ -152,9 +152,9 @@ def test_a_costly_run_lists_suspects_until_they_are_tested(monkeypatch) -> None:
     run = run_of(FOUR, faults=[crash(3, at="100 ms", until="150 ms"), crash(0, 1)])
     stop = run.diagnosis().stop
     assert (stop.causes, stop.certainty) == ((), "untested")
-    assert places(stop.suspects) == [("faults", 1), ("faults", 0)]
-    assert answer(run)[-1].startswith("The suspects are the fault “crash” (faults.1) and")
-    assert answer(run)[-1].endswith("creto-sim show RUN --causes tests them.")
+    assert places(stop.suspects) == [("faults", 1)], "the first crash was long over"
+    assert answer(run)[-1].startswith("No quorum could sign from ")
+    assert answer(run)[-1].endswith(f"(faults.1); creto-sim show {run.path} --causes tests it.")
     shown = show(run.path, "--causes")
     assert shown.exit_code == 0
     assert "with only faults.1: it recurs" in shown.output
@@ -194,7 +194,7 @@ def test_the_code_of_a_received_run_is_executed_only_on_request(monkeypatch) -> 
     run = run_of(FOUR, faults=[crash(0, 1)], adversaries=[idle])
     shutil.rmtree("executed")
     monkeypatch.setenv("XDG_CONFIG_HOME", str(Path("somebody else").resolve()))
-    assert "suspects" in show(run.path).output
+    assert "The suspect is the fault “crash”" in " ".join(show(run.path).output.split())
     assert show(run.path, "--causes", "--no-code").exit_code == 2
     assert not Path("executed").exists()
     assert places(run.diagnosis(test=True).stop.causes) == [("faults", 0)]
@@ -238,8 +238,8 @@ def test_leaving_entries_out_keeps_the_past_and_the_targets_of_the_others(from_n
 
 def test_the_suspects_of_a_pause_get_a_short_sentence_of_their_own(monkeypatch) -> None:
     monkeypatch.setattr(experiments, "_AUTOMATIC_S", 0.01)
-    happened, why, suspects = answer(run_of(FOUR, faults=[crash(0, 1, at="200 ms", until="1 s")]))
-    assert "crash" not in happened + why
-    assert "but the chain paused for" in why
-    assert "suspect" in suspects
-    assert suspects.endswith("“crash” (faults.0); creto-sim show RUN --causes tests it.")
+    run = run_of(FOUR, faults=[crash(0, 1, at="200 ms", until="1 s")])
+    verdict, happened, suspects = answer(run)
+    assert "suspect" not in verdict + happened
+    assert "but the chain paused for" in verdict
+    assert suspects.startswith("For this pause, the suspect is the fault “crash” (faults.0); ")

@@ -11,6 +11,7 @@ import yaml
 
 import sim
 from sim.analysis.diagnosis import Cause, Diagnosis, diagnose
+from sim.analysis.formatting import time_text
 from sim.analysis.story.troubles import troubles_of
 from sim.record.folder.runs import open_run
 from tests.laws.case import drawn_case
@@ -80,10 +81,10 @@ def test_a_fault_is_blamed_and_not_the_attack_beside_it(name: str, tmp_path: Pat
 ATTACKS = {
     "silent": (attack("silent"), "were silent"),
     "no votes": (attack("withhold", what=["votes"]), "sent no votes"),
-    "no proposals": (attack("withhold", what=["proposals"]), "led views that timed out"),
+    "no proposals": (attack("withhold", what=["proposals"]), "proposed nothing"),
     "late votes": (attack("lazy_vote", amount="1 s"), "voted up to 1 s late"),
     "late proposals": (attack("delay_proposals", amount="1 s"), "proposed up to 1 s late"),
-    "early timeouts": (attack("timeout_spam", ahead=1), "42.9 % of the voting weight led views"),
+    "early timeouts": (attack("timeout_spam", ahead=1), "42.9 % of the voting weight ended views"),
 }
 
 
@@ -151,6 +152,18 @@ def test_a_link_that_is_too_narrow_for_consensus(tmp_path: Path) -> None:
     found = diagnosed(tmp_path, network={"bandwidth": "1 Mbit/s"}, adversaries=[GRINDING])
     assert {cause.section for cause in blamed(found)} == {"resource"}
     assert "for the uplink" in found.incidents[0].summary
+
+
+def test_a_backlog_that_outlasts_its_throttle_is_not_told_as_a_wait(tmp_path: Path) -> None:
+    """The queues empty at full speed when the throttle ends, so nobody waits longer than that."""
+    throttle = fault("throttle", nodes=THREE, bandwidth_left="0.01 %", until="1500 ms")
+    found = diagnosed(tmp_path, faults=[throttle], network={"bandwidth": "100 Mbit/s"})
+    (pause,) = found.incidents
+    queued = found.run.table("pauses").filter(event="waited", what="uplink").collect()
+    backlog_ns = queued["value"].max()
+    assert pause.kind == "pause"
+    assert backlog_ns > 2 * (pause.to_ns - pause.from_ns)
+    assert f"{time_text(backlog_ns)} of work, at the throttled rate, queued" in pause.summary
 
 
 def test_faults_that_only_stop_the_chain_together_are_all_named(tmp_path: Path) -> None:
@@ -227,7 +240,9 @@ def test_a_crash_within_a_stall_that_happens_anyway_is_no_cause(tmp_path: Path) 
 )
 def test_each_part_of_a_stall_gets_its_cause(number: int, kinds: set[str], tmp_path: Path) -> None:
     """Several faults overlap in these drawn scenarios. Only those that matter are named."""
-    incident = diagnose(drawn_case(1, number, tmp_path).stored).incidents[0]
+    drawn = drawn_case(1, number, tmp_path)
+    case = drawn.edited("first", drawn.draft.having(schema="creto-sim/1"))
+    incident = diagnose(case.stored).incidents[0]
     assert incident.is_explained
     assert {cause.kind for cause in incident.causes} == kinds
 

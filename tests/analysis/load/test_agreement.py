@@ -9,7 +9,9 @@ import pytest
 
 import sim
 from sim.answers.work import Work
-from sim.experiments import targets
+from sim.experiments.scorecard.catalogue import limits_of
+from sim.experiments.scorecard.of_runs import run_figures
+from sim.experiments.scorecard.verdicts import judge_all
 from sim.record.metrics.histogram import quantile_ns
 from sim.scenario.sections.checks import DurationCheck
 from sim.search.capacity.search import CapacityRequest, measure_capacity
@@ -52,12 +54,11 @@ def at_share(share):
 
 
 @pytest.mark.parametrize("percent", [90, 95, 98, 102, 105, 110])
-def test_all_commands_agree_near_a_known_capacity(percent, tmp_path, monkeypatch):
+def test_all_commands_agree_near_a_known_capacity(percent, tmp_path):
     scenario = at_share(percent / 100)
     run = sim.run(scenario, tmp_path, progress=False)
     request = CapacityRequest(of="load", replicates=1, duration_ns=scenario.duration_ns, reach=1)
-    monkeypatch.setattr(targets, "AGENTS", 1_000)
-    (target,) = (r for r in targets.agent_rows(sim.open_run(run.path)) if r.value == 1_000)
+    target = judge_all(run_figures(sim.open_run(run.path)), limits_of({"agents": 1_000}))[0]
     losses = sim.resilience(
         scenario.set(duration="1 s"), by="region", largest=1, out=tmp_path, **QUIET
     )

@@ -12,7 +12,7 @@ from sim.engine.probe import Probe
 from sim.search.capacity.resources import relief
 from sim.search.plan.loads import limits_of as plan_limits
 from sim.search.plan.loads import scaled_up
-from tests.analysis.load.networks import QUIET, REGIONS, poisson
+from tests.analysis.load.networks import QUIET, REGIONS, four_regions, poisson
 
 LIMITS = "agents.directory.registration_limits"
 QUOTA = "agents.admission.per_agent"
@@ -190,3 +190,24 @@ def test_a_plan_names_the_limit_on_registrations_that_stands_in_its_way(tmp_path
     plan = sim.plan(network(in_four_regions(SHARED_LIMIT)), out=tmp_path, **asked, **QUIET)
     assert plan.best is None
     assert f"{LIMITS}.rate" in " ".join(plan.answer())
+
+
+@pytest.mark.parametrize(("ttl", "reason"), [("30 s", "stale"), ("1 s", None)])
+def test_old_gateways_in_the_caches_are_no_overload(ttl, reason):
+    changes = {
+        "duration": "20 s",
+        "agents.count": 200,
+        "agents.workload": {"lookups": {"by_id": poisson(1)}},
+        "agents.directory.cache_ttl": ttl,
+        "faults": [{"kind": "region_outage", "regions": REGIONS[:1], "at": "3 s"}],
+    }
+    scenario = four_regions(changes)
+    tables = Probe(scenario).run().tables
+    judgement = judge_load(RunLimits(MachineAccount(scenario, tables), 12))
+    assert not judgement.findings
+    assert ("`agents.directory.cache_ttl`" in str(judgement)) == (reason == "stale")
+    if reason:
+        assert judgement.reason == reason
+        # The same failures count once the caches must have forgotten the moves.
+        forgetful = four_regions(changes | {"agents.directory.cache_ttl": "1 s"})
+        assert judge_load(RunLimits(MachineAccount(forgetful, tables), 12)).reason == "failures"

@@ -11,9 +11,12 @@ import pytest
 from click.testing import Result
 from typer.testing import CliRunner
 
+import sim
 from sim import load_scenario, open_run
-from sim.analysis.results import results_of
-from sim.analysis.story.headlines import headlines
+from sim.analysis.formatting import rate_text
+from sim.analysis.results import results_of, shown_replicate
+from sim.analysis.story.answer import answer
+from sim.analysis.story.headlines import Headlines, headlines
 from sim.cli.main import app
 from sim.record.folder.compare import damaged_tables
 from sim.record.folder.runs import ReplicateResult, RunError
@@ -45,7 +48,7 @@ def test_a_halted_chain_is_reported_with_its_cause(tmp_path: Path) -> None:
     )
     assert next(iter(found)) == "halted"
     # Half of all were submitted between the halt and second 13.
-    assert "latency p50 > 7 s, p99 > 17 s" in found["transactions"]
+    assert "latency p50 > 7.11 s, p99 > 17 s" in found["transactions"]
     assert "overloaded" not in found
     assert found["blocks"].endswith("longest time without a commit: > 17 s")
     assert re.match(r"\d+ rules fired; critical: .*commits_stalled", found["alerts"])
@@ -151,3 +154,23 @@ def test_run_prints_the_headlines_before_the_verdict(tmp_path: Path) -> None:
     places = [next(i for i, line in enumerate(said) if line.startswith(b)) for b in begins]
     assert places == sorted(places)
     assert max(len(said[place]) for place in places) <= 80
+
+
+def test_after_a_fork_the_figures_say_which_branches_they_count() -> None:
+    settings = {
+        "duration": "4 s",
+        "validators": {"count": 4, "placement": [WEST]},
+        "quorum": {"adaptive": False},
+        "consensus": {"timer_base": "300 ms", "min_block_interval": "100 ms"},
+        "clients": {"rate": "40 /s"},
+        "adversaries": [{"kind": "twins", "nodes": {"ids": [0, 1]}, "balanced": True, "cut": True}],
+    }
+    run = sim.run(settings, progress=False)
+    found = Headlines(run, load_scenario(settings), shown_replicate(run).result)
+    said = dict(found.at_a_glance())
+    assert said["blocks"].startswith("on the main branch: ")
+    assert said["in time"].endswith("counting every branch of the fork")
+    blocks = run.table("blocks").filter(status="committed").collect()
+    kept = rate_text(blocks["transactions"].sum(), found.result.simulated_ns)
+    assert said["transactions"].endswith(f"the main branch has {kept}")
+    assert "includes confirmations on a rival branch" in " ".join(answer(run))

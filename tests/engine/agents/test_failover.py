@@ -9,6 +9,7 @@ import polars as pl
 import pytest
 
 from sim import load_scenario
+from sim.analysis.story.agent_outages import _agent_time
 from sim.analysis.story.answer import answer
 from sim.analysis.story.headlines import headlines
 from sim.experiments.agent_recovery import AgentExposure
@@ -74,7 +75,10 @@ def test_a_run_that_strands_agents_says_so(tmp_path: Path) -> None:
     assert lines["stranded"].startswith(f"since 1 s: 40 agents in {TEXAS} have no working gateway")
     assert "`agents.failover`" in lines["stranded"]
     assert f"\n{TEXAS} 2" in lines["agents"]
-    assert answer(done.run)[0].startswith("The network left 40 agents without a gateway")
+    lost_minutes = float(lines["agents"].split(" agent-minutes lost")[0].split()[-1])
+    unserved_share = 1 - metrics["agent_availability_ppm"] / 1e6
+    assert lost_minutes == pytest.approx(unserved_share * 200 * 4 / 60, abs=0.01)
+    assert answer(done.run)[1].startswith("The network left 40 agents without a gateway")
 
 
 def test_with_failover_the_agents_send_and_receive_again(tmp_path: Path) -> None:
@@ -88,17 +92,28 @@ def test_with_failover_the_agents_send_and_receive_again(tmp_path: Path) -> None
         assert not late_messages(done, "dropped", **{side: TEXAS})
     lines = lines_of(done, tmp_path)
     assert "stranded" not in lines
-    assert "99 % of the requests were served again after" in lines["agents"]
+    assert "the longest outage in a region lasted" in lines["agents"]
 
 
 def test_a_limit_on_registrations_stretches_the_storm(tmp_path: Path) -> None:
     directory = {"registration_limits": {"rate": "10 /s", "burst": 5}, "timeout": "200 ms"}
     rules = QUICK | {"jitter": "200 ms", "backoff": 1}
-    done = ran(tmp_path, **lost_region(rules, directory=directory))
+    done = on_disk(tmp_path, **lost_region(rules, directory=directory))
     # From 1.6 s on, the limit admits at most 5 + 2.4 x 10 of the 40 agents.
     assert 20 <= done.metric("agents_failed_over") <= 29
     assert done.metric("registrations_limited") > 40
     assert isinstance(done.metrics()["agent_recovery_time_ns"], AtLeast)
+    refused = f"registration_limits` refused {done.metric('registrations_limited')} attempts"
+    assert refused in lines_of(done, tmp_path)["stranded"]
+    assert refused.replace("`", "") in " ".join(answer(done.run))
+
+
+@pytest.mark.parametrize(
+    ("seconds", "text"),
+    [(2.8, "2.8 agent-seconds"), (60, "1 agent-minute"), (63, "1.05 agent-minutes")],
+)
+def test_the_time_that_agents_lost_is_not_rounded_up(seconds: float, text: str) -> None:
+    assert _agent_time(round(seconds * SECOND)) == text
 
 
 def test_availability_is_whole_without_a_fault_and_absent_without_agents(tmp_path: Path) -> None:
@@ -130,7 +145,8 @@ def test_stragglers_do_not_prolong_an_outage() -> None:
         "ending": pl.LazyFrame({"time_ns": [100 * SECOND]}),
     }
     # Agent-seconds: 3,000 + 20 + 100 + 16. Seconds without service: 3 + 0.02 + 0.2 + 0.032.
-    expected = Availability(967_480, 53, cut_off=500, stranded=2, recovery_ns=6 * SECOND)
+    times = {"recovery_ns": 6 * SECOND, "lost_ns": 3_136 * SECOND}
+    expected = Availability(967_480, 53, cut_off=500, stranded=2, **times)
     assert overall(of_an_earlier_release(frames)) == expected
     assert by_region(of_an_earlier_release(frames)) == {WEST: expected}
 

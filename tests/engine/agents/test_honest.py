@@ -124,7 +124,8 @@ def test_compare_and_frames_lead_with_honest_users(calm: Ran, spammed: Ran) -> N
     assert any(caveat.startswith("attacks sent requests in B;") for caveat in found.caveats)
     assert runs_frame(spammed.run).columns[4] == "served_in_time_percent"
     alike = compare(calm.run, calm.run).unchanged
-    assert not [row for row in alike if row.metric.name.startswith(HONEST)]
+    of_honest_users = [row.metric.name for row in alike if row.metric.name.startswith(HONEST)]
+    assert of_honest_users == ["honest_commit_latency_p90_ns"]  # Only this one has no plain twin.
 
 
 def as_of_an_earlier_version(done: Ran) -> Callable[[str], pl.LazyFrame]:

@@ -96,7 +96,7 @@ def test_validators_as_victims_have_their_share_of_the_blocks(
         1e6 * (proposers == 3).mean(), abs=1
     )
     assert done.metric("victim_blocks_behind") >= 0
-    assert "The victims ended with 20 % of the voting weight, and proposed" in flat(
+    assert "targeted by the attack “withhold” ended with 20 % of the voting weight, and" in flat(
         sim.open_run(done.run.path)
     )
 

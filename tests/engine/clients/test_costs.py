@@ -10,7 +10,7 @@ import pytest
 
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.engine.probe import Probe
-from sim.scenario.notes.warnings import warnings_of
+from sim.scenario.notes.format_notes import format_notes
 from sim.search.capacity.resources import relief
 from tests.engine.worlds import MS, SECOND, Ran, on_disk, ran, scenario
 from tests.support.paths import ROOT
@@ -138,14 +138,12 @@ def test_a_full_mempool_refuses_and_bounds_the_latency(
     assert run.metric("commit_latency_p50_ns") == pytest.approx(600 * MS, rel=0.15)
 
 
-@pytest.mark.parametrize(
-    ("rate", "costs", "warns"), [(10**6, None, True), (10**6, {}, False), (10**5, None, False)]
-)
-def test_a_high_load_without_costs_gets_a_warning(
-    tmp_path: Path, rate: int, costs: dict[str, Any] | None, warns: bool
+@pytest.mark.parametrize(("costs", "is_named"), [(None, True), ({}, False)])
+def test_the_note_on_the_format_names_transactions_without_costs(
+    tmp_path: Path, costs: dict[str, Any] | None, is_named: bool
 ) -> None:
-    found = warnings_of(scenario(tmp_path, **world(rate, costs)))
-    assert any("cost no CPU time" in each for each in found) is warns
+    (note,) = format_notes(scenario(tmp_path, **world(10**6, costs)))
+    assert ("free transactions" in note) is is_named
 
 
 def test_the_simulator_does_no_work_per_transaction(tmp_path: Path) -> None:

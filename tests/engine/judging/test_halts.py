@@ -185,8 +185,8 @@ def printed(folder: Path, *options: str, **sections: Any) -> tuple[list[str], si
 
 
 def leads(lines: list[str], label: str) -> bool:
-    """Return whether a line with this label comes before any figure or verdict."""
-    first = next(x for x in lines if x.startswith((label, "blocks ", "met", "missed", "verdict")))
+    """Return whether a line with this label comes before any figure, and any expectation."""
+    first = next(x for x in lines if x.startswith((label, "blocks  ", "met: ", "missed: ")))
     return first.startswith(label)
 
 

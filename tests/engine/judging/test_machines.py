@@ -209,19 +209,25 @@ def test_a_flow_limit_is_not_taken_for_the_size_of_blocks() -> None:
     assert relief(narrow, "flow", limits.limit.lane).after == "4 Mbit/s"
 
 
-def test_an_unlimited_link_between_clouds_is_named_with_its_rate(tmp_path: Path) -> None:
+def test_an_unlimited_link_between_clouds_is_named_with_its_rate(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Two validators at AWS each send 2 x 2,500 x 512 B per second to the two at Azure."""
     clouds = "validators.placement=[aws:us-east-1, az:eastus]"
     sections = {"clients": {"rate": "10000 /s", "batches": {"size": "500 kB", "age": "50 ms"}}}
     scenario = clients("pbft", clouds, **sections)
     limits = limits_of(scenario)
     assert limits.account.between_clouds_bits_per_s() == pytest.approx(40.96e6, rel=0.03)
-    (sentence,) = limits.unlimited
+    assert not limits.unlimited  # That fits a tunnel thirty times over.
+    far = gateways(clouds, "agents.workload.messages.destinations.locality=0 %")
+    (sentence,) = limits_of(far).unlimited
     assert sentence.startswith("The link between AWS and Azure is assumed to be unlimited")
-    assert "clouds.tunnels" in limits_of(gateways(clouds)).unlimited[0]
-    assert not limits_of(gateways(clouds, "clouds.tunnels={}")).unlimited
+    assert "clouds.tunnels" in sentence
+    assert not limits_of(far.set({"clouds.tunnels": {}})).unlimited
     assert not limits_of(clients("pbft", **sections)).unlimited
     found = sim.capacity(scenario, precision=100, out=tmp_path, workers=0, progress=False)
+    assert "unlimited" not in dict(sim.open_capacity(found.path).facts())
+    monkeypatch.setattr("sim.search.capacity.answer.NOTABLE_LINK_BITS_PER_S", 40 * 10**6)
     assert "assumed to be unlimited" in dict(sim.open_capacity(found.path).facts())["unlimited"]
 
 

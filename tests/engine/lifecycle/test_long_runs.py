@@ -50,6 +50,11 @@ def test_a_step_changes_no_metric_and_sums_up_the_seconds(runs):
             summed = canonical(table, fine.table(name).with_columns(pl.col("second") // 4 * 4))
             assert 0 < summed.height < digest.rows
             assert_frame_equal(coarse.table(name).select(table.names).collect(), summed)
+        elif name == "fine_latency":
+            second = pl.col("second")
+            floored = pl.when(second >= 0).then(second // 4 * 4).otherwise(second)
+            summed = canonical(table_of(name), fine.table(name).with_columns(floored))
+            assert_frame_equal(coarse.table(name).select(summed.columns).collect(), summed)
         else:
             assert other.results[0].tables[name] == digest
 

@@ -9,6 +9,7 @@ import random
 from wire import emit, serve
 
 MS = 1_000_000
+OUTDATED_BUT_COUNTED = {"old_vote_counted": "voted", "old_reply_counted": "appended"}
 
 
 class Server:
@@ -25,6 +26,7 @@ class Server:
         self.role = "follower"
         self.committed = 0
         self.pending = []
+        self.matched = dict.fromkeys(self.peers, 0)
 
     def handle(self, event):
         if event["event"] == "start":
@@ -35,7 +37,7 @@ class Server:
             kind, term, *fields = json.loads(event["data"])
             if term > self.term:
                 self.enter(term, "follower", None)
-            if term == self.term or (kind == "voted" and self.flaw == "old_vote_counted"):
+            if term == self.term or kind == OUTDATED_BUT_COUNTED.get(self.flaw):
                 getattr(self, f"on_{kind}")(event["from"], *fields)
             elif kind == "append":
                 self.send(event["from"], "appended", None)
@@ -82,7 +84,8 @@ class Server:
             self.voters.append(sender)
         if len(self.voters) >= self.majority:
             self.role = "leader"
-            self.matched = dict.fromkeys(self.peers, 0)
+            if self.flaw != "match_survives_term":
+                self.matched = dict.fromkeys(self.peers, 0)
             self.replicate()
 
     def replicate(self):

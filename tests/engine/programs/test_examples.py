@@ -17,6 +17,7 @@ from sim.engine.run import run as simulate
 from sim.record.machine import cpu_time_ns
 from sim.search.explore.programs.account import told
 from sim.search.explore.programs.nemesis import Nemesis
+from sim.search.explore.programs.tactics import TACTICS
 from sim.search.explore.programs.trials import run_trial, under_test
 from tests.engine.programs.planting import limit_runs, planted
 
@@ -132,7 +133,7 @@ def test_the_scenario_of_a_run_repeats_every_reply(starter: Starter) -> None:
     """The search injects faults while it runs, which must equal stating them beforehand."""
     tested = under_test(sim.load_scenario(starter("python")), 4)
     on_links = {"link_loss", "link_delay", "link_reordering", "link_duplication"}
-    unseen = {"partition", "crash", "twins", *on_links}
+    unseen = {"partition", "crash", "twins", *on_links, *(each.name for each in TACTICS)}
     with KeptProcesses() as kept:
         for number in range(60):
             nemesis, again = Nemesis(tested, 1, number), []
@@ -140,6 +141,7 @@ def test_the_scenario_of_a_run_repeats_every_reply(starter: Starter) -> None:
             nemesis._listen = lambda *step, to=first, then=listen: (to.append(step[2]), then(*step))
             assert nemesis.run(kept) is None
             kinds = {e["kind"] for e in (*nemesis.faults, *nemesis.plain.get("adversaries", ()))}
+            kinds.add(nemesis.tactic.name)
             if kinds & unseen:
                 end_ns = nemesis._replicate.now_ns
                 run_trial(

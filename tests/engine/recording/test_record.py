@@ -181,8 +181,9 @@ def test_metrics_are_what_the_tables_say(done: Ran) -> None:
     proofs = done.rows("certificates")
     assert done.metric("certificates_bytes") == sum(r["size_bytes"] for r in proofs)
     delivered = done.rows("traffic", lane="consensus", outcome="delivered")
-    assert done.metric("consensus_messages") == sum(r["messages"] for r in delivered)
-    assert done.metric("consensus_bytes") == sum(r["bytes"] for r in delivered)
+    received = [*delivered, *done.rows("traffic", lane="consensus", reason="duplicate")]
+    assert done.metric("consensus_messages") == sum(r["messages"] for r in received)
+    assert done.metric("consensus_bytes") == sum(r["bytes"] for r in received)
 
 
 def test_timeouts_have_their_certificates(tmp_path: Path) -> None:

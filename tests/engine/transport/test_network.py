@@ -136,6 +136,11 @@ def test_every_way_of_spreading_reaches_everyone(kind: str, tmp_path: Path) -> N
     assert (blocks - 2) * each < copies <= blocks * each
     if kind == "gossip":
         assert done.dropped()["duplicate"] > 0
+        received = messages(done, "delivered") + done.dropped()["duplicate"]
+        assert done.metric("consensus_messages") == received
+        # Nothing is lost, so only what is under way at the end is missing.
+        sent = done.metric("network_bytes")
+        assert done.metric("consensus_bytes") == pytest.approx(sent, rel=0.05)
 
 
 def test_a_tree_takes_the_load_off_the_leader(tmp_path: Path) -> None:

@@ -38,7 +38,7 @@ def study(tmp_path_factory):
 
 def test_a_calm_run_says_what_it_committed_and_what_was_busiest(tmp_path):
     run = sim.run(sim.load_scenario(NETWORK).set({"duration": "1 s"}), tmp_path)
-    happened, why, limit = answer(run)
+    why, happened, limit = answer(run)
     blocks = run.results[0].metrics["blocks_committed"]
     assert happened == f"The chain committed {blocks} blocks in 1 s."
     assert why == "The run met all expectations."
@@ -50,8 +50,8 @@ def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path
     tally, failed, cause = answer(study)
     assert tally.startswith("Of 2 runs at 2 points, 1 ")
     assert tally.endswith("and 1 missed an expectation.")
-    assert failed.startswith("At point 1 (start 1 s, count 2), the chain halted after its last")
-    assert failed.endswith("“longest time without a commit at most 6 s” (the wait can never end).")
+    assert failed.startswith("At point 1 (start 1 s, count 2), the run missed an expectation: ")
+    assert "at most 6 s” (the wait can never end). The chain halted after its last" in failed
     assert cause.startswith(
         "The cause of the halt is that 2 validators with 50 % of the voting weight"
     )
@@ -72,7 +72,7 @@ def test_a_replicate_is_named_with_its_punishments_and_an_untitled_study_by_its_
     study = sim.sweep(cheat, axes, replicates=2, workers=0, out=tmp_path)
     shown = answer(study)[1]
     assert shown.startswith("In replicate 0 of point 0 (")
-    assert "“double vote”. 1 validator was punished. " in shown
+    assert "“double vote”. 1 validator was punished." in shown
     assert study.card().title == net.card().title == "cheat"
 
 

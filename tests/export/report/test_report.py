@@ -237,7 +237,10 @@ def test_a_pair_of_regions_has_its_median_and_its_tail(finished: Run) -> None:
     rows = data.table("latency").filter(**pair, kind="message").sort("bucket").collect()
     samples = np.repeat(rows["bucket"].to_numpy(), rows["count"].to_numpy())
     at = samples[int(np.ceil(samples.size / 2)) - 1]
-    assert middle.filter(**pair)["latency_s"][0] == pytest.approx(bucket_edges(int(at))[1] / 1e9)
+    least, most = bucket_edges(int(at))
+    position = (np.ceil(samples.size / 2) - (samples < at).sum() - 0.5) / (samples == at).sum()
+    wanted_ns = least + position * (most - least)
+    assert middle.filter(**pair)["latency_s"][0] == pytest.approx(wanted_ns / 1e9)
 
 
 @pytest.mark.parametrize("dark", [False, True], ids=["light", "dark"])
@@ -263,7 +266,13 @@ def test_without_matplotlib_the_page_has_its_picture_and_names_the_extra(
     monkeypatch.setitem(sys.modules, "matplotlib", None)
     page = html.unescape(render(finished))
     assert "Blocks committed so far" in page
-    assert "pip install 'matplotlib>=" in page
+    assert "The other figures need Matplotlib" in page
+    assert sys.prefix not in page
+    monkeypatch.setattr(sys, "argv", ["creto-sim", "report", str(finished.path)])
+    with pytest.raises(SystemExit) as ended:
+        main()
+    assert ended.value.code == 0
+    assert "pip install 'matplotlib>=" in capsys.readouterr().err
     command = ["creto-sim", "report", str(finished.path), "--figures", str(tmp_path)]
     monkeypatch.setattr(sys, "argv", command)
     with pytest.raises(SystemExit) as ended:

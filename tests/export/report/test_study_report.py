@@ -12,8 +12,9 @@ from typing import Any
 import pytest
 
 from sim import open_run, run_study
+from sim.analysis.formatting import brief
 from sim.analysis.stats.intervals import paired_interval
-from sim.analysis.sweep_axes import Study, against_first, axis, brief, path_name
+from sim.analysis.sweep_axes import Study, against_first, axis, path_name
 from sim.cli.main import main
 from sim.export.report.page import render
 from sim.export.report.study import study_section
@@ -72,10 +73,13 @@ def test_axes_have_numbers_and_units() -> None:
 def test_maps_are_told_apart_by_what_differs() -> None:
     edit, cut = "{kind: edit, at: 10 s}", "{kind: truncate, at: 10 s, reach: newest}"
     assert brief([edit, cut]) == ["edit", "truncate, reach: newest"]
-    assert brief([edit, edit]) == [edit, edit]
+    assert brief([edit, edit]) == ["edit, at: 10 s"] * 2
     assert brief(["4", "7"]) == ["4", "7"]
     nested = "{kind: edit, nodes: {ids: [1]}}"
-    assert brief([edit, nested]) == [edit, nested]
+    assert brief([edit, nested]) == ["at: 10 s", "nodes: {ids: [1]}"]
+    own = "{kind: a.py:Two, settings: {timeout: 1 s, ids: [1, 2]}}"
+    assert brief([own, "{kind: pbft}"]) == ["Two, timeout: 1 s, ids: [1, 2]", "pbft"]
+    assert brief(["{kind: pbft}", "{kind: pbft, a: 1}"]) == ["pbft", "pbft, a: 1"]
     assert path_name("compliance.insiders.0") == "insiders 0"
     assert path_name("consensus.timer_base") == "timer base"
 

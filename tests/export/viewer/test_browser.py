@@ -54,6 +54,14 @@ def test_one_cursor_follows_the_mouse_in_all_charts(page) -> None:
     assert lefts == pytest.approx([x] * 6, abs=1.5)
 
 
+def test_the_charts_come_first_and_the_explanation_on_request(page) -> None:
+    assert page.locator("#events").bounding_box()["y"] < 250
+    expect(page.locator("#happened")).to_be_hidden()
+    page.click("summary")
+    expect(page.locator("#happened")).to_be_visible()
+    page.click("summary")
+
+
 def test_a_drag_zooms_all_charts(page) -> None:
     page.mouse.move(*place(page, "views", 1))
     page.mouse.down()

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import numpy as np
+import polars as pl
 import pytest
 
+import sim
+from sim.engine.probe import Probe
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.histogram import bucket_of
 from sim.record.metrics.in_time import BlameSums, Timeliness, Waits, in_time_ppm
-from sim.record.metrics.outcomes import OUTCOMES, RequestCounts
+from sim.record.metrics.measures import SharedMetricData, in_time
+from sim.record.metrics.outcomes import GROUPS, OUTCOMES, RequestCounts
 from sim.settings.quantities import AtLeast, Between
+from sim.world.agents.kinds import FAILOVER_ID_BIT
 
 FAST, SLOW = bucket_of(SECOND_NS // 10), bucket_of(8 * SECOND_NS)
 
@@ -92,3 +97,34 @@ def test_a_held_message_excuses_no_other_and_a_wrong_refusal_counts() -> None:
 
 def test_groups_weigh_by_their_requests() -> None:
     assert in_time_ppm([Timeliness(300, 300, 300), Timeliness(100, 0, 0)]) == 750_000
+
+
+@pytest.mark.parametrize("duration", ["2200 ms", "6 s"], ids=["amid the failover", "after it"])
+@pytest.mark.parametrize("kind", ["transactions", "registrations"])
+def test_the_registrations_of_a_failover_are_no_requests_of_users(kind: str, duration: str) -> None:
+    regions = ["aws:eu-west-1", "aws:eu-central-1"]
+    settings = {
+        "duration": duration,
+        "request_deadline": "1 s",
+        "record": {"detail": "messages", "sample": "100 %"},
+        "validators": {"count": 4, "placement": regions},
+        "agents": {
+            "count": 200,
+            "placement": regions,
+            "workload": {kind: {"arrivals": {"kind": "poisson", "rate": "0.2 /s"}}},
+            "failover": {"detection": "500 ms", "jitter": "1 s", "timeout": "300 ms"},
+        },
+        "faults": [{"kind": "region_outage", "regions": regions[:1], "at": "1 s"}],
+    }
+    tables = Probe(sim.load_scenario(settings)).run().tables
+    assert tables("registry").filter(event="failed_over").collect().height
+    share_ppm = in_time(kind)(tables, SECOND_NS)
+    assert share_ppm < PPM
+    assert in_time(*GROUPS)(tables, SECOND_NS) == share_ppm
+    if kind == "registrations":
+        samples = tables("samples").filter(kind="registration", outcome="delivered").collect()
+        own = samples.filter(pl.col("message") & FAILOVER_ID_BIT == 0)
+        quick = own.filter(pl.col("finished_ns") - pl.col("created_ns") <= SECOND_NS)
+        judged = SharedMetricData(tables, deadline_ns=SECOND_NS).timeliness(GROUPS[kind])
+        young = tables("setbacks").filter(pl.col("outcome").is_in(["retrying", "waiting"]))
+        assert quick.height <= judged.least <= quick.height + young.collect()["count"].sum()

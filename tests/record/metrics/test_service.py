@@ -61,6 +61,23 @@ def test_stray_failures_long_after_an_outage_do_not_put_off_the_recovery(count, 
     assert served_again_ns(outages, 49 * SECOND, 60 * SECOND) == 50.5 * SECOND
 
 
+@pytest.mark.parametrize(
+    ("steps", "count", "requests", "is_open"),
+    [(1, 1, 70, False), (1, 2, 70, False), (1, 10, 70, True), (1, 1, 1, True), (50, 1, 70, True)],
+)
+def test_a_stray_failure_in_the_last_step_opens_no_outage(steps, count, requests, is_open) -> None:
+    at_the_end = setbacks(range(STEPS - steps, STEPS), count)
+    tables = run_of(setbacks(range(100, 130), requests), at_the_end, requests=requests)
+    served_ns = served_again_ns(user_outages(tables, 5 * SECOND), 10 * SECOND, 60 * SECOND)
+    assert served_ns == (None if is_open else 13 * SECOND)
+    assert isinstance(overall(tables).recovery_ns, AtLeast) == is_open
+
+
+def test_a_few_failures_stay_an_open_outage_if_no_good_service_came_before() -> None:
+    tables = run_of(setbacks([1], 1), requests=20, steps=2)
+    assert isinstance(overall(tables).recovery_ns, AtLeast)
+
+
 def test_separate_outages_do_not_add_up() -> None:
     elsewhere = setbacks(range(130, 150), 100, region="b")
     tables = run_of(setbacks([*range(100, 130), *range(150, 170)], 100), elsewhere)

@@ -14,12 +14,12 @@ import pytest
 from sim.analysis.stats.censored import survival
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, read_result, write_result
-from sim.record.metrics.histogram import bucket_edges, bucket_of, open_quantile_ns, quantile_ns
+from sim.record.metrics.histogram import LatencyHistogram, bucket_edges, bucket_of
 from sim.record.metrics.in_time import Waits
 from sim.record.metrics.outcomes import OUTCOMES, Outcomes, RequestCounts, Tables
 from sim.record.metrics.unfinished import backlog, block_times, longest_gap_ns, stalled_since_ns
 from sim.record.tables.definitions import table_of
-from sim.settings.quantities import AtLeast
+from sim.settings.quantities import AtLeast, range_of
 from tests.engine.worlds import ran
 
 S = SECOND_NS
@@ -60,8 +60,10 @@ def test_without_ages_the_quantile_is_that_of_what_ended() -> None:
     for _ in range(50):
         counts = {int(b): int(n) for b, n in random.integers(1, 99, (20, 2))}
         for ppm in (1, 250_000, 500_000, 990_000):
-            assert open_quantile_ns(counts, {}, ppm) == quantile_ns(counts, ppm)
-    assert open_quantile_ns({}, {}, 500_000) is None
+            values = np.repeat(list(counts), list(counts.values()))
+            wanted = np.quantile(values, ppm / 1e6, method="inverted_cdf")
+            assert LatencyHistogram.of_values(counts).quantile_ns(ppm, {}) == wanted
+    assert LatencyHistogram.of_values({}).quantile_ns(500_000, {}) is None
 
 
 def test_quantiles_are_those_of_the_product_limit_estimate() -> None:
@@ -72,7 +74,8 @@ def test_quantiles_are_those_of_the_product_limit_estimate() -> None:
         ends = [bucket_edges(bucket)[1] for bucket in counts]
         known = survival(ends, list(ages), list(counts.values()), list(ages.values()))
         for q in (0.3, 0.5, 0.8):
-            found, wanted = open_quantile_ns(counts, ages, int(q * 1e6)), known.quantile(q).estimate
+            ended = LatencyHistogram.of_values(dict(zip(ends, counts.values(), strict=True)))
+            found, wanted = ended.quantile_ns(int(q * 1e6), ages), known.quantile(q).estimate
             as_of_now = [*ends, *(age for age, count in ages.items() for _ in range(count))]
             least = np.quantile(as_of_now, q, method="inverted_cdf")
             assert found == (least if wanted == np.inf else wanted)
@@ -80,10 +83,10 @@ def test_quantiles_are_those_of_the_product_limit_estimate() -> None:
 
 
 def test_what_never_ends_makes_a_latency_worse() -> None:
-    counts = {bucket_of(150): 300}
-    fast = open_quantile_ns(counts, {10: 3}, 990_000)
-    slow = open_quantile_ns(counts, {57 * S: 5, 40 * S: 5}, 990_000)
-    assert (fast, type(fast)) == (bucket_edges(bucket_of(150))[1], int)
+    ended = LatencyHistogram.of_buckets({bucket_of(150): 300})
+    fast = ended.quantile_ns(990_000, {10: 3})
+    slow = ended.quantile_ns(990_000, {57 * S: 5, 40 * S: 5})
+    assert range_of(fast or 0) == bucket_edges(bucket_of(150))
     assert (slow, type(slow)) == (57 * S, AtLeast)
 
 
@@ -193,7 +196,7 @@ def test_a_failed_request_is_late_and_a_refused_one_has_no_latency() -> None:
     )
     refused = messages(1, offered=[100], delivered=[95], rate_limited=[5])
     assert (failed, type(failed)) == (fast, AtLeast)
-    assert type(Waits(refused, served).latency_ns(990_000)) is int
+    assert range_of(Waits(refused, served).latency_ns(990_000) or 0)[1] == fast
     assert refused.share_ppm("refused") == 50_000
 
 

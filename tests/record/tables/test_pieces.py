@@ -77,3 +77,25 @@ def test_rows_in_any_order_give_the_canonical_table(tmp_path_factory, lags, step
     folder = tmp_path_factory.mktemp("pieces")
     frames = [frame(*(step * place - lag for lag in each)) for place, each in enumerate(lags)]
     assert_whole(fed(folder, frames, piece_rows), folder, frames)
+
+
+def test_the_documented_pattern_reads_one_table_as_a_file_and_in_pieces(tmp_path: Path) -> None:
+    page = Path(__file__).parents[3] / "sim/docs/templates/tables.md.j2"
+    pattern = "*=*/**/TABLE.*parquet"
+    assert f"`RUN/{pattern}`" in page.read_text(encoding="utf-8")
+    for replicate, seconds in enumerate((1, 10)):
+        folder = tmp_path / "point=000" / f"replicate={replicate:03d}"
+        folder.mkdir(parents=True)
+        fed(folder, [frame(*range(seconds))]).finish(folder / "latency.parquet")
+    assert (folder / "latency.parquet").is_dir()
+    # Neither another table nor a user's input of the same name may match.
+    (tmp_path / "own").mkdir()
+    others = [folder / f"{name}.parquet" for name in TABLES if name != "latency"]
+    for other in (*others, tmp_path / "own" / "latency.parquet"):
+        other.touch()
+    whole = f"{tmp_path}/{pattern.replace('TABLE', 'latency')}"
+    rows = pl.read_parquet(whole, hive_partitioning=True)
+    assert rows["replicate"].to_list() == [0] + [1] * 10
+    for name in TABLES:
+        found = tmp_path.glob(pattern.replace("TABLE", name))
+        assert {file.name.partition(".")[0] for file in found} == {name}

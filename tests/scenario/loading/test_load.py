@@ -49,7 +49,7 @@ def _no_float(value: Any) -> None:
 
 def test_all_errors_come_at_once_at_their_places(errors_of: Errors) -> None:
     text = """\
-schema: creto-sim/2
+schema: creto-sim/3
 titel: Four
 question: 4
 duration: 10
@@ -69,7 +69,7 @@ expect: []
 """
     found = errors_of(text)
     expected = [
-        "1:9: schema: `creto-sim/2` is not one of: creto-sim/1",
+        "1:9: schema: `creto-sim/3` is not one of: creto-sim/1 or creto-sim/2",
         "2:1: titel: `titel` is not known here; did you mean `title`?",
         "3:11: question: expected text; quote it if it is meant as text",
         "4:11: duration: 10 is a bare number; a duration needs a unit, such as `10 ms`",

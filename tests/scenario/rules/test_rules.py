@@ -110,7 +110,7 @@ def test_silence_beyond_the_liveness_limit_is_warned_of(
 
 
 def test_a_cap_that_cannot_hold_is_warned_of(loaded: Callable[..., Scenario], minimal: str) -> None:
-    (warning,) = warnings_of(loaded(minimal))
+    (warning,) = warnings_of(loaded(minimal, ["weights.cap=20 %"]))
     assert "cap" in warning
     assert "25 %" in warning
 

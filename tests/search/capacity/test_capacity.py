@@ -120,14 +120,15 @@ def test_a_good_prediction_saves_trials_and_a_bad_one_changes_no_answer(error: f
     assert max(tried) <= 8_000
 
 
-def test_a_prediction_that_cannot_be_tried_gives_way_to_doubling() -> None:
+def test_a_prediction_that_cannot_be_tried_gives_way_to_smaller_steps() -> None:
     def holds(amount: int) -> bool:
         if amount > 500:
             raise Unworkable("too large for this machine")
         return True
 
     found = find_edge(100, holds, harder_is_more=True, predict=lambda _: 790)
-    assert (found.held, found.failed, found.why) == (400, None, "too large for this machine")
+    assert (found.failed, found.why) == (None, "too large for this machine")
+    assert 500 / 1.1 <= found.held <= 500
 
 
 def test_a_search_that_meets_no_edge_says_so() -> None:
@@ -145,7 +146,31 @@ def test_what_cannot_be_tried_bounds_the_search() -> None:
         return True
 
     found = find_edge(8, holds, harder_is_more=True)
-    assert (found.held, found.failed, found.why) == (16, None, "too large for this machine")
+    assert (found.held, found.failed, found.why) == (30, None, "too large for this machine")
+
+
+@pytest.mark.parametrize(
+    ("start", "harder_is_more", "edge", "expected"),
+    [
+        (5, False, 1, (4, None, "no 3")),
+        (7, False, 5, (5, 4, "")),
+        (7, False, 9, (9, 8, "")),
+        (7, True, 9, (9, 10, "")),
+        (7, True, 4, (4, 5, "")),
+        (7, True, 1, (None, 4, "no 3")),
+        (3, True, 9, (None, None, "no 3")),
+    ],
+)
+def test_the_amounts_before_one_that_cannot_be_tried_are_searched(
+    start, harder_is_more, edge, expected
+) -> None:
+    def holds(amount: int) -> bool:
+        if not 4 <= amount <= 11:
+            raise Unworkable(f"no {amount}")
+        return amount <= edge if harder_is_more else amount >= edge
+
+    found = find_edge(start, holds, harder_is_more=harder_is_more)
+    assert (found.held, found.failed, found.why) == expected
 
 
 # -- lines --------------------------------------------------------------------------------------

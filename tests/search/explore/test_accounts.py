@@ -3,13 +3,16 @@
 from itertools import count
 from pathlib import Path
 
+import pytest
+
 from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.counterexample.judging import shortened
+from sim.search.explore.portfolio import explore
 from sim.search.explore.rounds.history import Slot
 from sim.search.explore.rounds.schedule import BYZANTINE, HASTY, STABLE, Step, liars_of
 from sim.search.explore.rounds.script_rules import delay, drop, replace, send
 from sim.search.explore.rounds.shapes import NetworkShape
-from sim.search.explore.workers import ExploreRequest, FoundViolation, in_simplest_network
+from sim.search.explore.workers import ExploreRequest, FoundViolation, Worker, in_simplest_network
 from sim.search.protocols import parts_of
 from tests.search.explore.test_portfolio import FLAWS
 from tests.search.explore.test_wide_space import WIDE, network
@@ -30,13 +33,14 @@ def false_witnesses(small, liars):
 def test_the_tree_shows_who_has_committed_each_branch():
     small = network(f"{WIDE}:TwoWitnesses", 7)
     schedule, victim = false_witnesses(small, 2)
-    (tree,) = Counterexample(small, schedule).drawings
+    tree, certificates = Counterexample(small, schedule).drawings
     branches = {row[0][0]: row for row in tree.rows if row[0][0] in "├└"}
-    true, false = sorted(branches.values(), key=lambda row: not row[4])
+    false, true = sorted(branches.values(), key=lambda row: row[3] != str(victim))
     assert (tree.rows[0][0], true[1], false[1], false[3]) == ("genesis", "1", "1", str(victim))
-    vote, finalize, *_ = true[4].split("; ")
-    assert (vote[:17], vote.count(",") + 1) == ("Vote in view 1 by", 5)
-    assert finalize.startswith("Finalize in view 1 by")
+    name = true[0][-2:]
+    vote, finalize, *_ = (row for row in certificates.rows if f"{name} in" in row[0])
+    assert (vote[0], vote[1].count(",") + 1) == (f"Vote for {name} in view 1", 5)
+    assert finalize[0] == f"Finalize for {name} in view 1"
 
 
 def test_shortening_leaves_out_a_liar_that_is_not_needed():
@@ -96,3 +100,37 @@ def test_a_dag_is_drawn_as_two_validators_held_it_when_they_decided():
     # The block of view 4 by validator 1 does not vote for B3.2, which reached it late.
     assert next(row for row in told.drawings[0].rows if row[0] == "4")[2] == "0 1 3"
     assert "Vertex of B" not in str(told)
+
+
+def test_the_effort_has_the_time_of_shortening_and_names_no_network_twice(monkeypatch):
+    small = network(f"{WIDE}:TwoWitnesses", 7)
+    schedule, _ = false_witnesses(small, 2)
+    finding = FoundViolation("conflict", schedule, "timed", 7, 3, first_network="7 validators")
+    monkeypatch.setattr(Worker, "sample", lambda own, *_: setattr(own.covered, "finding", finding))
+    monkeypatch.setattr("time.process_time", count(step=0.01).__next__)
+    found = explore(
+        f"{WIDE}:TwoWitnesses", nodes=7, strategies=["timed"], workers=0, progress=False
+    )
+    assert found.shortening_cpu_s > 0
+    assert f"Shortening it took another {found.shortening_cpu_s:.1f} s of CPU" in found.effort()
+    assert "It is shown among" not in found.effort()
+
+
+def test_an_exhaustive_search_names_the_kinds_of_fault_that_it_has_tried():
+    found = explore("simplex", faults=1, views=1, workers=0, out=None, progress=False)
+    assert found.headline() == "no counterexample with up to 1 fault of basic kinds"
+    printed = " ".join(str(found).split())
+    assert "basic kinds: partitions, restarts, early timers, crashes" in printed
+
+
+def test_a_stall_says_how_long_the_timer_was_and_sees_no_cycle_in_stuck_views():
+    small = network("simplex")
+    down = [Step(20, "down", (me,)) for me in (0, 1)]
+    stall, *_, timing = Counterexample(small, (*down, Step(21, STABLE))).conclusion()
+    assert "cycle" not in stall
+    assert "one round of 100 ms, and the first timer lasted 3 rounds" in timing
+
+
+def test_a_certified_dag_that_never_votes_is_refused():
+    with pytest.raises(ValueError, match="has `certified_by`, but never votes"):
+        network("tests.search.explore.wrong_dags:NeverVotes")

@@ -119,8 +119,17 @@ def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedul
 
 def test_the_search_ends_before_the_memory_does(monkeypatch, tmp_path):
     monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
-    told = CliRunner().invoke(app, ["explore", "--out", str(tmp_path)])
+    told = CliRunner().invoke(app, ["explore", "--faults", "2", "--out", str(tmp_path)])
     assert (told.exit_code, "memory ran short" in told.output) == (3, True)
+
+
+def test_without_a_budget_schedules_are_sampled_before_all_are_tried(monkeypatch, tmp_path):
+    monkeypatch.setattr("sim.cli.explore.FIRST_BUDGET", "500 ms CPU")
+    monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
+    told = CliRunner().invoke(app, ["explore", "pbft", "--workers", "0", "--out", str(tmp_path)])
+    assert (told.exit_code, "memory ran short" in told.output) == (3, True)
+    answers = [str(sim.open(folder)) for folder in tmp_path.glob("pbft-*")]
+    assert sorted("with held messages" in each for each in answers) == [False, True]
 
 
 def test_postponed_faults_save_states():

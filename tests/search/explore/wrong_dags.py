@@ -2,6 +2,8 @@
 
 from sim.protocol.baselines.bullshark import Bullshark
 from sim.protocol.baselines.mysticeti import SKIP, Mysticeti
+from sim.protocol.baselines.narwhal import Header, Vote
+from sim.protocol.dag_rules import DagRules
 
 
 class CommitsOnOneCertificate(Mysticeti):
@@ -69,6 +71,18 @@ class NeedsNoPath(Bullshark):
         return True
 
 
+class ReachedFromTheNewest(Bullshark):
+    """Tests each earlier anchor against the newest one, and not against the next that it orders."""
+
+    def commit_anchors(self, highest):
+        self.newest = None
+        super().commit_anchors(highest)
+
+    def reaches(self, later, anchor):
+        self.newest = self.newest or later
+        return super().reaches(self.newest, anchor)
+
+
 PLANTED = (
     CommitsOnOneCertificate,
     SkipsOnOneBlame,
@@ -79,3 +93,10 @@ PLANTED = (
     SkipsEarlierAnchors,
     NeedsNoPath,
 )
+
+
+class NeverVotes(DagRules):
+    """Declares certificates, but delivers each block without one."""
+
+    block_phase = Header
+    certified_by = Vote

@@ -44,7 +44,9 @@ def found_and_shrunk(name: str, out: Path) -> None:
         found = fuzz(runs=bug.runs, first=bug.first, workers=1, most_failures=1, out=out)
     caught = [each for each in found.failures if each.monitor in bug.caught_by]
     assert caught, f"{found.tally.runs} scenarios: {[each.monitor for each in found.failures]}"
+    assert f"shrinking took {found.shrinking_cpu_ns / 1e9:,.1f} s" in repr(found.card())
     for failure in caught:
+        assert failure.shrinking_cpu_ns > 0
         assert failure.path is not None
         assert failure.lines <= LINES, failure.path.read_text(encoding="utf-8")
         assert failure.monitor not in probe(to_plain(load_scenario(failure.path))).monitors

@@ -14,7 +14,6 @@ from sim.cli.main import app
 from sim.monitor.binomial import upper_bound_ppm
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import validate
-from sim.search.fuzz import campaign
 from sim.search.fuzz.campaign import fuzz
 from sim.search.fuzz.generate import FEATURES, draw, heals_in_time
 from sim.search.fuzz.shrink import candidates, failure_of, minimise, without_defaults
@@ -219,10 +218,21 @@ def test_a_search_is_the_same_on_any_workers(tmp_path: Path) -> None:
     assert found[0].failed == 0
 
 
-def test_a_search_states_its_bound_and_ends_by_time(tmp_path: Path) -> None:
-    found = fuzz(seed=4, minutes=0.01, workers=0, out=tmp_path)
-    assert found.tally.runs >= campaign.BATCH
+def test_a_search_states_its_bound(tmp_path: Path) -> None:
+    found = fuzz(seed=4, runs=6, workers=0, out=tmp_path)
+    assert 0 < found.tally.below < 6
     assert found.bound_ppm == upper_bound_ppm(0, found.tally.below)
+
+
+def test_a_search_without_a_run_within_fault_tolerance_bounds_nothing(tmp_path: Path) -> None:
+    found = fuzz(seed=4, runs=1, workers=0, out=tmp_path)
+    assert (found.tally.below, found.bound_ppm) == (0, 1_000_000)
+
+
+def test_a_search_ends_by_time(tmp_path: Path) -> None:
+    found = fuzz(seed=4, minutes=0.01, workers=0, out=tmp_path)
+    # How many scenarios fit into the time depends on the machine.
+    assert (found.interrupted, found.errors, found.failures) == (False, (), ())
     with pytest.raises(ValueError, match="budget"):
         fuzz(seed=4)
 

@@ -91,8 +91,8 @@ def test_a_demand_may_be_written_as_people_write_it(job, text):
 
 
 def test_all_mistakes_of_a_request_are_named_at_once(job):
-    demands = {"low": "5M", "expected": "3M", "high": "1,5M"}
-    with pytest.raises(ValueError, match="high demand 1,5M") as raised:
+    demands = {"low": "5M", "expected": "3M", "high": "1,5"}
+    with pytest.raises(ValueError, match="high demand 1,5") as raised:
         asked(job, demands, headroom=0.5, survive="fire", keep_validators=True, min_validators=9)
     for words in ("must rise", "such as 50%", "cannot survive 'fire'", "not both"):
         assert words in str(raised.value)

@@ -342,7 +342,7 @@ def test_all_wrong_arguments_are_reported_and_nothing_is_written(tmp_path: Path)
 
 def test_a_missing_extra_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "optuna", None)
-    with pytest.raises(ModuleNotFoundError, match="needs optuna: pip install"):
+    with pytest.raises(ModuleNotFoundError, match=r"needs optuna: .*pip install"):
         search(TINY, tmp_path)
 
 

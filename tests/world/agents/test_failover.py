@@ -211,3 +211,34 @@ def test_forgotten_agents_are_unknown_even_without_leases() -> None:
     seen: Counter[str] = Counter()
     compare(Case(basic(), network(2), 1, ((200 * MS, gone),), SECOND), seen)
     assert seen["unknown_target"]
+
+
+@pytest.mark.parametrize(
+    ("sites", "added_ms"),
+    [(("a", "b", "c"), 2 * 20), (("a", "a/1", "c"), 0)],
+    ids=["another region", "a zone of their own region"],
+)
+def test_agents_without_a_gateway_pay_for_the_distance_from_the_start(
+    sites: tuple[str, ...], added_ms: int
+) -> None:
+    """A message crosses the access links of its sender and its receiver. Sites are 20 ms apart."""
+
+    def quickest_ns(placement: tuple[int, ...]) -> int:
+        parameters = basic(
+            placement=placement,
+            sites=sites,
+            node_region=(1, 1),
+            gateways=(0, 1),
+            shards=(0,),
+            access=(s.AccessClass(delay_ns=5 * MS, spread_ns=0),),
+        )
+        case = Case(parameters, network(3, spread_ms=0), 1, (), SECOND)
+        compare(case, Counter())
+        agents = AgentModel(case.parameters, case.network, Chance(case.seed, 0))
+        run_script(agents, case)
+        sent = agents.drain(final=True).samples
+        took_ns = sent["finished_ns"] - sent["created_ns"]
+        return int(took_ns[sent["reason"] == kinds.DELIVERED].min())
+
+    added_ns = quickest_ns((12, 0, 0)) - quickest_ns((0, 12, 0))
+    assert added_ns == pytest.approx(added_ms * MS, abs=MS)

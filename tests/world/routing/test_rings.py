@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sim.world.routing.kernels.lookups import closest, route_many
-from sim.world.routing.nodes import Bundle
+from sim.world.routing.nodes import Bundle, cut_off
 from sim.world.routing.parameters import FOUND, HIERARCHICAL, ITERATIVE, KADEMLIA, REGION, WORLD
 from sim.world.routing.paths import Paths
 from tests.world.routing.worlds import blank, churned, world
@@ -153,3 +153,17 @@ def test_links_nearer_than_all_inner_nodes_are_not_enough() -> None:
                 x = best
         stalled += x != closest(bundle, 0, np.uint64(key))
     assert stalled > 15
+
+
+def test_a_refresh_drops_the_contacts_behind_a_blocked_link() -> None:
+    """A bucket that held only a silent neighbour would hide its whole range of ids for good."""
+    bundle = world(n=40, regions=4, kind=HIERARCHICAL)
+    hosts = np.arange(len(bundle.cut))
+    lost = bundle.node["host"][0]
+    cut_off(bundle, [lost], hosts[hosts != lost], blocked=True, at_ns=HOUR)
+    others = np.flatnonzero(bundle.node["host"] != lost)
+    sources, targets = np.repeat(others, len(others)), np.tile(others, len(others))
+    assert look_up(bundle, sources, targets, HOUR)["timeouts"].any()
+    refreshed = look_up(bundle, sources, targets, 2 * HOUR)
+    assert not refreshed["timeouts"].any()
+    assert (refreshed["outcome"] == FOUND).all()

@@ -131,7 +131,7 @@ def cases(draw: DrawFn) -> Case:
         )
     for _ in range(draw(st.sampled_from([0, 0, 1, 3]))):
         some_hosts = [rng.choice(len(bundle.cut), len(bundle.cut) // 3) for _ in range(2)]
-        cut_off(bundle, *some_hosts, blocked=True)
+        cut_off(bundle, *some_hosts, blocked=True, at_ns=int(rng.integers(3 * HOUR)))
     lookups = []
     for ident in range(draw(st.integers(1, 8))):
         target = int(rng.integers(n))

@@ -37,6 +37,8 @@ class Connections:
         self.outages = ConnectionOutages(transport, stated) if stated.backs_off else None
         self.windows = Windows(transport, stated) if stated.has_windows else None
         self.are_plain = stated.are_plain
+        self._conditions: object = None
+        """The link rules and the validators that were up when the links were last looked at."""
         self._paths.listeners.append(self._links_changed)
 
     def refusal(self, source: int, to: int) -> str | None:
@@ -89,6 +91,7 @@ class Connections:
         """Close the connections of a validator that crashes now."""
         if self.outages is not None:
             self.outages.crashed(node.id)
+            self._conditions = None  # It may be up again before the links are next looked at.
         if self.windows is not None:
             self.windows.crashed(node.id)
         self._empty_closed()
@@ -96,10 +99,22 @@ class Connections:
     def _links_changed(self) -> None:
         if self.outages is None:
             self._transport.under_way.cut_where(self._is_cut)
+        elif not self._have_conditions_changed():
+            # Only outages have ended, which closes no connection. Thousands end after a partition,
+            # so looking at all pairs for each would take far longer than the rest of the run.
+            self.outages.review_ended()
+            return
         else:
             # What has wholly left arrives, since the sender would repeat any part that is missing.
             self.outages.links_changed()
         self._empty_closed()
+
+    def _have_conditions_changed(self) -> bool:
+        """Return whether the rules or the validators that are up differ from the last call."""
+        before = self._conditions
+        up = [node.up for node in self._nodes]
+        self._conditions = (self._paths.revision(self._queue.now_ns), up)
+        return self._conditions != before
 
     def _is_cut(self, source: int, to: int) -> bool:
         return self._paths.is_cut(source, to, self._queue.now_ns)

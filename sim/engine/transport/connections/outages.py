@@ -62,6 +62,8 @@ class ConnectionOutages:
         self._outages: dict[tuple[int, int], ConnectionOutage] = {}
         self.are_all_busy = False
         """Whether traffic in bulk uses every connection, so that each notices a cut at once."""
+        self._ended: list[tuple[int, int]] = []
+        """The busy connections whose outages have ended since the links were last looked at."""
 
     def keep(self, copy: Departure) -> bool:
         """Keep a single copy for a connection that stalls, or return False if it is lost."""
@@ -85,8 +87,15 @@ class ConnectionOutages:
 
     def links_changed(self) -> None:
         """Begin the outages of the busy connections whose links are blocked now."""
+        self._ended = []
         if self.are_all_busy:
             self.use(permutations(range(len(self._nodes)), 2))
+
+    def review_ended(self) -> None:
+        """Begin another outage for each busy connection that has resumed on a blocked link."""
+        ended = sorted(self._ended)
+        self._ended = []
+        self.use(ended)
 
     def use(self, connections: Iterable[tuple[int, int]]) -> None:
         """Begin the outages of those of some busy connections whose links are blocked now."""
@@ -174,6 +183,7 @@ class ConnectionOutages:
         del self._outages[source, to]
         self._paths.back_off(source, to, on=False)
         if self.are_all_busy:
+            self._ended.append(outage.ends)
             self._paths.announce()
 
     def _lose_kept(self, outage: ConnectionOutage, reason: str) -> None:

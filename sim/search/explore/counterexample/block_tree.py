@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from sim.analysis.card import TextTable
-from sim.protocol.multi_signature import members
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Certificate, Word
 from sim.search.explore.rounds.history import History
@@ -27,14 +26,14 @@ class BlockNames:
         self.blocks = dict[bytes, Block]()
         self.genesis = genesis
         self._history = history
-        self._chained = chained
+        self.is_chain = chained
 
     def add(self, block: Block) -> bool:
         """Name a block, and return whether it had no name yet."""
         if block.id in self.names:
             return False
-        name = f"B{len(self.names)}" if self._chained else f"B{block.view}.{block.proposer}"
-        while not self._chained and name in self.names.values():
+        name = f"B{len(self.names)}" if self.is_chain else f"B{block.view}.{block.proposer}"
+        while not self.is_chain and name in self.names.values():
             name += "'"
         self.names[block.id] = name
         self.blocks[block.id] = block
@@ -89,7 +88,7 @@ class BlockNames:
 def block_tree(
     names: BlockNames, shown: list[bytes], history: History, nodes: Mapping[int, WatchedNode]
 ) -> TextTable | None:
-    """Return the tree of some blocks with their certificates and commits, if it has branches."""
+    """Return the tree of some blocks with their commits, if it has branches."""
     voted = {each.block for each in history.support.values()}
     children: dict[bytes, list[Block]] = {}
     for block in (names.blocks[each] for each in shown):
@@ -100,16 +99,13 @@ def block_tree(
         return None
     rows = [["genesis", "", "", "", ""]]
     for indent, block in _branches(children, names.genesis, ""):
-        certified = [
-            f"{each.slot.phase} in view {each.slot.view} by "
-            + listed(members(each.certificate.signers))
-            for each in history.certified
-            if each.block == block.id
-        ]
-        final = [me for me, node in nodes.items() if block.id in (*node.chain, *node.rivals)]
-        facts = str(block.view), str(block.proposer), listed(final), "; ".join(certified[:4])
+        final = [me for me, node in nodes.items() if block.id in (*node.chain, *node.rivals[:1])]
+        asked = [me for me, node in nodes.items() if block.id in node.rivals[1:]]
+        facts = str(block.view), str(block.proposer), listed(final), listed(asked)
         rows.append([indent + names(block.id), *facts])
-    heads = ["block", "view", "proposer", "final at", "certificates and their signers"]
+    heads = ["block", "view", "proposer", "final at", "asked to commit it"]
+    if not any(row[-1] for row in rows):
+        heads, rows = heads[:-1], [row[:-1] for row in rows]
     return TextTable(heads, rows, len(heads), title="The tree of blocks, each below its parent:")
 
 

@@ -13,6 +13,8 @@ from sim.analysis.card import TextTable
 from sim.analysis.formatting import plural
 from sim.engine.run import run
 from sim.engine.validators.lockstep import Envelope
+from sim.engine.validators.script import slot_of
+from sim.monitor.base import kind_of
 from sim.monitor.stall import NOT_RECEIVED, explain_stall
 from sim.plots.simple import note
 from sim.plots.style import save_figure
@@ -22,11 +24,12 @@ from sim.protocol.words import YES, Word
 from sim.record.folder.runs import Run, open_run
 from sim.scenario.loading.own import seen_from
 from sim.search.explore.counterexample.block_tree import BlockNames, block_tree
+from sim.search.explore.counterexample.certificates import CertificateLog, statement_text
 from sim.search.explore.counterexample.dag_account import dag_tables
-from sim.search.explore.counterexample.diagram import diagram
-from sim.search.explore.counterexample.forgotten import watch_restarts
+from sim.search.explore.counterexample.diagram import DelayedMessage, diagram
+from sim.search.explore.counterexample.forgotten import RestartWatch
 from sim.search.explore.counterexample.judging import from_the_start
-from sim.search.explore.rounds.history import History
+from sim.search.explore.rounds.history import History, Slot
 from sim.search.explore.rounds.network import BREACH, SmallNetwork
 from sim.search.explore.rounds.schedule import (
     BUNDLES,
@@ -168,6 +171,10 @@ class Counterexample:
         self._with_contents: set[type] = set()
         """The phases whose messages are shown with their fields."""
         self._described: set[tuple[int, str]] = set()
+        self._delayed: dict[DelayedMessage, int] = {}
+        """The round in which each message was made that a rule has held back."""
+        self._shown: set[tuple[int, Slot, bytes | None]] = set()
+        """The signer, the slot and any value of the signed messages that the rounds show."""
         self._execution = execution = network.execution(schedule)
         self._nodes = dict(execution.nodes)
         self._history = History(execution.nodes)
@@ -176,9 +183,12 @@ class Counterexample:
         core = execution.nodes[0].core
         genesis = core.electorate.genesis if network.has_rules else core.ledger.genesis_block
         self._name = BlockNames(genesis.id, self._history, chained=network.chained)
-        forgotten: list[tuple[int, int, str]] = []
-        for node in self._nodes.values() if network.has_rules else ():
-            watch_restarts(node, self._name, forgotten)
+        restarting = sorted({step.nodes[0] for step in schedule if step.kind == "restart"})
+        self._restarts = {
+            me: RestartWatch(self._nodes[me], self._name, lambda: execution.number)
+            for me in (restarting if network.has_rules else ())
+        }
+        self._certificates = CertificateLog(is_chain=network.chained)
         self.broke = network.outcome(execution)
         last = execution.number
         self.breaches = () if self.broke else probe(network.monitored(schedule)).breaches
@@ -187,11 +197,9 @@ class Counterexample:
             last = min(last, 1 + self.breaches[0].time_ns // network.round_ns)
         healed = network.heal_of(schedule)
         self.last = healed + _AFTER_THE_HEAL[self.broke] if self.broke in _AFTER_THE_HEAL else last
-        self.lines = self._lines(healed, forgotten)
+        self.lines = self._lines(healed)
 
-    def _lines(
-        self, healed: int, forgotten: list[tuple[int, int, str]]
-    ) -> list[tuple[int, bool, str]]:
+    def _lines(self, healed: int) -> list[tuple[int, bool, str]]:
         schedule = self.schedule
         execution = self._execution
         lines = []
@@ -208,15 +216,30 @@ class Counterexample:
             (s.round, True, fault_text(s, schedule, names)) for s in schedule if s.kind != STABLE
         )
         losses: dict[tuple[int, str], list[int]] = {}
-        for at, me, text in forgotten:
-            losses.setdefault((at, text), []).append(me)
+        for me, watch in self._restarts.items():
+            for loss in watch.lost:
+                losses.setdefault(loss, []).append(me)
         lines += [(at, False, f"{listed(who)}: {text}") for (at, text), who in losses.items()]
         # The drawings of a DAG show its blocks better than a list of messages does.
         is_drawn = not self.network.chained and self.broke == CONFLICT
         for at, acts in () if is_drawn else self._acts.items():
             lines += [(at, False, f"{listed(who)}: {act}") for act, who in acts]
+        lines += self._unsent_signatures()
         lines += [(at, False, f"{listed(who)}: {act}") for (at, act), who in self._commits.items()]
         return sorted((x for x in lines if x[0] <= self.last), key=lambda line: line[0])
+
+    def _unsent_signatures(self) -> list[tuple[int, bool, str]]:
+        """Return a line for each Byzantine signature that shows only within a certificate."""
+        rounds: dict[str, int] = {}
+        for me, slot, value, held_at in self._certificates.signatures():
+            is_shown = (me, slot, value) in self._shown
+            if self.network.has_rules and self._nodes[me].liar and not is_shown:
+                own = self._history.said.get(slot, {}).get(me)
+                is_own = own is not None and value in (None, own.value)
+                text = f"{me}: {statement_text(slot, value, self._name)}, signed but not sent"
+                if held_at <= self.last:
+                    rounds.setdefault(text, own.round if own and is_own else held_at)
+        return [(at, False, text) for text, at in rounds.items()]
 
     def headline(self) -> str:
         if not fault_count(self.schedule):
@@ -243,15 +266,29 @@ class Counterexample:
         return [
             f"{final} became final in {execution.number - execution.healed} rounds.{self._cycle()}",
             *(f"  {clause}" for clause in clauses),
+            self._timing(),
         ]
+
+    def _timing(self) -> str:
+        """Say how long the timers were, since a stall may rest on that."""
+        network = self.network
+        rounds = network.timer_rounds
+        text = (
+            f"A message took at least one round of {network.time(1)}, and the first timer lasted "
+            f"{plural(rounds, 'round')}."
+        )
+        if not network.has_rules or network.rules.timers_grow:
+            return text
+        return f"{text} If a view needs more by design, repeat the scenario with a longer timer."
 
     def _cycle(self) -> str:
         """Return a sentence on the views that recur at the end, or "" if none do."""
         history = self._history
         views = dict[tuple[int, int], set[Any]]()
         for (phase, view, height), senders in history.said.items():
-            signed = {(phase, said.by, said.role) for said in senders.values()}
-            views.setdefault((height, view), set()).update(signed)
+            later = (said for said in senders.values() if said.round >= self._execution.healed)
+            if signed := {(phase, said.by, said.role) for said in later}:
+                views.setdefault((height, view), set()).update(signed)
         # The last views are incomplete.
         patterns = [views[key] for key in sorted(views)][:-2]
         for period in range(1, len(patterns) // _REPEATS + 1):
@@ -283,12 +320,18 @@ class Counterexample:
 
     @cached_property
     def drawings(self) -> list[TextTable]:
-        """The tree of a chain's blocks if it has branches, or the DAGs of two that disagree."""
+        """A chain's branches or the DAGs of two that disagree, and then the certificates."""
         if not self.network.chained:
-            is_fork = self.broke == CONFLICT
-            return dag_tables(self.network, self.schedule, self._name) if is_fork else []
+            if self.broke != CONFLICT:
+                return []
+            dags, views = dag_tables(self.network, self.schedule, self._name)
+            certificates = self._certificates.table(self._name, self.last, views)
+            return [*dags, *filter(None, [certificates])]
         shown = [block for block, at in self._first_sent.items() if at <= self.last]
-        return [*filter(None, [block_tree(self._name, shown, self._history, self._nodes)])]
+        tree = block_tree(self._name, shown, self._history, self._nodes)
+        if tree is None and self.broke != CONFLICT:
+            return []
+        return [*filter(None, [tree, self._certificates.table(self._name, self.last)])]
 
     def __str__(self) -> str:
         return "\n".join(line for each in (self.table(), *self.drawings) for line in each.text())
@@ -301,9 +344,16 @@ class Counterexample:
     def _see(self, number: int, node: WatchedNode, sent: list[Envelope]) -> None:
         me = node.core.me
         history = self._history
+        if me in self._restarts:
+            self._restarts[me].remember()
+        self._certificates.see(number, node, history)
         # `fresh` has the latest message first, and includes those that a script rule has dropped.
         signed = [] if node.liar else [each.message for each in history.fresh if each.by == me]
-        messages = [*reversed(signed), *(each for _, each in sent)]
+        messages = [*reversed(signed), *(each for _, each in sent), *self._held_back(number, me)]
+        for word in (each for each in messages if isinstance(each, Word)):
+            slot = Slot(type(word).__name__, word.view, word.height)
+            value = word.value if isinstance(word.value, bytes) else None
+            self._shown |= {(word.by, slot, None), (word.by, slot, value)}
         for block in filter(None, map(proposed_block, messages)):
             self._name.add(block)
             if block.id not in self._first_sent and block.id != self._name.genesis:
@@ -326,6 +376,16 @@ class Counterexample:
                 acts.insert(min(own, default=0), f"certificate of {vote}")
         self._describe(number, node, list(dict.fromkeys(filter(None, acts))))
         self._describe_commits(number, node)
+
+    def _held_back(self, number: int, me: int) -> list[Any]:
+        """Note and return the messages of a validator that rules have delayed in this round."""
+        messages = []
+        for released, (to, message) in self._execution.delayed(me):
+            _, view, _ = slot_of(message) or (None, None, None)
+            key = DelayedMessage(kind_of(type(message)), view, me, to, released)
+            if self._delayed.setdefault(key, number) == number:
+                messages.append(message)
+        return messages
 
     def _describe(self, number: int, node: WatchedNode, acts: list[str]) -> None:
         """Add a validator's new acts to a round. It shares a line only if that keeps its order."""
@@ -455,7 +515,8 @@ class Counterexample:
 
     def figure(self, run: Run) -> Figure:
         """Draw a run of the saved scenario as a space-time diagram, with its blocks and faults."""
-        return diagram(run, self.network, self.last, self._proposed, self._final, self._faults())
+        labels = self._proposed, self._final
+        return diagram(run, self.network, self.last, *labels, self._faults(), self._delayed)
 
 
 Telling = Counterexample

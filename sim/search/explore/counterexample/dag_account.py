@@ -117,21 +117,24 @@ def _delivered(store: Any) -> list[Block]:
     return [block for view in range(1, store.top + 3) for block in store.round(view).blocks]
 
 
-def dag_tables(network: SmallNetwork, schedule: Schedule, names: BlockNames) -> list[TextTable]:
-    """Return the DAGs of two validators whose orders conflict, or nothing if there are none."""
+def dag_tables(
+    network: SmallNetwork, schedule: Schedule, names: BlockNames
+) -> tuple[list[TextTable], range | None]:
+    """Return the DAGs of two validators whose orders conflict, and the views that they show."""
     execution = network.execution(schedule)
     recorders = [_Recorder(node, lambda: execution.number) for node in execution.nodes.values()]
     network.outcome(execution)
     pairs = (p for p in combinations(recorders, 2) if not longer(p[0].node.chain, p[1].node.chain))
     pair = next((p for p in pairs if all(each.node.chain for each in p)), None)
     if pair is None:
-        return []
+        return [], None
     differing = (p for p in zip(pair[0].anchors, pair[1].anchors, strict=False) if p[0] != p[1])
     rivals = next(differing, (pair[0].anchors[-1], pair[1].anchors[-1]))
     disputed = min(map(_place, rivals), key=lambda place: _rank(pair[0], place))
     known = {_place(block) for each in recorders for block in each.anchors}
-    first, second = (_table(pair[at], rivals[at], disputed, known, names) for at in (0, 1))
-    return [first, replace(second, notes=[_LEGEND])]
+    first, first_views = _table(pair[0], rivals[0], disputed, known, names)
+    second, second_views = _table(pair[1], rivals[1], disputed, known, names)
+    return [first, replace(second, notes=[_LEGEND])], max(first_views, second_views, key=len)
 
 
 def _rank(recorder: _Recorder, place: Place) -> tuple[int, int]:
@@ -142,8 +145,11 @@ def _rank(recorder: _Recorder, place: Place) -> tuple[int, int]:
 
 def _table(
     recorder: _Recorder, committed: Block, disputed: Place, known: set[Place], names: BlockNames
-) -> TextTable:
-    """Draw a validator's DAG when it decided on a place. It `committed` that anchor or the next."""
+) -> tuple[TextTable, range]:
+    """Draw a validator's DAG when it decided on a place, and return the views that are drawn.
+
+    The validator `committed` the anchor of that place, or else the next one.
+    """
     count = recorder.anchors.index(committed) + 1
     last = next((n for n, e in enumerate(recorder.decisions) if e.anchors >= count), -1)
     until = recorder.decisions[: last + 1 or None]
@@ -152,7 +158,8 @@ def _table(
     size = recorder.node.size
     held = {block.id: block for block in decision.blocks}
     rows = []
-    for view in range(max(1, disputed[0] - 1), max(b.view for b in held.values()) + 1):
+    views = range(max(1, disputed[0] - 1), max(b.view for b in held.values()) + 1)
+    for view in views:
         anchors = dict.fromkeys([*recorder.places(view), *sorted(p for p in known if p[0] == view)])
         cells = [
             "*" * ((view, by) in anchors) + _cell(held, (view, by), names) for by in range(size)
@@ -165,7 +172,7 @@ def _table(
         verdict = f"commits {names(committed.id)}"
     title = f"Validator {recorder.node.core.me} {verdict} in round {decision.round}, on this DAG:"
     heads = ["view", *(f"by {by}" for by in range(size)), "decisions on anchors"]
-    return TextTable(heads, rows, len(heads), title=title)
+    return TextTable(heads, rows, len(heads), title=title), views
 
 
 def _cell(held: dict[bytes, Block], place: Place, names: BlockNames) -> str:

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from textwrap import fill
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
-from sim.analysis.message_trace import Stretch, scene
+import polars as pl
+
+from sim.analysis.message_trace import STATEMENTS, Scene, Stretch, scene
 from sim.plots.spacetime import draw
 from sim.plots.style import literal
 from sim.record.folder.runs import Run
@@ -26,6 +28,16 @@ _LABELS_ACROSS = 20
 """About how many labels fit side by side in the diagram."""
 
 
+class DelayedMessage(NamedTuple):
+    """A message that a script rule holds back until the round `released`."""
+
+    kind: str
+    view: int | None
+    source: int
+    destination: int
+    released: int
+
+
 def diagram(
     run: Run,
     network: SmallNetwork,
@@ -33,10 +45,14 @@ def diagram(
     proposed: Labels,
     final: Labels,
     faults: Sequence[tuple[int, str]],
+    delayed: Mapping[DelayedMessage, int],
 ) -> Figure:
-    """Draw a run of a counterexample up to round `last`. Each of `faults` has its round."""
+    """Draw a run of a counterexample up to round `last`.
+
+    Each of `faults` has its round, and each of `delayed` the round in which its sender made it.
+    """
     window = Stretch(0, 0, 0, (2 * last + 1) * network.round_ns // 2)
-    shown = scene(run, window)
+    shown = _from_their_making(scene(run, window), delayed, network.round_ns)
     # What an attacker commits means nothing, and the names of blocks replace their heights.
     events = tuple(
         each._replace(note="") if each.kind == "committed" else each
@@ -58,11 +74,31 @@ def diagram(
     edge = axis.get_xaxis_transform()
     for at in dict.fromkeys(at for at, _ in faults):
         place = (at * network.round_ns / 1e6, 1)
-        axis.annotate("!", place, (0, -9), edge, ha="center", weight=700, **label)
+        axis.annotate("!", place, (0, -19), edge, ha="center", weight=700, **label)
     below = "\n".join(fill(f"! round {at}: {text}", _WIDTH) for at, text in faults)
     axis.annotate(literal(below), (0, 0), (0, -32), "axes fraction", va="top", **label)
     figure.set_figheight(figure.get_figheight() + 0.125 * len(below.splitlines()))
     return figure
+
+
+def _from_their_making(shown: Scene, delayed: Mapping[DelayedMessage, int], round_ns: int) -> Scene:
+    """Move each delayed message's send time from its release, as recorded, to its creation."""
+    times_ns = []
+    events_ns: dict[tuple[str | None, int, int, int], int] = {}
+    columns = "kind", "view", "source", "destination", "sent_ns"
+    for kind, view, source, destination, sent_ns in shown.messages.select(columns).iter_rows():
+        message = DelayedMessage(kind, view, source, destination, sent_ns // round_ns)
+        made = delayed.get(message) or delayed.get(message._replace(view=None))
+        times_ns.append(sent_ns if made is None else made * round_ns)
+        if made is not None:
+            events_ns[STATEMENTS.get(kind), source, view, sent_ns] = times_ns[-1]
+    events = [
+        e._replace(time_ns=events_ns.get((e.kind, e.node, e.view, e.time_ns), e.time_ns))
+        for e in shown.happenings
+    ]
+    events.sort(key=lambda each: each.time_ns)
+    messages = shown.messages.with_columns(sent_ns=pl.Series(times_ns, dtype=pl.Int64))
+    return replace(shown, happenings=tuple(events), messages=messages)
 
 
 def _merged(labels: Labels, last: int) -> Labels:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from sim.protocol.words import Certificate
@@ -13,24 +13,29 @@ _SHOWN = 3
 """The number of forgotten messages, and of certificates, that are named."""
 
 
-def watch_restarts(node: WatchedNode, names: BlockNames, lost: list[tuple[int, int, str]]) -> None:
-    """Append to `lost` the round, the validator and a description of each thing that it forgets."""
-    core = node.core
-    play = node.watched
-    restart = node.core.rules.restart
-    before: list[Any] = []
+class RestartWatch:
+    """Notes what one validator forgets. Call `remember` after each round in which it has acted.
 
-    def watched(number: int, envelopes: Any, actions: Any = ()) -> list[Any]:
-        if ("restart", None) in actions:
-            before[:] = number, _state(core), list(core.mine.values()), dict(core.heard.slots)
-        return play(number, envelopes, actions)
+    `now` gives the current round.
+    """
 
-    def restarted() -> None:
-        restart()  # The runtime calls this last, before the rules apply again.
-        lost.extend((before[0], core.me, text) for text in _losses(core, names, *before[1:]))
+    def __init__(self, node: WatchedNode, names: BlockNames, now: Callable[[], int]) -> None:
+        self._core = core = node.core
+        self.lost: list[tuple[int, str]] = []
+        """The round and a description of each thing that it has forgotten."""
+        self.remember()
+        restart = core.rules.restart
 
-    vars(node)["watched"] = watched
-    core.rules.restart = restarted
+        def restarted() -> None:
+            restart()  # The runtime calls this last, before the rules apply again.
+            self.lost += [(now(), text) for text in _losses(core, names, *self._before)]
+
+        core.rules.restart = restarted
+
+    def remember(self) -> None:
+        """Keep the state from which a restart in a later round begins."""
+        core = self._core
+        self._before = _state(core), list(core.mine.values()), dict(core.heard.slots)
 
 
 def _state(core: Any) -> dict[str, Any]:

@@ -215,7 +215,7 @@ class NearMissAttempt:
         """
         me = node.core.me
         opening = []
-        for message, receivers in _by_message(node.envelopes(effects)):
+        for message, receivers in by_message(node.envelopes(effects)):
             if isinstance(message, Word):
                 before = len(self.signed.words)
                 statement = self.signed.add(message)
@@ -280,7 +280,7 @@ class NearMissAttempt:
             return []
         return [
             (word, receivers[0] if len(receivers) == 1 else None)
-            for word, receivers in _by_message(sent)
+            for word, receivers in by_message(sent)
             if isinstance(word, Word) and (type(word), word.view, word.height) not in before
         ]
 
@@ -413,7 +413,7 @@ class NearMissAttempt:
             return False
         running = [*self.nodes.values(), *filter(None, [self._adviser])]
         courier.round = max(courier.round + 1, min(node.next_round() for node in running))
-        if not any(_has_timer_due(node, courier.round) for node in running):
+        if not any(has_timer_due(node, courier.round) for node in running):
             # The validators only ask for lost messages, which does not count as a step.
             courier.step -= 1
             self._quiet -= 1
@@ -444,12 +444,13 @@ class NearMissAttempt:
         return self._courier.round
 
 
-def _has_timer_due(node: WatchedNode, number: int) -> bool:
+def has_timer_due(node: WatchedNode, number: int) -> bool:
+    """Return whether one of the protocol's own timers expires by a round."""
     now_ns = number * node.round_ns + node.ahead_ns
     return any(due_ns <= now_ns for name, (due_ns, _) in node.timers.items() if name != REPAIR)
 
 
-def _by_message(envelopes: list[Envelope]) -> list[tuple[Any, list[int]]]:
+def by_message(envelopes: list[Envelope]) -> list[tuple[Any, list[int]]]:
     """Return each of the messages that a validator sends, with its receivers."""
     found: dict[int, tuple[Any, list[int]]] = {}
     for to, message in envelopes:

@@ -11,7 +11,7 @@ from random import Random
 from types import NoneType, UnionType
 from typing import Any, get_args, get_origin
 
-from sim.protocol.types import Block, BlockId
+from sim.protocol.types import QC, Block, BlockId
 from sim.protocol.words import NIL, Ballot, Certificate, Phase, Word
 from sim.search.explore.near_misses.signed import SignedSoFar
 
@@ -22,18 +22,25 @@ def _options(holds: Any) -> tuple[Any, ...]:
     return get_args(holds) if get_origin(holds) is UnionType else (holds,)
 
 
-def _is_phase(holds: Any) -> bool:
+def is_phase(holds: Any) -> bool:
+    """Return whether a type is that of a signed message."""
     return isinstance(holds, type) and issubclass(holds, Word)
 
 
 def quotes_messages(holds: Any) -> bool:
     """Return whether a value of a type can contain signed messages."""
-    return _is_phase(holds) or any(map(quotes_messages, get_args(holds)))
+    return is_phase(holds) or any(map(quotes_messages, get_args(holds)))
 
 
 def carriers_of(phases: Iterable[Phase]) -> list[Phase]:
     """Return the phases whose value can be a single certificate."""
     return [phase for phase in phases if Certificate in _options(phase.holds)]
+
+
+def child_of(parent: Block, view: int, height: int, proposer: int) -> Block:
+    """Return the empty block that a validator could propose on a parent."""
+    on = QC(parent.epoch, parent.view, parent.id, 0)
+    return Block(height, view, parent.height + 1, proposer, parent.id, on)
 
 
 class Forgery:
@@ -57,8 +64,9 @@ class Forgery:
         self._certificates = certificates
         self._favourite = favourite
         self._hidden = hidden
-        votes = (each.phase for each in signed.words if each.subject in signed.proposals)
-        self._ballot = next((each for each in votes if each.holds is bytes), Ballot)
+        naming = [each.phase for each in signed.words if each.subject in signed.proposals]
+        ballots = [each for each in naming if issubclass(each, Ballot)]
+        self._ballot = next((each for each in ballots or naming if each.holds is bytes), Ballot)
         """The first phase that votes for blocks, which certifies the genesis block."""
 
     def value(self, holds: Any, view: int, height: int) -> Any:
@@ -78,9 +86,9 @@ class Forgery:
             return favourite.id if is_open else NIL
         if holds is Certificate:
             return self._certificate()
-        if _is_phase(holds):
+        if is_phase(holds):
             return self.quorum((holds,), view, height)[0]
-        if kinds[1:] == (Ellipsis,) and all(map(_is_phase, _options(kinds[0]))):
+        if kinds[1:] == (Ellipsis,) and all(map(is_phase, _options(kinds[0]))):
             return self.quorum(_options(kinds[0]), view, height)
         if kinds[1:] == (Ellipsis,):
             return tuple(self.value(kinds[0], view, height) for _ in range(rng.randrange(3)))
@@ -90,7 +98,10 @@ class Forgery:
         known = self._certificates
         if known and self._rng.random() < 0.25:
             return self._rng.choice([*known, *known[-3:]])
-        own = [each for each in known if each.value == self._favourite.id]
+        return self._certificate_of_the_favourite()
+
+    def _certificate_of_the_favourite(self) -> Certificate:
+        own = [each for each in self._certificates if each.value == self._favourite.id]
         return (
             self._rng.choice(own)
             if own

@@ -12,10 +12,10 @@ from dataclasses import replace
 from random import Random
 from typing import Any
 
-from sim.protocol.types import QC, Block
+from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Ballot, BlockWord, Certificate, Phase, Word
 from sim.search.explore.near_misses.courier import Courier
-from sim.search.explore.near_misses.forgery import Forgery, carriers_of, quotes_messages
+from sim.search.explore.near_misses.forgery import Forgery, carriers_of, child_of, quotes_messages
 from sim.search.explore.near_misses.hindsight import PossibleCommit
 from sim.search.explore.near_misses.signed import SignedSoFar, Statement
 from sim.search.explore.near_misses.signer import ScriptSigner
@@ -219,7 +219,7 @@ class FreeLiar:
             favourite = self._recent(older if is_repeated else parents)
             parent = favourite if favourite in parents else self._recent(parents)
             self._propose(
-                self._child(parent, view, height), favourite if is_repeated else None, side
+                child_of(parent, view, height, self._me), favourite if is_repeated else None, side
             )
         for certificate in list(self._known.values())[-4:]:
             if self._chance(self._replays):
@@ -245,17 +245,13 @@ class FreeLiar:
             elif old and phase.holds is bytes and not issubclass(phase, Ballot):
                 self._send(draft._replace(value=old.id), to, at_once=True)
 
-    def _child(self, parent: Block, view: int, height: int) -> Block:
-        on = QC(parent.epoch, parent.view, parent.id, 0)
-        return Block(height, view, parent.height + 1, self._me, parent.id, on)
-
     def _secret_parent(self, blocks: list[Block], view: int, height: int) -> list[Block]:
         """Make up a block of the view or height before, which validators get only by asking."""
         place = (1, height - 1) if height else (view - 1, 0)
         below = [b for b in blocks if (b.height == height - 2 if height else b.view < view - 1)]
         phase = next(each for each in self._phases if issubclass(each, BlockWord))
         if below:
-            block = self._child(self._rng.choice(below), *place)
+            block = child_of(self._rng.choice(below), *place, self._me)
             if forged := self._signer.sign(phase(*place, block, self._me), is_new_block=True):
                 self._courier.carry_forged(forged, [])
                 return [forged.word.value]

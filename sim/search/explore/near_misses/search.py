@@ -58,7 +58,7 @@ class NearMissSearch:
         self._played = 0
         self._coverage = coverage
         self._observer = ChainObserver(network)
-        self._leader_of = _leaders(network)
+        self._leader_of = leaders_of(network)
         self._starts: dict[Feature, list[tuple[Seeds, int]]] = {}
         """For each kind of state, some schedules that reach it, and the step at which they do."""
         self._seen = Counter[Feature]()
@@ -120,7 +120,7 @@ class NearMissSearch:
         return tuple(Step(attempt.round + 1, "down", (me,)) for me in faulty)
 
 
-def _leaders(network: SmallNetwork) -> Turns:
+def leaders_of(network: SmallNetwork) -> Turns:
     """Return who leads each view and height, since a protocol need not declare `turn`."""
     rules = network.rules
     counts: list[Callable[[int, int], int]] = [rules.turn, lambda view, height: view + height]

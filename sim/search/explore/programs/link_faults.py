@@ -6,6 +6,8 @@ messages. With `synchrony`, nothing is lost, and all delays together stay within
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from dataclasses import replace
 from typing import NamedTuple
 
 from sim.search.draws import Rng, Settings
@@ -14,6 +16,8 @@ from sim.world.network.links import DELAY, DROP, LinkRule, NodeGroup, partition
 
 _US = 1_000
 _MS = 1_000_000
+_LONGEST_DELAY_NS = 600_000 * _MS
+"""The most that a scenario can state."""
 
 
 class Cut(NamedTuple):
@@ -21,8 +25,6 @@ class Cut(NamedTuple):
 
     fault: Settings
     rules: tuple[LinkRule, ...]
-    isolated: list[int]
-    """The validators on the smaller side."""
 
 
 def span(at_ns: int, until_ns: int) -> Settings:
@@ -41,7 +43,7 @@ def disorder(tested: ProgramUnderTest, rng: Rng, size: int, until_ns: int) -> li
             share = rng.pick(("30 %", "100 %"))
             late = {"within": f"{delay_us} us", "probability": share}
             faults.append({"kind": "link_reordering", **late})
-    if not tested.is_ordered and rng.chance(25):
+    if not tested.is_ordered and rng.chance(35):
         faults.append({"kind": "link_duplication", "probability": rng.pick(("30 %", "100 %"))})
     # A named fault strikes the same messages whatever faults are added or removed.
     everywhere = {"from": {"ids": list(range(size))}, **span(0, until_ns)}
@@ -59,61 +61,72 @@ def _delay_ns(tested: ProgramUnderTest, rng: Rng) -> int:
 
 
 class Cuts:
-    """Makes cuts among the `size` validators of a run. Each lasts until `heal_ns` at most."""
+    """Makes cuts among the `size` validators of a run. Each lasts from now until `heal_ns`."""
 
-    def __init__(self, tested: ProgramUnderTest, rng: Rng, size: int, heal_ns: int) -> None:
+    def __init__(
+        self, tested: ProgramUnderTest, rng: Rng, size: int, heal_ns: int, now_ns: Callable[[], int]
+    ) -> None:
         self._tested = tested
         self._rng = rng
         self._everyone = range(size)
         self._heal_ns = heal_ns
+        self._now_ns = now_ns
 
-    def drawn(self, now_ns: int, node: int, peer: int) -> Cut | None:
+    def drawn(self, node: int, peer: int) -> Cut | None:
         """Draw a cut, most often around `node` or the `peer` to which it has sent a message."""
         rng = self._rng
         everyone = self._everyone
         if self._tested.model.delay_bound_ns is not None or rng.chance(15):
-            return self._delay(now_ns, rng.pick((node, node, peer)))
+            return self._drawn_delay(rng.pick((node, node, peer)))
         if node != peer and rng.chance(10):
-            return self._broken_link(now_ns, node, peer)
+            return self.broken_links([node], [peer])
         some = rng.some(everyone, 1, len(everyone) // 2)
         pair = sorted({node, peer})
         apart = [[each] for each in everyone[1:]]
         groups = rng.pick(([[node]], [[node]], [[peer]], [pair], [some], [some], apart))
-        return self.partition(now_ns, groups, one_way=len(groups) == 1 and rng.chance(15))
+        return self.partition(groups, one_way=len(groups) == 1 and rng.chance(15))
 
-    def partition(self, now_ns: int, groups: list[list[int]], *, one_way: bool = False) -> Cut:
+    def _drawn_delay(self, node: int) -> Cut | None:
+        """Delay the messages from a validator, or those to it, so that they arrive outdated."""
+        delay_ns = _delay_ns(self._tested, self._rng)
+        if delay_ns < _US:
+            return None
+        return self.delay(delay_ns, self._rng.pick(("from", "from", "to")), [node])
+
+    def partition(self, groups: list[list[int]], *, one_way: bool = False) -> Cut:
         """Separate some groups from each other and from the remaining validators."""
         fault: Settings = {"kind": "partition", "groups": [{"ids": each} for each in groups]}
         if one_way:
             fault["one_way"] = True
-        isolated = [each for group in groups for each in group]
-        rest = [each for each in self._everyone if each not in isolated]
+        rest = [each for each in self._everyone if not any(each in group for group in groups)]
         sides = [NodeGroup(nodes=tuple(group)) for group in (*groups, rest)]
-        rules = partition(sides, start_ns=now_ns, end_ns=self._heal_ns, one_way=one_way)
-        return Cut(fault | span(now_ns, self._heal_ns), rules, isolated)
+        return self._cut(fault, *partition(sides, one_way=one_way))
 
-    def _broken_link(self, now_ns: int, node: int, peer: int) -> Cut:
-        """Separate two validators, which both still reach all others."""
-        fault = {"kind": "link_loss", "between": [{"ids": [node]}, {"ids": [peer]}]}
-        ends = (NodeGroup(nodes=(node,)), NodeGroup(nodes=(peer,)))
-        rule = LinkRule(DROP, *ends, start_ns=now_ns, end_ns=self._heal_ns)
-        return Cut(fault | span(now_ns, self._heal_ns), (rule,), [])
+    def broken_links(self, some: list[int], others: list[int]) -> Cut:
+        """Separate two groups, which both still reach the remaining validators."""
+        fault = {"kind": "link_loss", "between": [{"ids": some}, {"ids": others}]}
+        return self._cut(fault, LinkRule(DROP, NodeGroup(tuple(some)), NodeGroup(tuple(others))))
 
-    def _delay(self, now_ns: int, node: int) -> Cut | None:
-        """Delay the messages from a validator, or those to it, so that they arrive outdated."""
-        delay_us = _delay_ns(self._tested, self._rng) // _US
-        if not delay_us:
-            return None
-        end = self._rng.pick(("from", "from", "to"))
-        fault = {"kind": "link_delay", end: {"ids": [node]}, "amount": f"{delay_us} us"}
-        slow = NodeGroup(nodes=(node,))
+    def loss(self, receivers: list[int]) -> Cut:
+        """Lose all messages to some validators."""
+        rule = LinkRule(DROP, destinations=NodeGroup(tuple(receivers)), both_ways=False)
+        return self._cut({"kind": "link_loss", "to": {"ids": receivers}}, rule)
+
+    def delay(self, delay_ns: int, end: str, nodes: list[int]) -> Cut:
+        """Delay the messages `from` some validators or `to` them, as `end` says."""
+        delay_us = min(delay_ns, _LONGEST_DELAY_NS) // _US
+        fault = {"kind": "link_delay", end: {"ids": nodes}, "amount": f"{delay_us} us"}
+        slow = NodeGroup(nodes=tuple(nodes))
         rule = LinkRule(
             DELAY,
             sources=slow if end == "from" else NodeGroup(),
             destinations=slow if end == "to" else NodeGroup(),
             both_ways=False,
-            start_ns=now_ns,
-            end_ns=self._heal_ns,
             delay_ns=delay_us * _US,
         )
-        return Cut(fault | span(now_ns, self._heal_ns), (rule,), [])
+        return self._cut(fault, rule)
+
+    def _cut(self, fault: Settings, *rules: LinkRule) -> Cut:
+        now_ns = self._now_ns()
+        timed = tuple(replace(rule, start_ns=now_ns, end_ns=self._heal_ns) for rule in rules)
+        return Cut(fault | span(now_ns, self._heal_ns), timed)

@@ -11,19 +11,23 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.analysis.card import Card
-from sim.analysis.formatting import plural
+from sim.analysis.formatting import UNRECORDED, plural, time_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.answers.progress_file import INTERRUPTED
 from sim.escapes import printable
 from sim.plots.simple import bars
 from sim.scenario.loading.own import seen_from
 from sim.search.explore.programs.account import Line
+from sim.search.explore.programs.nemesis import Depth
+from sim.search.explore.programs.tactics import TACTICS
 from sim.search.explore.programs.trials import ERROR, ProgramFinding, ProgramUnderTest
 from sim.search.text import scenario_text
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
+STORMS = "storms"
+"""The key that counts the runs that were given up. They are in no other count."""
 _FILE = "counterexample.yaml"
 _FINDINGS = {"agreement": "a fork", "liveness": "a stall", ERROR: "a failure of the program"}
 _FAULTS = {
@@ -46,10 +50,14 @@ class ProgramExplored(Answer):
     counts: Mapping[str, int]
     errors: tuple[str, ...]
     path: Path | None
+    depth: Depth | None = None
+    """How far the runs without a finding have come; None if some did not record that."""
     found: ProgramFinding | None = None
     scenario: Mapping[str, Any] | None = None
     account: tuple[Line, ...] = ()
     interrupted: bool = False
+    shrinking_cpu_s: float = 0.0
+    """The CPU time for shrinking and repeating a finding, which comes on top of the budget."""
     kind = "explore"
 
     @property
@@ -60,11 +68,19 @@ class ProgramExplored(Answer):
     @property
     def sizes(self) -> list[int]:
         """The numbers of validators that these runs had."""
-        return [size for size in sorted({*self.tested.sizes}) if self.counts.get(f"among {size}")]
+        return [size for size in sorted({*self.tested.sizes}) if self._runs_among(size)]
+
+    def _runs_among(self, size: int) -> int:
+        return self.counts.get(f"among {size}", 0)
+
+    @property
+    def storms(self) -> int:
+        """The number of further runs that were given up, because their messages multiplied."""
+        return self.counts.get(STORMS, 0)
 
     @property
     def cpu_s(self) -> float:
-        """The CPU time of these runs, including the program's."""
+        """The CPU time of the search, including the program's and its runs without faults."""
         return self.counts.get("cpu_ns", 0) / 1e9
 
     @property
@@ -77,12 +93,13 @@ class ProgramExplored(Answer):
         """1 with a finding, 130 after Ctrl-C, and 3 if nothing ran or a run gave no result."""
         if self.found is not None or self.interrupted:
             return FAILED if self.found is not None else INTERRUPTED
-        return INCONCLUSIVE if self.errors or not self.runs else MET
+        return INCONCLUSIVE if self.errors or self.storms or not self.runs else MET
 
     def values(self) -> dict[str, Any]:
         """Return the finding, the effort, and the scenario of a finding as YAML."""
         text = self.scenario and scenario_text(self.scenario)
-        return {"finding": self.finding, "runs": self.runs, "cpu_s": self.cpu_s, "scenario": text}
+        effort = {"runs": self.runs, "cpu_s": self.cpu_s, "shrinking_cpu_s": self.shrinking_cpu_s}
+        return {"finding": self.finding, **effort, "scenario": text}
 
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return the counts of what was `tried`, and the `account` of a finding."""
@@ -93,7 +110,11 @@ class ProgramExplored(Answer):
     def _tried(self) -> dict[str, int]:
         faults = {text: self.counts.get(kind, 0) for kind, text in _FAULTS.items()}
         labels = {key: count for key, count in self.counts.items() if key.startswith("after ")}
-        return {"runs": self.runs, **faults, **dict(sorted(labels.items()))}
+        tactics = {f"runs by {name}": count for name, count in self._tactics().items()}
+        return {"runs": self.runs, **faults, **dict(sorted(labels.items())), **tactics}
+
+    def _tactics(self) -> dict[str, int]:
+        return {each.name: self.counts.get(f"by {each.name}", 0) for each in TACTICS}
 
     def plot(self) -> Figure:
         """Draw how many runs and faults were tried."""
@@ -104,6 +125,12 @@ class ProgramExplored(Answer):
 
     def _warnings(self) -> list[tuple[str, str]]:
         found = [("no result", error) for error in self.errors]
+        if self.storms:
+            text = (
+                f"{plural(self.storms, 'run')} given up in a storm of messages; the program may "
+                "answer late or repeated messages with ever more"
+            )
+            found.append(("no result", text))
         found += [("not tried", why) for why in self.tested.left_out]
         own = self.tested.sizes[0]
         if self.scenario is not None and "settings" in self.tested.protocol:
@@ -115,25 +142,55 @@ class ProgramExplored(Answer):
             found += [("other size", text)] if size != own else []
         return found
 
-    def card(self) -> Card:
-        """Return the finding and its account, or what was tried in vain."""
+    def _coverage(self) -> list[tuple[str, str]]:
+        """Return the lines that say what the runs had."""
         tried = self._tried()
         *smaller, largest = map(str, self.sizes or self.tested.sizes[:1])
         sizes = " or ".join(filter(None, [", ".join(smaller), largest]))
-        faults = ", ".join(f"{text}: {tried[text]:,}" for text in _FAULTS.values() if tried[text])
-        labels = [key.removeprefix("after ") for key in tried if key.startswith("after ")]
+        faults = _counted({text: tried[text] for text in _FAULTS.values()})
+        by_size = _counted({f"{size} validators": self._runs_among(size) for size in self.sizes})
+        after = [key for key, count in tried.items() if key.startswith("after ") and count]
+        runs = f"{plural(self.runs, 'run')} of {sizes} validators of equal weight"
         lines = [
-            (
-                "tried",
-                f"{plural(self.runs, 'run')} of {sizes} validators of equal weight "
-                f"({faults or 'no faults'})",
-            ),
-            (
-                "faults after",
-                ", ".join(label for label in labels if tried[f"after {label}"]) or "random times",
-            ),
-            ("effort", f"{self.cpu_s:,.1f} s of CPU time, including the program's"),
+            ("tried", f"{runs} ({faults or 'no faults'})"),
+            ("runs by size", by_size if smaller else ""),
+            ("runs by tactic", _counted(self._tactics())),
+            ("faults after", ", ".join(k.removeprefix("after ") for k in after) or "random times"),
         ]
+        return [(label, text) for label, text in lines if text]
+
+    def _gaps(self) -> str:
+        """Return the gaps in the coverage of a search without a finding."""
+        sizes = sorted({*self.tested.sizes} - {*self.sizes})
+        missing = {
+            "sizes": [f"{size} validators" for size in sizes],
+            "tactics": [name for name, count in self._tactics().items() if not count],
+            "faults": [kind for kind in _FAULTS if not self.counts.get(kind)],
+        }
+        lines = [f"Unused {what}: {', '.join(names)}." for what, names in missing.items() if names]
+        lines += [self._depth()] if self.runs else []
+        lines.append("The search was not exhaustive for any number of faults.")
+        lines.append("It cannot see which lines and branches of a program have run.")
+        return "\n".join(lines)
+
+    def _depth(self) -> str:
+        if self.depth is None:
+            return f"The length and the highest height of the earlier runs were {UNRECORDED}."
+        length = f"No run lasted longer than {time_text(self.depth.time_ns)} of simulated time"
+        return f"{length}, and none committed beyond height {self.depth.height:,}."
+
+    def _effort(self) -> str:
+        search = f"{self.cpu_s:,.1f} s of CPU time, including the program's"
+        if not self.shrinking_cpu_s:
+            return search
+        return f"{search}, and {self.shrinking_cpu_s:,.1f} s more to shrink and repeat the finding"
+
+    def card(self) -> Card:
+        """Return the finding and its account, or what was tried in vain."""
+        lines = self._coverage()
+        if self.found is None:
+            lines.append(("not covered", self._gaps()))
+        lines.append(("effort", self._effort()))
         answer = "Nothing broke. The runs are a random sample, so this is no proof."
         if not self.runs:
             answer = "No run has finished. The same command with a larger budget continues."
@@ -143,7 +200,7 @@ class ProgramExplored(Answer):
         return Card(
             title=printable(f"explore `{shlex.join(self.tested.protocol['command'])}`"),
             verdict={MET: "met", FAILED: "violated"}.get(self.exit_code, "inconclusive"),
-            answer=answer if self.found or not self.errors else "",
+            answer=answer if self.found or not (self.errors or self.storms) else "",
             warnings=self._warnings(),
             lines=lines,
             footer=f"creto-sim run {shlex.quote(str(self.path / _FILE))}"
@@ -165,3 +222,7 @@ class ProgramExplored(Answer):
         text = scenario_text(heading | seen_from(Path(folder), plain), comments)
         (file := Path(folder, _FILE)).write_text(text, encoding="utf-8", errors="replace")
         return file
+
+
+def _counted(counts: Mapping[str, int]) -> str:
+    return ", ".join(f"{name}: {count:,}" for name, count in counts.items() if count)

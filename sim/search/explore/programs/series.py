@@ -13,7 +13,7 @@ from typing import NamedTuple
 from sim.engine.programs.wire import KeptProcesses, NotRepeatable
 from sim.record.machine import cpu_time_ns
 from sim.search.draws import Settings
-from sim.search.explore.programs.nemesis import Nemesis
+from sim.search.explore.programs.nemesis import Depth, Nemesis
 from sim.search.explore.programs.trials import TWIN_ERROR, ProgramFinding, ProgramUnderTest
 
 RUNS_PER_PROCESS = 20
@@ -42,6 +42,9 @@ class SeriesRun(NamedTuple):
     plain: Settings
     finding: ProgramFinding | None
     why_not_repeatable: str | None
+    has_storm: bool
+    """Whether it was given up without a finding, because its messages multiplied."""
+    depth: Depth
 
     @property
     def trouble(self) -> str | None:
@@ -94,5 +97,6 @@ def _run(series: Series, number: int, kept: KeptProcesses | None, *, twice: bool
         why_not_repeatable = str(error)
     counts = Counter({f"after {label}": count for label, count in nemesis.labels.items()})
     counts.update(each["kind"] for each in (*nemesis.faults, *nemesis.plain.get("adversaries", ())))
-    counts.update(["runs", f"among {nemesis.plain['validators']['count']}"])
-    return SeriesRun(counts, nemesis.plain, finding, why_not_repeatable)
+    counts.update(["runs", f"among {nemesis.size}", f"by {nemesis.tactic.name}"])
+    has_storm = nemesis.has_storm and finding is None
+    return SeriesRun(counts, nemesis.plain, finding, why_not_repeatable, has_storm, nemesis.depth)

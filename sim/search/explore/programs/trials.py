@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from statistics import median_low
 from typing import Any
 
@@ -23,14 +23,13 @@ from sim.scenario.model import Scenario, validate
 from sim.scenario.sections.checks import LivenessCheck
 from sim.scenario.sections.protocols import ProgramSettings
 from sim.search.draws import Settings, time_text
+from sim.search.explore.programs.cues import COMMIT, label_of, sent_to_several
 from sim.settings.fields import to_plain
 
 ERROR = "error"
 """Takes the place of a monitor's name if the program exited, hung or broke the wire protocol."""
 TWIN_ERROR = "error of a twin"
 """The same in a validator that runs as twins. It is faulty, so this breaks no promise."""
-COMMIT = "(commit)"
-"""The label of a commit."""
 FEWEST_VALIDATORS = 3
 MOST_VALIDATORS = 13
 _CALM_S = 60
@@ -39,6 +38,10 @@ _LEAST_DELAY_MS = 10
 """With shorter delays, a program that does not pace itself would commit too often to search it."""
 Watcher = Callable[[Replicate], Callable[[ProgramCore, Json, list[Json]], None]]
 """Given a simulation before its first event, returns the listener for the program's replies."""
+
+
+class GivenUp(Exception):
+    """Raised by a listener to end a run at once. What has broken until then still counts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +61,7 @@ class ProgramUnderTest:
     protocol: Mapping[str, Any]
     model: FaultModel
     sizes: tuple[int, ...]
-    """The numbers of validators, of which each run draws one. The first is the main one."""
+    """The numbers of validators, which the runs take in turn. The first is the main one."""
     delay_ms: int
     commit_within_ms: int
     """The longest wait for a commit that the user's scenario allows, or 0."""
@@ -70,6 +73,10 @@ class ProgramUnderTest:
     """The labels of its effects up to the first commit."""
     labels_to_all: tuple[str, ...] = ()
     """Those of them with which a validator has addressed several others at once."""
+    leader_label: str = ""
+    """The last of those that only one validator has used, which is taken to be a leader's."""
+    messages_per_delay: float = 0.0
+    """How many messages a link has carried per mean delay, up to the first commit."""
     left_out: tuple[str, ...] = ()
     """Why some further numbers of validators are not tried."""
 
@@ -77,6 +84,11 @@ class ProgramUnderTest:
     def is_ordered(self) -> bool:
         """Whether the program relies on links that keep the order of messages."""
         return bool(self.protocol.get("ordered"))
+
+    def busy_messages(self, size: int) -> float:
+        """Return the messages of one beat if no link among `size` validators is ever idle."""
+        links = size * (size - 1)
+        return links * max(1.0, self.messages_per_delay) * self.beat_ms / self.delay_ms
 
     def scenario(self, size: int, seed: int, rate: str, duration_ms: int) -> Settings:
         """Return a scenario without faults."""
@@ -93,13 +105,6 @@ class ProgramUnderTest:
             "clients": {"rate": rate, "size": "16 B"},
             "expect": [{"safety": "held"}],
         }
-
-
-def label_of(effect: Json) -> str:
-    """Return the `kind` of a message, or for another effect what it does, in parentheses."""
-    if effect["do"] in ("send", "broadcast"):
-        return str(effect.get("kind", "Unlabelled"))
-    return f"({effect['do']})"
 
 
 def under_test(scenario: Scenario, nodes: int | None) -> ProgramUnderTest:
@@ -127,16 +132,26 @@ def under_test(scenario: Scenario, nodes: int | None) -> ProgramUnderTest:
 
 
 def _sizes(program: ProgramSettings, count: int) -> tuple[int, ...]:
-    """Return the numbers of validators to try, each as often as it should be drawn.
+    """Return the numbers of validators in the order of their turns. The first must work.
 
-    The first must work. Wrong quorums often show only where the number is even, or is not the
-    smallest for its f.
+    Wrong quorums often show only where the number is even, or is not the smallest for its f. Other
+    bugs need a minority of two. Every other turn goes to the smallest, whose runs cost least.
     """
     smallest = max(FEWEST_VALIDATORS, program.resilience + 1)
     even = smallest + 2 - smallest % 2
-    own = count if count <= MOST_VALIDATORS else smallest
-    first = count if program.settings else smallest  # Settings may fit only the scenario's number.
-    return (first, *[smallest] * 4, own, own, smallest + 1, even, smallest)
+    for_two_faults = 2 * program.resilience + 1
+    larger = [even, smallest + 1]
+    larger += [size for size in (for_two_faults, count) if size <= MOST_VALIDATORS]
+    turns = [
+        each for size in dict.fromkeys(larger) if size != smallest for each in (smallest, size)
+    ]
+    if not program.settings:
+        return tuple(turns)
+    # Settings may fit only the scenario's number.
+    if count not in turns:
+        return (count, *turns)
+    first = turns.index(count)
+    return (*turns[first:], *turns[:first])
 
 
 def _at_working_sizes(tested: ProgramUnderTest) -> ProgramUnderTest:
@@ -162,6 +177,33 @@ def _usual(program: ProgramSettings) -> ProgramSettings:
     return ProgramSettings(kind="program", command=program.command)
 
 
+@dataclass(slots=True)
+class _CalmRun:
+    """What a program shows in a run without faults, up to its first commit."""
+
+    commit_ns: int | None = None
+    messages: int = 0
+    timers_ns: list[int] = field(default_factory=lambda: [0])
+    labels: dict[str, None] = field(default_factory=lambda: {COMMIT: None})
+    announcements: list[tuple[str, int]] = field(default_factory=list)
+    """Each label with which a validator has addressed several others, and that validator."""
+
+    def listen(self, core: ProgramCore, event: Json, effects: list[Json]) -> None:
+        self.timers_ns += [effect["after"] for effect in effects if effect["do"] == "timer"]
+        if self.commit_ns is not None:
+            return
+        self.messages += event["event"] == "message"
+        self.labels.update((label_of(each), None) for each in effects if each["do"] != "timer")
+        self.announcements += [(label_of(each), core.me) for each in sent_to_several(effects)]
+        if any(effect["do"] == "commit" for effect in effects):
+            self.commit_ns = event["now"]
+
+    def leader_label(self) -> str:
+        senders = Counter(label for label, _ in dict.fromkeys(self.announcements))
+        of_one = [label for label, _ in self.announcements if senders[label] == 1]
+        return of_one[-1] if of_one else ""
+
+
 def _measured(
     tested: ProgramUnderTest, size: int, within_ms: int, kept: KeptProcesses | None
 ) -> ProgramUnderTest:
@@ -169,34 +211,24 @@ def _measured(
 
     Its beat is the time until that commit, or the usual timer if that is longer.
     """
-    timers_ns = [0]
-    commits_ns = list[int]()
-    labels = {COMMIT: None}
-    to_all: dict[str, None] = {}
-
-    def listen(core: ProgramCore, event: Json, effects: list[Json]) -> None:
-        timers_ns.extend(effect["after"] for effect in effects if effect["do"] == "timer")
-        if not commits_ns:
-            labels.update((label_of(effect), None) for effect in effects if effect["do"] != "timer")
-            to_all.update(dict.fromkeys(_labels_to_all(effects)))
-        commits_ns.extend(event["now"] for effect in effects if effect["do"] == "commit")
-
-    calm = tested.scenario(size, 1, "20 /s", within_ms)
-    found = run_trial(calm, lambda replicate: listen, lambda replicate: bool(commits_ns), kept)
+    calm = _CalmRun()
+    plain = tested.scenario(size, 1, "20 /s", within_ms)
+    found = run_trial(plain, lambda _: calm.listen, lambda _: calm.commit_ns is not None, kept)
     if found is not None and found.monitor == ERROR:
         raise AuthorError(found.text)
-    if not commits_ns:
+    if calm.commit_ns is None:
         within = time_text(within_ms)
         raise Unworkable(f"{size} validators commit nothing in {within}, even without faults")
-    beat_ms = max(6 * tested.delay_ms, max(commits_ns[0], median_low(timers_ns)) // 1_000_000)
-    return replace(tested, beat_ms=beat_ms, labels=tuple(labels), labels_to_all=tuple(to_all))
-
-
-def _labels_to_all(effects: list[Json]) -> list[str]:
-    """Return the labels that a reply broadcasts, or sends more than once."""
-    sent = Counter(label_of(effect) for effect in effects if effect["do"] == "send")
-    broadcast = [label_of(effect) for effect in effects if effect["do"] == "broadcast"]
-    return broadcast + [label for label, count in sent.items() if count > 1]
+    beat_ms = max(calm.commit_ns, median_low(calm.timers_ns)) // 1_000_000
+    delays = max(1.0, calm.commit_ns / 1_000_000 / tested.delay_ms)
+    return replace(
+        tested,
+        beat_ms=max(6 * tested.delay_ms, beat_ms),
+        labels=tuple(calm.labels),
+        labels_to_all=tuple(dict.fromkeys(label for label, _ in calm.announcements)),
+        leader_label=calm.leader_label(),
+        messages_per_delay=calm.messages / delays / (size * (size - 1) or 1),
+    )
 
 
 def run_trial(
@@ -224,6 +256,8 @@ def run_trial(
             lambda _: any(_violations(replicate)) or is_done(replicate), every_ns=SECOND_NS // 10
         )
         first = next(iter(probe.violations), None)
+    except GivenUp:
+        first = next(filter(None, _violations(replicate)), None)
     except NotRepeatable:
         raise
     except AuthorError as error:

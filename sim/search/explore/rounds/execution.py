@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 
 from sim.engine.validators.lockstep import Envelope, RoundAction
 from sim.engine.validators.script import ScriptRunner
+from sim.protocol.effects import Send
 from sim.protocol.rules import AuthorError
 from sim.protocol.types import Block
 from sim.search.explore.rounds.history import History
@@ -66,6 +67,8 @@ class ScheduleExecution:
         """The number of blocks that the healed network must commit."""
         self.goal = NO_GOAL
         """The length that the chain must reach."""
+        self.view_at_heal = 0
+        """The highest view of an honest validator when an ongoing attack began."""
         self.patience: int | None = None
         """The rounds after healing within which it must do so, if not the network's own limit."""
         self.witness: Witness | None = None
@@ -129,9 +132,17 @@ class ScheduleExecution:
         """End the execution after this round, without a verdict on its liveness."""
         self.goal = 0
 
+    def honest_views(self) -> list[int]:
+        """Return the views of the honest validators of a protocol that is written as `Rules`."""
+        return [node.core.view for node in self.nodes.values() if not node.liar]
+
     def numbered_blocks(self) -> dict[int, Block]:
         """Return the blocks that script rules have made up, by their numbers in those rules."""
         return {n: block for each in self._directors for n, block in each.numbered_blocks.items()}
+
+    def delayed(self, me: int) -> list[tuple[int, Send]]:
+        """Return the messages of a validator that rules hold back, with the rounds of release."""
+        return self._directors[me].delayed if self._directors else []
 
     def _let_attack(self) -> None:
         for step in self.adversary() if self.adversary is not None else ():
@@ -184,6 +195,8 @@ class ScheduleExecution:
             self.nodes.pop(step.nodes[0], None)
         elif step.kind == ONGOING and self.history is not None:
             self.ongoing = OngoingAttack(self.history, step.nodes[0], step.detail)
+            if self.history.has_rules:
+                self.view_at_heal = max(self.honest_views(), default=0)
         elif step.kind == SLOW:
             receivers, rounds = step.detail
             self._lags |= dict.fromkeys(product(step.nodes, receivers), rounds)

@@ -130,10 +130,7 @@ class History:
             self.blocks[value.id] = value
         if me in known:
             return
-        is_vote = type(value) is bytes and len(value) == _ID_BYTES
-        role = VOTE if is_vote else REPORT
-        if type(value) is Block:
-            role = PROPOSAL
+        role = role_of(value)
         said = known[me] = SentMessage(me, to, slot, role, value, message, self.round)
         self.fresh.append(said)
         if (slot, role) not in self._roles:
@@ -147,7 +144,7 @@ class History:
             self.proposals[value.id] = said
             if self.views[view] is None:
                 self.views[view] = me
-        elif is_vote:
+        elif role == VOTE:
             self._support(slot, value).voters.append(me)
             if value not in self.blocks and isinstance(message, Word):
                 # A script rule made this block, so no validator's own rules proposed it.
@@ -184,6 +181,13 @@ class History:
         while block_id != ancestor_id and block_id in self.blocks:
             block_id = self.blocks[block_id].parent
         return block_id == ancestor_id
+
+
+def role_of(value: Any) -> str:
+    """Return the role of a signed message, given its value."""
+    if type(value) is Block:
+        return PROPOSAL
+    return VOTE if type(value) is bytes and len(value) == _ID_BYTES else REPORT
 
 
 def rival_phases(certificates: Iterable[Any]) -> list[str]:

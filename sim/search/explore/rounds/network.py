@@ -78,6 +78,9 @@ _TIMERS_PER_WAIT = 4
 """The wait for two blocks lasts at least this many of the protocol's longest usual timer."""
 ONGOING_TIMERS = 300
 """Replaces `STILL_TIMERS` while a Byzantine validator attacks, since it may spoil many views."""
+ONGOING_VIEWS = 200
+"""A livelock of a chain also counts after so many failed views. That is about as many as fit into
+`ONGOING_TIMERS`, unless the attacker ends each view before its timer does."""
 _PIPELINED = 8
 """The default of `honest_leaders` for a protocol that needs later proposals to commit a block."""
 _TIMERS_TO_COMMIT = 10
@@ -236,6 +239,12 @@ class SmallNetwork:
         """Whether it is known that one honest leader can commit a block."""
         return self.chained and self.honest_leaders == 1
 
+    @property
+    def has_view_per_block(self) -> bool:
+        """Whether each block has a new view, and not the same one or the first of its height."""
+        views = [view for view, _ in self.proposers]
+        return len(set(views)) == len(views)
+
     def commits_with(self, proposals: int) -> bool:
         """Return whether a block becomes final if only the first few rounds of proposals arrive."""
         last = self._proposal_rounds[:proposals][-1]
@@ -375,9 +384,17 @@ class SmallNetwork:
             limit = execution.patience or self.patience(attacked=execution.ongoing is not None)
             if waited >= limit and waited >= limit * self.slack(execution.schedule):
                 return STANDSTILL if execution.ongoing is None else LIVELOCK
+            if execution.ongoing is not None and self._has_spoilt_enough_views(execution):
+                return LIVELOCK
         if self.shape.has_batches and not (broke or execution.schedule):
             return self._order_batches(execution)
         return broke
+
+    def _has_spoilt_enough_views(self, execution: ScheduleExecution) -> bool:
+        if not (self.has_rules and self.chained):
+            return False
+        views = min(execution.honest_views(), default=0) - execution.view_at_heal
+        return views >= ONGOING_VIEWS and views >= ONGOING_VIEWS * self.slack(execution.schedule)
 
     def _is_idle(self, execution: ScheduleExecution) -> bool:
         """Return whether a protocol without empty blocks has ordered all honest batches."""
@@ -464,11 +481,14 @@ class SmallNetwork:
         attacked = any(step.kind == ONGOING for step in schedule)
         stays = attacked or any(step.kind == "oldest_first" for step in schedule)
         patience = self.patience(attacked=attacked) * self.slack(schedule)
+        attack = self.execution(schedule) if attacked else None
+        if attack is not None and self.outcome(attack) == LIVELOCK:
+            patience = attack.number - healed  # The script of the attack ends there.
         end = healed + (patience + 2 if attacked else 2 * patience)
         lockstep = {"round": time(1), "rounds": end if stays else healed - 1}
         lockstep |= {
             "deeds": list(self._actions(schedule, healed)),
-            **self._script(schedule, healed),
+            **self._script(schedule, healed, attack),
         }
         if batches := self.batches(schedule):
             lockstep["batches"] = [to_plain(each) for each in batches]
@@ -533,8 +553,10 @@ class SmallNetwork:
             elif kind not in _NOT_ACTIONS and at < healed:
                 yield action | dict(zip(("node", "victim"), nodes, strict=False))
 
-    def _script(self, schedule: Schedule, healed: int) -> dict[str, Any]:
-        """Return the keys of `lockstep` for the script rules of a schedule, if it has any."""
+    def _script(
+        self, schedule: Schedule, healed: int, attack: ScheduleExecution | None
+    ) -> dict[str, Any]:
+        """Return the keys of `lockstep` for the rules of a schedule and its ongoing `attack`."""
         spans = []
         for at, step in enumerate(schedule):
             if step.kind == RULE and step.round < healed:
@@ -542,9 +564,8 @@ class SmallNetwork:
                     s.round for s in schedule[at:] if s.kind == LIFT and s.detail == step.detail
                 )
                 spans.append((step, min(healed, next(lifts, healed)) - 1))
-        if any(step.kind == ONGOING for step in schedule):
-            self.outcome(execution := self.execution(schedule))
-            spans += [(step, execution.number + 2) for step in execution.ongoing_steps]
+        if attack is not None:
+            spans += [(step, attack.number + 2) for step in attack.ongoing_steps]
         script = [
             to_plain(_spanning(step, last, healed)) for step, last in spans if step.round <= last
         ]

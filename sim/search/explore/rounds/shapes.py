@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from sim.protocol.rules import FaultModel
+from sim.scenario.formats.filling import leave_out_defaults
 from sim.scenario.model import Scenario
 from sim.search.explore.rounds.stakes import (
     Changes,
@@ -124,6 +125,7 @@ def unused_keys(
 ) -> tuple[str, ...]:
     """Return the keys that a scenario sets and a search does not follow, given its `own` shape."""
     given = to_plain(scenario)
+    leave_out_defaults(scenario, given, ())
     usual = to_plain(scenario_of("creto"))
     used = [*_HEADINGS, "duration"]
     if (own and own.weights) or not weights_of(scenario):

@@ -173,7 +173,7 @@ def mutants(
         ValueError: An argument is wrong, or the protocol is not written as rules.
     """
     problems = [("seed", "must not be negative")] if seed < 0 else []
-    work = Work(workers, progress, budget or "30 s", problems)
+    work = Work(workers, progress, budget or "30 s", problems, counts_cpu=True)
     work.deadline_s = float("inf")  # The budget limits each search, and not all together.
     scenario = scenario_of(protocol)
     if scenario.protocol.kind in ("creto", "program"):
@@ -241,6 +241,8 @@ def _search(job: _MutantJob, overrun_s: float = _LONGEST_OVERRUN_S) -> MutantSea
             return MutantSearch(SURVIVED, cpu_s=took_s)
         return MutantSearch(RAISES, ERROR)
     found = covered.finding
+    if found and found.broke == ERROR and time.process_time() - began_s > job.cpu_s + overrun_s:
+        found = None  # The end of the time has interrupted the rules, which is no error of theirs.
     outcome = SURVIVED
     if found is not None:
         if found.broke == ERROR:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from random import Random
 
+from sim.protocol.types import Block
 from sim.scenario.sections.script import ScriptRule
 from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import PROPOSAL, VOTE, History
@@ -27,7 +28,7 @@ from sim.search.explore.rounds.schedule import (
     liars_of,
 )
 from sim.search.explore.rounds.script_rules import send
-from sim.search.explore.tactics.anchors import Anchors
+from sim.search.explore.tactics.anchors import Anchors, HiddenCommit
 from sim.search.explore.tactics.collusion import Collusion
 from sim.search.explore.tactics.falsehoods import Falsehoods, LastingActions
 from sim.search.explore.tactics.forged_blocks import PrivateChain, SecondProposal
@@ -49,6 +50,8 @@ from sim.search.explore.tactics.withholding import Omissions
 
 _MOST_STEPS = 60
 _TWO_QUORUMS = 0.3
+_HIDDEN_COMMIT = 0.3
+"""The share of the attacks on anchors in which one validator commits and is then not heard."""
 _BESIDE_IT = (Falsehoods, Restarts)
 _MOST_TIMERS = 60
 """The longest attack, in multiples of the protocol's first timer."""
@@ -240,6 +243,9 @@ class Adversary:
             kinds = [Anchors, *(e for e in kinds if e is Falsehoods and rng.random() < 0.4)]
             self._haste = 0
             self._views = max(self._views, 2)
+            if rng.random() < _HIDDEN_COMMIT:
+                kinds = [HiddenCommit]
+                self._views = max(self._views, 3)
         is_free = network.chained and not is_bounded and TwinsTactic not in kinds
         if is_free and rng.random() < (_TWO_QUORUMS if self._height == 0 else _TWO_QUORUMS / 2):
             kinds = [TwoQuorums, *(e for e in kinds if e in _BESIDE_IT and rng.random() < 0.4)]
@@ -273,7 +279,9 @@ class Adversary:
             yield from self._single_out(number)
             return
         if self._liars and draw < (0.5 if self._history.secret(network.tolerated) else 0.25):
-            yield Step(number, ONGOING, self._liars[:1], self._pool.draw())
+            # A report that comes first can displace others only if leaders wait for just a quorum.
+            claims = self._claims() if network.most_delay is None else []
+            yield Step(number, ONGOING, self._liars[:1], self._pool.draw(claims))
             yield from (Step(number, "down", (me,)) for me in self._liars[1:])
             if rng.random() < 0.5:
                 yield Step(number, "oldest_first")
@@ -284,12 +292,16 @@ class Adversary:
             # A message that is late already must not be delayed beyond the bound.
             yield self._slow_links(number + (network.most_delay or 0))
 
+    def _claims(self) -> list[str]:
+        """Return the phases whose messages have fields other than a block."""
+        with_fields = (each for each in self._network.phases if each.holds not in (bytes, Block))
+        return [each.__name__ for each in with_fields]
+
     def _single_out(self, number: int) -> Iterator[Step]:
         """Let one honest validator alone learn what the liar knows, and slow that one down."""
         everyone = tuple(range(self._network.size))
         victim = self._rng.choice([me for me in everyone if me not in self._liars])
-        claims = [each.__name__ for each in self._network.phases if each.holds is not bytes]
-        behaviours = self._pool.against(victim, claims)
+        behaviours = self._pool.against(victim, self._claims())
         yield Step(number, ONGOING, self._liars[:1], behaviours)
         yield from (Step(number, "down", (me,)) for me in self._liars[1:])
         yield Step(number, SLOW, (victim,), (everyone, self._network.most_lag))

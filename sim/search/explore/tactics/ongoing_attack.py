@@ -71,6 +71,9 @@ _ACTS = {
 _OF_WORDS = ("last_moment", "blank", "ahead", "twin", "inflated", "stale", "false")
 """The behaviours that need false messages, which only protocols written as `Rules` can be sent."""
 _BEST_KEPT = 8
+_AT_THE_LAST_MOMENT = 0.35
+_BLUFFING = 0.12
+"""The shares of the attacks that only vote at the last moment, and that only send reports."""
 
 
 class Behaviour(NamedTuple):
@@ -110,7 +113,8 @@ class BehaviourPool:
         }
         self._best: list[tuple[int, tuple[Behaviour, ...]]] = []
 
-    def draw(self) -> tuple[Behaviour, ...]:
+    def draw(self, claims: Collection[str]) -> tuple[Behaviour, ...]:
+        """Draw behaviours. `claims` are the phases whose messages have fields."""
         rng = self._rng
         draw = self._rng.random()
         if self._best and draw < 0.25:
@@ -122,11 +126,16 @@ class BehaviourPool:
         for phase in changed:
             behaviours[phase] = self._behaviour(phase, rng.choice(self._acts[phase]))
         votes = [phase for phase, acts in self._acts.items() if "last_moment" in acts]
-        if votes and draw > 0.65:
+        if votes and draw > 1 - _AT_THE_LAST_MOMENT:
             # Known livelocks hand a certificate to one validator, too late for it to tell others.
             behaviours = {phase: self._passive(phase) for phase in self._acts}
             phase = rng.choice((votes[0], *votes))
             behaviours[phase] = self._behaviour(phase, "last_moment")
+        elif claims and draw > 1 - _AT_THE_LAST_MOMENT - _BLUFFING:
+            # It is the first to report what it holds, such as its own block, but never shows it.
+            unsent = [phase for phase in (*self._acts, "BlocksResponse") if phase not in claims]
+            behaviours = {phase: Behaviour(phase, "silent", 0, 1) for phase in unsent}
+            behaviours |= {phase: Behaviour(phase, "ahead", 0, 1) for phase in claims}
         return tuple(behaviour for behaviour in behaviours.values() if behaviour.act)
 
     def against(self, victim: int, claims: Collection[str]) -> tuple[Behaviour, ...]:

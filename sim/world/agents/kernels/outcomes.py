@@ -17,7 +17,7 @@ from sim.world.agents import kinds, state
 from sim.world.agents.kernels.blame import is_wrongly_refused
 from sim.world.agents.kernels.requests import answer, fails_over, request_of
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS
-from sim.world.agents.tables import BUCKETS, WRONGLY_REFUSED
+from sim.world.agents.tables import BUCKETS, FINE_BUCKETS, WRONGLY_REFUSED
 from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
 from sim.world.kernels.shared import (
     BLOCK,
@@ -33,11 +33,12 @@ from sim.world.kernels.shared import (
     scaled64,
 )
 from sim.world.kernels.slots import give_back, give_back_all
-from sim.world.latency_buckets import SUB_BITS, bucket_of
+from sim.world.latency_buckets import SUB_BITS, bucket_of, fine_bucket_of
 
 SUBS = 1 << SUB_BITS
 OCTAVES = BUCKETS >> SUB_BITS
 _bucket_of = inlined(bucket_of)
+_fine_bucket_of = inlined(fine_bucket_of)
 
 
 @inlined
@@ -103,6 +104,22 @@ def count_latencies(histogram: Any, block: Any, count: int) -> None:
         octave = (bucket >> SUB_BITS) * flows + block.flow[j]
         places[j] = (octave << SUB_BITS) + (bucket & (SUBS - 1))
     histogram.waiting[0] += count
+    count_finely(histogram, block, count)
+
+
+@inlined
+def count_finely(histogram: Any, block: Any, count: int) -> None:
+    """Count the same latencies in fine buckets, and keep each of them while there is room."""
+    fine = histogram.fine
+    for j in range(count):
+        bucket = min(_fine_bucket_of(block.time_ns[j] - block.since_ns[j]), FINE_BUCKETS - 1)
+        fine[block.kind[j] * FINE_BUCKETS + bucket] += 1
+    first = histogram.counted[0]
+    histogram.counted[0] += count
+    for j in range(min(count, len(histogram.single) - first)):
+        single = histogram.single[first + j]
+        single.latency_ns = block.time_ns[j] - block.since_ns[j]
+        single.flow = block.flow[j]
 
 
 @noinline
@@ -279,11 +296,12 @@ def note_setback(counts: Any, message: Any, t: int, reason: int, is_wrong: bool)
 def count_flooded_delivered(model: Any, count: int) -> None:
     """Count the floods' messages among the chunk's delivered ones in the attackers' sums.
 
-    This overwrites the chunk's flows, sizes and times, and keeps its ids.
+    This overwrites the chunk's kinds, flows, sizes and times, and keeps its ids.
     """
     block = model.block
     flooded = 0
     for j in range(count):
+        block.kind[flooded] = block.kind[j]
         block.flow[flooded] = block.flow[j]
         block.size_bytes[flooded] = block.size_bytes[j]
         block.time_ns[flooded] = block.time_ns[j]

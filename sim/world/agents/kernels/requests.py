@@ -65,8 +65,10 @@ def fails_over(ident: int, kind: int) -> bool:
 
 @inlined
 def has_detours(model: Any) -> bool:
-    """Return whether an agent may be using a gateway far from its region, after a failover."""
-    return bool(model.constants[0].failover != 0 and model.registry.troubled[0] != 0)
+    """Return whether an agent may be using a gateway in another region."""
+    constants = model.constants[0]
+    may_have_moved = constants.moves != 0 and model.registry.troubled[0] != 0
+    return bool(constants.distant_gateways != 0 or may_have_moved)
 
 
 @inlined

@@ -1,1 +1,1 @@
-"""The rows from which availability is measured: the honest requests, and those that went badly."""
+"""The rows from which service is measured: the requests, their latencies and their setbacks."""

@@ -75,12 +75,24 @@ def moment_of(t_ns: int) -> int:
 def alive(B: Any, position: int, table: Any) -> int:
     """Return 1 if the node at a position was alive when `table` was filled, and otherwise 0.
 
-    The packed word in `states` is usually enough, and is a sixteenth the size of a node's row.
+    A node that the table's host could not reach then was as silent as a dead one. The packed word
+    in `states` is usually enough, and is a sixteenth the size of a node's row.
     """
+    if table[3] >= 0 and was_cut_off(B, position, table[3], table[1]):
+        return 0
     word = np.int64(B.states[position])
     if (word >> 1) & MOMENT_LAST < table[2]:
         return int(word & 1)
     return int(was_alive(B, position, table[1], table[2]))
+
+
+@noinline
+def was_cut_off(B: Any, position: int, host: int, filled_ns: int) -> bool:
+    """Return whether a link between a host and a node has been blocked since `filled_ns`."""
+    other = B.node[node_at(B, position)].host
+    if B.cut[host, other] != 0 and B.cut_ns[host, other] <= filled_ns:
+        return True
+    return B.cut[other, host] != 0 and B.cut_ns[other, host] <= filled_ns
 
 
 @noinline
@@ -150,7 +162,7 @@ def keep_new(B: Any, block: int, count: Any, enough: int, wide: bool, table: Any
 
     Each position sets a bit of `seen`. Two positions can share a bit only if the range is `wide`.
     """
-    changed = B.constants[0].changed != 0
+    may_be_silent = B.constants[0].changed != 0 or table[3] >= 0
     for i in range(block):
         position = B.near[i]
         place = np.uint64(position)
@@ -161,7 +173,7 @@ def keep_new(B: Any, block: int, count: Any, enough: int, wide: bool, table: Any
         if np.int64(wide) > new:
             new = np.int64(not is_found(B, count, position))
         B.found[count] = position
-        count += new & alive(B, position, table) if changed else new
+        count += new & alive(B, position, table) if may_be_silent else new
         if count == enough:
             break
     return count

@@ -3,7 +3,7 @@
 The bucket of node x at level l for digit d covers the ids in a ring that share l digits with x and
 have d as the next digit. Its contacts are the first k distinct keyed positions in that range whose
 nodes were alive when x's table was filled. If the range has at most k nodes, all of those that were
-alive are contacts.
+alive are contacts. A node behind a link that was already blocked then does not count as alive.
 
 A ring is the set of DHT nodes of one zone, one region or the world (its kind). A position is an
 index into the ids of all rings. A cell is one entry of the index that maps id prefixes to
@@ -121,7 +121,8 @@ def ring_number(node: Any, kind: int, regions: int) -> Any:
 def table_of(B: Any, x: int, t_ns: int) -> Any:
     """Return a node's refresh period number, and the time and moment its table was last filled.
 
-    A node that joined after its last scheduled refresh filled its table when it joined.
+    The last item is its host, or -1 if no link is blocked. A node that joined after its last
+    scheduled refresh filled its table when it joined.
     """
     node = B.node[x]
     refresh_ns = B.constants[0].refresh_ns
@@ -129,7 +130,8 @@ def table_of(B: Any, x: int, t_ns: int) -> Any:
     filled_ns = period * refresh_ns - node.phase_ns
     if node.up == 1 and node.since_ns > filled_ns:
         filled_ns = node.since_ns
-    return period, filled_ns, moment_of(filled_ns)
+    host = np.int64(node.host) if B.constants[0].cuts != 0 else np.int64(-1)
+    return period, filled_ns, moment_of(filled_ns), host
 
 
 @inlined

@@ -1,7 +1,10 @@
 """The judgements belong to today's mutants, and a late finding does not count."""
 
+from itertools import chain, repeat
+
 from sim.search.explore.scoring import mutants as scoring
 from sim.search.explore.scoring.mutants import MutantSearch
+from sim.search.explore.workers import FoundViolation, WorkerCoverage
 from tests.search.explore.scoring import unseen
 
 
@@ -31,3 +34,12 @@ def test_a_finding_after_the_budget_is_too_late(monkeypatch) -> None:
     monkeypatch.setattr(scoring, "_search", lambda job, overrun_s: next(searches))
     assert unseen.searched({}, 1, 30).outcome == scoring.CAUGHT
     assert unseen.searched({}, 1, 30).outcome == unseen.LATE
+
+
+def test_rules_that_the_end_of_the_time_interrupts_have_raised_nothing(monkeypatch) -> None:
+    covered = WorkerCoverage(finding=FoundViolation("error", (), "timed", 4))
+    monkeypatch.setattr(scoring, "searched_alone", lambda *_: covered)
+    for took_s, outcome in ((4, scoring.RAISES), (6, scoring.SURVIVED)):
+        clock = chain([0, 0], repeat(took_s))
+        monkeypatch.setattr(scoring.time, "process_time", clock.__next__)
+        assert unseen.searched({"kind": "pbft"}, 1, 5).outcome == outcome

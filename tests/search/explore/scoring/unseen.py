@@ -1,10 +1,10 @@
-"""The mutants of protocols on which `explore` was not tuned, and which of them are broken.
+"""The mutants on which `explore` is scored, and which of them are broken.
 
 `python -m tests.evidence monadbft_mutants baseline_mutants` scores the search on them. All
 judgements are model-labelled arguments, and not proofs.
 
 `monadbft_mutants.csv` judges each mutant of `scenarios/own/monadbft.py` as broken or harmless.
-These judgements were made before any mutant was run.
+These judgements were made before any mutant was run. The search has since been tuned on them.
 
 `baseline_mutants.csv` judges only the mutants that once survived a search, so a search has broken
 each of the others. It also covers PBFT, Simplex and Mysticeti, on which the search was tuned.

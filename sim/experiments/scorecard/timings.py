@@ -1,11 +1,12 @@
 """Time the operations for which the Phase 7 design sets limits.
 
 Each measurement also returns what it computed, so that tests can check that the work was done.
-Times are wall-clock times unless their name says CPU.
+Times are CPU times, so other programs on the machine hardly change them.
 """
 
 from __future__ import annotations
 
+import sys
 import time
 from dataclasses import dataclass
 from typing import Literal, TypeAlias
@@ -13,6 +14,7 @@ from typing import Literal, TypeAlias
 import numpy as np
 import polars as pl
 
+from sim.experiments.scorecard.catalogue import AGENTS, VALIDATORS
 from sim.protocol.fork_detector import BlockTree
 from sim.protocol.gate import VerifiedBlock, VerifiedQC
 from sim.protocol.multi_signature import Accepted, VoteCollector, check_certificate
@@ -26,8 +28,6 @@ from sim.world.crypto.suites import suite
 from sim.world.registry.agent_registry import AgentRegistry, RegistryParameters
 from sim.world.registry.record_store import NEVER_NS
 
-AGENTS = 1_000_000
-VALIDATORS = 150
 SIGNERS = 100
 BLOCKS = 1_000
 RECORDS = 1_000_000
@@ -41,6 +41,8 @@ ROUNDS = 7
 
 Way: TypeAlias = Literal["at once", "as they come"]
 
+# Windows counts CPU time in steps of 16 ms, which is longer than most of these operations.
+_cpu_ns = time.perf_counter_ns if sys.platform == "win32" else time.process_time_ns
 _QUORUM = 101
 """The number of equal weights that reach 67 % of 150."""
 _ACTORS = 500
@@ -53,23 +55,23 @@ _RECORD_NS = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class WeightTimings:
-    """The weight table of 150 validators, and the time that each round took to compute it."""
+    """The weight table of the validators, and the time that each round took to compute it."""
 
     table: WeightTable
     times_ns: list[int]
 
 
-def weigh(combine: str, rounds: int = 50) -> WeightTimings:
-    """Calculate the voting weights of 150 validators, all different."""
+def weigh(combine: str, rounds: int = 50, validators: int = VALIDATORS) -> WeightTimings:
+    """Calculate the voting weights of some validators, all different."""
     parameters = WeightParameters(combine=combine)
-    stakes = [10**9 + 7 * i**4 for i in range(VALIDATORS)]
-    reputations = [400_000 + 3_000 * i for i in range(VALIDATORS)]
-    uptimes = [PPM - 911 * i for i in range(VALIDATORS)]
+    stakes = [10**9 + 7 * i**3 for i in range(validators)]
+    reputations = [400_000 + 450_000 * i // validators for i in range(validators)]
+    uptimes = [PPM - 140_000 * i // validators for i in range(validators)]
     times = []
     for _ in range(rounds):
-        start = time.perf_counter_ns()
+        start = _cpu_ns()
         table = weight_table(stakes, reputations, uptimes, parameters)
-        times.append(time.perf_counter_ns() - start)
+        times.append(_cpu_ns() - start)
     return WeightTimings(table, times)
 
 
@@ -82,6 +84,8 @@ class AggregationTimings:
     parameters: EpochParameters
     times_ns: list[int]
     cpu_ns: list[int]
+    verify_cpu_ns: list[int]
+    """The part of `cpu_ns` that went into verifying."""
 
     @property
     def sound(self) -> bool:
@@ -104,32 +108,26 @@ def aggregate(name: str, way: Way, threads: int = 1, rounds: int = ROUNDS) -> Ag
     equal = WeightTable((1,) * SIGNERS, SIGNERS)
     parameters = EpochParameters(1, block, 0, equal, 0, SIGNERS, 0, block)
     signer = RealSigner(suite(name), SIGNERS, seed=1, threads=threads)
-    made = []
-    times = []
-    cpu = []
+    found = AggregationTimings(signer, [], parameters, [], [], [])
     for view in range(1, rounds + 1):
         bare = [Vote(1, view, block, i) for i in range(SIGNERS)]
         votes = [v._replace(signature=signer.sign(v.voter, v.signed_bytes())) for v in bare]
         collector = VoteCollector(parameters, view)
-        start = time.perf_counter_ns()
-        cpu_start = time.process_time_ns()
-        if way == "at once":
-            said = [(v.voter, v.signed_bytes(), v.signature) for v in votes]
-            valid = signer.verify_all(said)
-            for vote in votes:
-                _count(collector, vote, valid)
-        else:
-            for vote in votes:
-                start = time.perf_counter_ns()
-                cpu_start = time.process_time_ns()
-                valid = signer.verify(vote.voter, vote.signed_bytes(), vote.signature)
-                _count(collector, vote, valid)
-        times.append(time.perf_counter_ns() - start)
-        cpu.append(time.process_time_ns() - cpu_start)
+        earlier, timed = ([], votes) if way == "at once" else (votes[:-1], votes[-1:])
+        for vote in earlier:
+            _count(collector, vote, signer.verify(vote.voter, vote.signed_bytes(), vote.signature))
+        wall_start = time.perf_counter_ns()
+        start = _cpu_ns()
+        valid = signer.verify_all([(v.voter, v.signed_bytes(), v.signature) for v in timed])
+        found.verify_cpu_ns.append(_cpu_ns() - start)
+        for vote in timed:
+            _count(collector, vote, valid)
+        found.cpu_ns.append(_cpu_ns() - start)
+        found.times_ns.append(time.perf_counter_ns() - wall_start)
         assert collector.certificate is not None
-        made.append(collector.certificate)
+        found.certificates.append(collector.certificate)
     signer.close()
-    return AggregationTimings(signer, made, parameters, times, cpu)
+    return found
 
 
 def _count(collector: VoteCollector, vote: Vote, valid: bool) -> None:
@@ -157,7 +155,7 @@ def fork(width: int) -> ForkedTree:
     """
     root, *blocks = map(VerifiedBlock, branches(width))
     tips = blocks[-width:]
-    start = time.perf_counter_ns()
+    start = _cpu_ns()
     tree = BlockTree(root, lambda qc: qc.signers.bit_count(), keep=BLOCKS)
     forks = [found for block in blocks for found in tree.insert(block)]
     for block in tips:
@@ -168,7 +166,7 @@ def fork(width: int) -> ForkedTree:
     loser = next(b for b in tips if not tree.extends(b.id, blocks[0].id))
     conflict = tree.finalize(loser.id)
     result = tree.reconcile(loser.id)
-    elapsed = time.perf_counter_ns() - start
+    elapsed = _cpu_ns() - start
     return ForkedTree(
         [found.kind for found in forks],
         tree.get(chosen) in tips,
@@ -237,9 +235,9 @@ def query_audit(records: int = RECORDS, queries: int = QUERIES) -> QueryTimings:
             {"actor": actor, "action": action},
         ]
         kind = number % len(kinds)
-        start = time.perf_counter_ns()
+        start = _cpu_ns()
         found = log.query(limit=PAGE, newest_first=kind == 1, **kinds[kind])
-        times.append(time.perf_counter_ns() - start)
+        times.append(_cpu_ns() - start)
         answers.append(len(found))
         matches.append(log.count(**kinds[kind]))
     return QueryTimings(len(log), answers, matches, times)
@@ -265,11 +263,11 @@ def full_registry(agents: int = AGENTS) -> AgentRegistry:
 def register(registry: AgentRegistry, agents: int = REGISTRATIONS) -> int:
     """Register further agents, one by one, and return the time that all of them took."""
     first = len(registry)
-    start = time.perf_counter_ns()
+    start = _cpu_ns()
     for agent in range(first, first + agents):
         home = agent % VALIDATORS
         registry.register(agent, home=home, region=home % _REGIONS, capability=0, now_ns=0)
-    return time.perf_counter_ns() - start
+    return _cpu_ns() - start
 
 
 def query_registry(
@@ -280,11 +278,11 @@ def query_registry(
     by_id, by_capability = (QueryTimings(len(registry), [], [], []) for _ in range(2))
     for agent in rng.integers(0, len(registry), queries).tolist():
         wanted = agent % registry.parameters.capabilities
-        start = time.perf_counter_ns()
+        start = _cpu_ns()
         answer = registry.read(agent, gateway=agent % VALIDATORS, now_ns=0)
-        between = time.perf_counter_ns()
+        between = _cpu_ns()
         found = registry.find(wanted, alive_at_ns=0, turn=agent)
-        by_capability.times_ns.append(time.perf_counter_ns() - between)
+        by_capability.times_ns.append(_cpu_ns() - between)
         by_capability.answers.append(len(found))
         by_capability.matches.append(registry.count(wanted))
         by_id.times_ns.append(between - start)

@@ -1,0 +1,21 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+extends: ../phase7.yaml
+title: Three peers flood the leaders, on Phase 7 as documented
+question: >-
+  Three peers without stake send forged votes to the coming leaders. Is the block rate halved, and
+  are half of the transactions late? Expected: yes. A calm chain commits about 76 blocks in this
+  time.
+duration: 15 s
+# These peers connect to the validators, but never register.
+validators: {candidates: {placement: {aws:us-gov-west-1: 3}}}
+
+adversaries:
+  - kind: peer_flood
+    nodes: {ids: [150, 151, 152]}
+    what: forged_votes
+    every: 4 ms
+
+expect:
+  - safety: held
+  - {metric: blocks_committed, at_most: 38}
+  - {metric: transactions_served_in_time, at_most: 50 %}

@@ -1,0 +1,179 @@
+"""The sentences that say how a pause or a stall of the chain came about.
+
+They are made from an `Account`, which has the periods without a quorum and the views that failed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from sim.analysis.diagnosis.account import Absence, Account, FailedView, FailureKind, Hindrance
+from sim.analysis.diagnosis.wording import (
+    Cause,
+    instant_text,
+    listed,
+    named_validators,
+    sentence,
+    validators_text,
+)
+from sim.analysis.formatting import DIGITS, plural, time_text
+from sim.scenario.names import Names
+from sim.settings.quantities import SIZE
+
+_WORDS = {
+    FailureKind.DOWN: ("{} down", "due to"),
+    FailureKind.FROZEN: ("{} frozen", "due to"),
+    FailureKind.CANNOT_SIGN: ("could not sign", "due to"),
+    FailureKind.CUT_OFF: ("{} cut off", "due to"),
+    FailureKind.SILENT: ("{} silent", "during"),
+    FailureKind.NO_VOTES: ("sent no votes", "during"),
+    FailureKind.LATE_VOTES: ("voted late", "during"),
+    FailureKind.RETURNING: ("had only just returned", "after"),
+    FailureKind.NO_PROPOSAL: ("proposed nothing", "during"),
+    FailureKind.LATE: ("proposed late", "during"),
+    FailureKind.BUSY_LINK: ("{} held up by a full link", "during"),
+    FailureKind.BUSY_CPU: ("{} held up by a busy CPU", "during"),
+    FailureKind.RIVAL_BLOCKS: ("proposed rival blocks", "during"),
+    FailureKind.HEARD_BY_FEW: ("{} heard by too few", "during"),
+    FailureKind.LOSSY_LINKS: ("{} behind lossy links", "due to"),
+    FailureKind.SLOW_LINKS: ("{} behind slow links", "due to"),
+}
+"""What a validator did, and the word before the entries. "Due to" is for a fault's known effect."""
+_NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
+_MOST_REASONS = 3
+_VIEWS_TO_COMMIT = 3
+"""A commit may take so many views even if nothing is wrong."""
+
+
+def account_sentences(account: Account, names: Names) -> tuple[str, ...]:
+    """Return how the chain was held up, and what the tables cannot tell."""
+    views = views_text(account, names)
+    if account.without_quorum:
+        besides = f"besides, {views}" if views else _remainder(account)
+        clauses = [_quorum_text(account, names), besides]
+    elif views:
+        clauses = [views, _remainder(account) or _meanwhile(account, names) or _slow(account)]
+    elif not account.has_views:
+        clauses = ["the tables do not record the views of this run", _meanwhile(account, names)]
+    elif account.entered_views > _VIEWS_TO_COMMIT:
+        # A protocol may act on a timer without leaving its view by a timeout.
+        passed = f"validators went through {plural(account.entered_views, _noun(account))}"
+        clauses = [
+            f"{passed}, but the tables do not show why none led to a commit",
+            _meanwhile(account, names),
+        ]
+    else:
+        clauses = [
+            f"the tables show no {_noun(account)} that timed out",
+            _meanwhile(account, names),
+        ]
+    return tuple(sentence(each) for each in clauses if each)
+
+
+def views_text(account: Account, names: Names, *, with_entries: bool = True) -> str:
+    """Say how many views failed although a quorum could sign, and why; empty if none did."""
+    views = account.views_with_quorum
+    if not views:
+        return ""
+    groups: dict[Hindrance, list[FailedView]] = {}
+    for each in views:
+        why = Hindrance(each.failure, each.causes if with_entries else ())
+        groups.setdefault(why, []).append(each)
+    noun = _noun(account)
+    if views[1:]:
+        noun += "s in a row" if account.in_a_row else "s"
+    opening = f"{_number(len(views))} {noun} failed"
+    largest = sorted(groups, key=lambda why: -len(groups[why]))[:_MOST_REASONS]
+    reasons = {
+        why: _reason(group, why.causes, names) for why, group in groups.items() if why in largest
+    }
+    if len(groups) == 1:
+        return f"{opening} {reasons[largest[0]]}"
+    parts = [f"{_number(len(groups[why]))} {reason}" for why, reason in reasons.items()]
+    if rest := len(views) - sum(len(groups[why]) for why in largest):
+        parts.append(f"{_number(rest)} for other reasons")
+    return f"{opening}: {'; '.join(parts[:-1])}; and {parts[-1]}"
+
+
+def failure_text(view: FailedView, names: Names) -> str:
+    """Say why one view failed, in words that follow "failed"."""
+    return _reason([view], view.causes, names)
+
+
+def _reason(views: Sequence[FailedView], causes: Sequence[Cause], names: Names) -> str:
+    """Say why some views failed, which all have the same failure."""
+    failure = views[0].failure
+    their = "their" if views[1:] else "its"
+    if failure == FailureKind.UNKNOWN:
+        return "for reasons that the tables do not show"
+    if failure == FailureKind.NO_QUORUM:
+        return "because no quorum could sign"
+    if failure == FailureKind.CUT_SHORT:
+        during = f" during {listed(each.name for each in causes)}" if causes else ""
+        return f"because validators timed out early{during}"
+    if failure == FailureKind.FEW_VOTES:
+        return f"because {their} block{'s' if views[1:] else ''} got too few votes in time"
+    nodes = sorted({each.validator for each in views if each.validator is not None})
+    roles = sorted({each.role + ("s" if nodes[1:] else "") for each in views})
+    who = f"{their} {' or '.join(roles)}, {named_validators(nodes, names)},"
+    return f"because {who} {predicate(failure, causes, len(nodes))}"
+
+
+def predicate(failure: FailureKind, causes: Sequence[Cause], validators: int) -> str:
+    """Return how validators failed a view, as a predicate such as `were down due to ...`."""
+    words, link = _WORDS[failure]
+    deed = words.format("were" if validators > 1 else "was")
+    return f"{deed} {link} {listed(each.name for each in causes)}" if causes else deed
+
+
+def _quorum_text(account: Account, names: Names) -> str:
+    (from_ns, _), *others = account.without_quorum
+    to_ns = account.without_quorum[-1][1]
+    when = f"from {instant_text(from_ns)} to {instant_text(to_ns)}"
+    if others:
+        when = f"in {plural(len(others) + 1, 'period')} {when}"
+    elif account.is_final and to_ns == account.to_ns:
+        when = f"from {instant_text(from_ns)} on"
+    because = f", because {_absences_text(account.absences, names)}" if account.absences else ""
+    return f"no quorum could sign {when}{because}"
+
+
+def _absences_text(absences: Sequence[Absence], names: Names) -> str:
+    clauses = [
+        f"{validators_text(nodes, share, names)} {predicate(failure, causes, len(nodes))}"
+        for failure, causes, nodes, share in absences[:_MOST_REASONS]
+    ]
+    clauses += ["others were hindered too"] if absences[_MOST_REASONS:] else []
+    return listed(clauses, len(clauses))
+
+
+def _remainder(account: Account) -> str:
+    """Say how much of the time is unexplained, if that is most of it."""
+    if account.covers_most:
+        return ""
+    rest = time_text(account.unexplained_ns)
+    return f"the tables show no failed {_noun(account)} in the other {rest}"
+
+
+def _slow(account: Account) -> str:
+    """Say how long the slowest block took that did get its certificate."""
+    if (slow := account.slow_view) is None:
+        return ""
+    size = SIZE.approximate(slow.payload_bytes, DIGITS)
+    block = f"a block with {size} of transactions" if slow.payload_bytes else "another block"
+    return f"besides, {block} needed {time_text(slow.waited_ns)} to get its votes"
+
+
+def _meanwhile(account: Account, names: Names) -> str:
+    """Say who was absent or slow, if some failure has no entry behind it."""
+    if account.is_complete or not account.absences:
+        return ""
+    return f"in this time, {_absences_text(account.absences, names)}"
+
+
+def _noun(account: Account) -> str:
+    return "round" if account.has_rounds else "view"
+
+
+def _number(count: int) -> str:
+    return _NUMBERS[count] if count < len(_NUMBERS) else f"{count:,}"

@@ -1,0 +1,59 @@
+"""The table of a study for a paper: a column for each setting and metric, with its unit."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from math import floor, log10
+
+from sim.analysis.card import TextTable, title_of
+from sim.analysis.formatting import REACH_DIGITS, brief, multiple, plus_minus, rounded, spread
+from sim.analysis.results import PointRow, Results, readable_scenario, results_of
+from sim.analysis.story.overview import default_metrics, mean_notes, measured_means
+from sim.analysis.sweep_axes import path_name
+from sim.record.folder.runs import Run
+from sim.record.metrics.catalogue import RunMetric
+
+_DIGITS = 4
+"""The significant digits of a mean that has no interval to set them."""
+
+
+def means_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTable:
+    """Return a row for each point. Without `metrics`, it has those of the result's card."""
+    chosen, rows = measured_means(run, metrics, confidence, default_metrics)
+    results = results_of(run)
+    paths = [path for path, _ in run.settings[0]]
+    names = [path_name(path) for path in paths]
+    heads = names if len(set(names)) == len(names) else paths
+    columns = [
+        [head, *brief([dict(row.settings)[path] for row in rows])]
+        for head, path in zip(heads, paths, strict=True)
+    ]
+    columns.append(["runs", *(row.runs_text for row in rows)])
+    columns += [_column(metric, rows, results) for metric in chosen]
+    head_row, *cells = zip(*columns, strict=True)
+    scenario = readable_scenario(run)
+    title = str(run.manifest["scenario"]["name"]) if scenario is None else title_of(scenario)
+    notes = [*mean_notes(run, chosen, rows, confidence), f"seed {run.manifest['seed']}"]
+    return TextTable(head_row, cells, len(paths), notes, title)
+
+
+def _column(metric: RunMetric, rows: Sequence[PointRow], results: Results) -> list[str]:
+    """Return the head and the cells of a metric, in the unit that suits its largest mean."""
+    means = [mean for row in rows if (mean := row.means[metric.name])]
+    size, unit = multiple(max((mean.estimate for mean in means), default=0), metric.unit)
+    cells = [_cell(row, metric.name, size, results.mark(row.point, metric.name)) for row in rows]
+    return [f"{metric.title} ({unit})" if unit else metric.title, *cells]
+
+
+def _cell(row: PointRow, name: str, size: float, mark: str) -> str:
+    mean = row.means[name]
+    if mean is None:
+        return mark or "-"
+    count = f" [{mean.n}]" if row.unmeasured[name] else ""
+    if not mean.reach > 0:
+        return f"{mark}{rounded(mean.estimate / size, _DIGITS)}{spread(mean, mean.estimate)}{count}"
+    decimals = max(0, REACH_DIGITS - 1 - floor(log10(mean.reach / size)))
+    lower, upper = mean.lower / size, mean.upper / size
+    in_unit = replace(mean, estimate=mean.estimate / size, lower=lower, upper=upper)
+    return f"{mark}{plus_minus(in_unit, decimals)}{count}"

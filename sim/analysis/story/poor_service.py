@@ -1,0 +1,54 @@
+"""The words that accompany the verdict `met` if a run failed most of its users.
+
+A scenario that expects nothing of the service is met however few requests are served.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from sim.analysis.results import stored_results
+from sim.analysis.story.requests import Metrics, in_time_shares, share_text
+from sim.protocol.units import PPM
+from sim.record.folder.runs import Run, RunError
+from sim.settings.quantities import AtLeast, Between
+
+_POOR_PPM = PPM // 2
+"""Service is poor if less than this share of one group of honest requests was served in time."""
+
+
+def poorly_served(metrics: Metrics) -> tuple[str, int] | None:
+    """Return the worst-served group of requests and its share, if its service was surely poor."""
+    shares = in_time_shares(metrics)
+    poor = [group for group, share in shares.items() if _at_most_ppm(share) < _POOR_PPM]
+    worst = min(poor, key=shares.__getitem__, default=None)
+    return None if worst is None else (worst, shares[worst])
+
+
+def _at_most_ppm(share_ppm: int) -> int:
+    """Return the most that a share can be, if requests were undecided at the end of the run."""
+    if isinstance(share_ppm, Between):
+        return share_ppm.most
+    return PPM if isinstance(share_ppm, AtLeast) else share_ppm
+
+
+def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
+    """Return a clause that begins with "but" if a verdict is `met` in spite of poor service."""
+    poor = list(filter(None, map(poorly_served, replicates))) if verdict == "met" else []
+    if not poor:
+        return ""
+    if replicates[1:]:
+        groups = " or ".join(dict.fromkeys(group for group, _ in poor))
+        runs = f"{len(poor):,} of {len(replicates):,} runs"
+        return f"but {runs} served less than half of the {groups} in time"
+    group, share_ppm = poor[0]
+    amount = f"only {share_text(share_ppm)}" if _at_most_ppm(share_ppm) else "none"
+    return f"but {amount} of the {group} were served in time"
+
+
+def reservation_of(run: Run) -> str:
+    """Return the `reservation` of a stored run or study."""
+    with suppress(RunError):
+        return reservation(run.verdict, [each.result.metrics for each in stored_results(run)])
+    return ""

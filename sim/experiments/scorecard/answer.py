@@ -1,0 +1,217 @@
+"""The scorecard in words: its card, its picture, and the page that can be sent to others."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import get_args
+
+import polars as pl
+
+from sim.analysis.card import Card, TextTable, title_of
+from sim.analysis.cost.bill import MonthlyCosts
+from sim.analysis.formatting import capitalised, plural, rounded
+from sim.answers.answer import FAILED, INCONCLUSIVE, MET
+from sim.experiments.base import PlainAnswer
+from sim.experiments.scorecard.catalogue import TARGETS, DesignTarget, TargetLimits
+from sim.experiments.scorecard.verdicts import JudgedFigure, Verdict, checks_frame
+from sim.plots.style import can_draw
+from sim.plots.targets import MarginBar, margins
+from sim.protocol.units import PPM
+from sim.scenario.model import Scenario
+
+_WORDS: dict[Verdict, str] = {"met": "yes", "missed": "no", "open": "unclear"}
+_HEADS = ("target", "met", "limit", "found", "margin")
+_FARTHEST = 10
+"""A nearly idle resource says little about what fills first, so no larger headroom is named."""
+_MARK = "*"
+_MACHINE_NOTE = (
+    f"{_MARK} This figure depends on the machine. It is the CPU time or the memory of our Python "
+    "code, and not of CretoAI's."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Scorecard:
+    """All judged figures of a scenario. `bill` and `workload` come from its run, if it had one."""
+
+    scenario: Scenario
+    limits: TargetLimits
+    rows: Sequence[JudgedFigure]
+    bill: MonthlyCosts | None = None
+    workload: Sequence[tuple[str, str]] = ()
+
+    @property
+    def main(self) -> list[JudgedFigure]:
+        """One row for each target that counts."""
+        return [row for row in self.rows if row.figure.is_main and self.limits.counts(row.target)]
+
+    @property
+    def further(self) -> list[JudgedFigure]:
+        """One row for each target that is checked, but does not count."""
+        judged = (row for row in self.rows if row.figure.is_main)
+        return [row for row in judged if not self.limits.counts(row.target)]
+
+    def having(self, verdict: Verdict) -> list[JudgedFigure]:
+        """Return the rows of `main` with a verdict."""
+        return [row for row in self.main if row.verdict == verdict]
+
+    @property
+    def exit_code(self) -> int:
+        """1 if a target that counts is missed, otherwise 3 if one is undecided, otherwise 0."""
+        if self.having("missed"):
+            return FAILED
+        return INCONCLUSIVE if self.having("open") else MET
+
+    @property
+    def headline(self) -> str:
+        """How many targets are met, and which are not."""
+        met = len(self.having("met"))
+        count = "all" if met == len(self.main) > 1 else f"{met} of"
+        whose = ", with your own limits" if self.limits.own else " of the Phase 7 document"
+        sentences = [f"It meets {count} {plural(len(self.main), 'target')}{whose}."]
+        for label, verdict in (("Missed", "missed"), ("Unclear", "open")):
+            if titles := [row.target.title for row in self.main if row.verdict == verdict]:
+                sentences.append(f"{label}: {', '.join(titles)}.")
+        documented = (each for each in TARGETS.values() if each.is_documented)
+        if titles := [each.title for each in documented if each.key not in self.limits.by_key]:
+            sentences.append(f"Not checked: {', '.join(titles)}.")
+        return " ".join(sentences)
+
+    def card(self) -> Card:
+        """Return the scorecard, the further targets and the bill."""
+        is_marked = any(row.figure.is_of_this_machine for row in (*self.main, *self.further))
+        notes = [*_reasons(self.main), *([_MACHINE_NOTE] if is_marked else [])]
+        further = TextTable(
+            _HEADS,
+            [*map(self.cells, self.further)],
+            labels=2,
+            notes=_reasons([row for row in self.further if row.verdict != "met"]),
+            title="Further targets from CretoAI's tests of scale, which do not count",
+        )
+        bill = [] if self.bill is None else [self.bill.headline, *self.bill.warnings]
+        return Card(
+            title=title_of(self.scenario),
+            answer=self.headline,
+            lines=[("bill", "\n".join(bill))] if bill else [],
+            table=TextTable(_HEADS, [*map(self.cells, self.main)], labels=2, notes=notes),
+            more_tables=[further] if further.rows else [],
+        )
+
+    def cells(self, row: JudgedFigure) -> list[str]:
+        """Return the cells of a row under the heads of the scorecard."""
+        target = row.target
+        found = target.text(row.figure.value)
+        if target.unit == "agents" and row.verdict == "missed":
+            found = "fewer"
+        title = f"{target.title} {_MARK}" if row.figure.is_of_this_machine else target.title
+        verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)
+        return [title, verdict, target.text(row.limit), found, margin_text(target, row.margin)]
+
+    def frame(self) -> pl.DataFrame:
+        """Return the rows of `main` and `further`, with the column `counts`."""
+        rows = [*self.main, *self.further]
+        columns = ("key", "verdict", "limit", "value", "unit", "margin", "is_impossible", "reason")
+        titles = pl.Series([row.target.title for row in rows])
+        counts = pl.Series([self.limits.counts(row.target) for row in rows])
+        return checks_frame(rows).select(titles.alias("target"), *columns, counts=counts)
+
+
+def verdict_text(verdict: Verdict, *, is_impossible: bool = False) -> str:
+    """Return the answer to "Is it met?"."""
+    return "impossible" if is_impossible else _WORDS[verdict]
+
+
+def margin_text(target: DesignTarget, margin: float | None) -> str:
+    """Return by what factor a figure lies under or over its limit."""
+    if margin is None:
+        return "-"
+    if target.unit == "agents":
+        times = f"over {_FARTHEST}x" if margin > _FARTHEST else f"about {_factor(margin)}"
+        return f"{times} the load"
+    return f"{_factor(margin)} under" if margin >= 1 else f"{_factor(1 / margin)} over"
+
+
+def _factor(value: float) -> str:
+    """Format a factor of at least 1, with a third digit if it would otherwise read as 1."""
+    return f"{rounded(value, 2 if value >= 1.1 else 3)}x"
+
+
+def _reasons(rows: Sequence[JudgedFigure]) -> list[str]:
+    """Return a line for each reason, with the targets that share it. Misses come first."""
+    titles: dict[str, list[str]] = {}
+    for row in sorted(rows, key=lambda row: row.verdict == "met"):
+        if row.reason:
+            titles.setdefault(row.reason, []).append(row.target.title)
+    return [f"{', '.join(names)}: {reason}." for reason, names in titles.items()]
+
+
+@dataclass(frozen=True, repr=False, kw_only=True)
+class TargetsAnswer(PlainAnswer):
+    """The answer of `targets`, whose report has the readings, the bill and all other checks."""
+
+    scorecard: Scorecard
+
+    def _page(self, more: Sequence[TextTable] = ()) -> str:
+        from sim.export.report.page import filled
+
+        found = self.scorecard
+        values = {
+            "heading": f"{self.summary.title}: its targets",
+            "title": self.summary.title,
+            "headline": found.headline,
+            "main": [_page_row(found, row) for row in found.main],
+            "further": [_page_row(found, row) for row in found.further],
+            "machine_note": _MACHINE_NOTE,
+            "figure": self._figure_html() if can_draw() else "",
+            "workload": found.workload,
+            "bill": found.bill and found.bill.card(),
+            "checks": _checks_table(found.rows),
+            "scenario": found.scenario.to_yaml(),
+        }
+        return filled("targets.html.j2", values)
+
+
+def _page_row(found: Scorecard, row: JudgedFigure) -> dict[str, object]:
+    return {
+        "cells": found.cells(row),
+        "look": "inconclusive" if row.verdict == "open" else row.verdict,
+        "reason": f"{capitalised(row.reason)}." if row.reason else "",
+        "title": row.target.title,
+        "reading": row.target.reading,
+    }
+
+
+def _checks_table(rows: Sequence[JudgedFigure]) -> TextTable:
+    cells = []
+    for row in rows:
+        figure = row.figure
+        covers = "" if figure.share_ppm is None else f"{figure.share_ppm * 1_000 // PPM / 10:g} %"
+        part = f"{figure.part} (counts)" if figure.is_main else figure.part
+        found = row.target.text(figure.value)
+        verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)
+        words = (row.target.title, part, figure.note, verdict)
+        cells.append((*words, figure.statistic, found, covers))
+    heads = ("target", "reading", "measured on", "met", "statistic", "found", "covers")
+    return TextTable(heads, cells, labels=5)
+
+
+def _bar(row: JudgedFigure) -> MarginBar:
+    if (margin := row.margin) is None:
+        return MarginBar(row.target.title, 1, verdict_text(row.verdict), row.verdict == "met")
+    label = margin_text(row.target, margin)
+    shown = min(margin, _FARTHEST) if row.target.unit == "agents" else margin
+    return MarginBar(row.target.title, shown, label, row.verdict == "met")
+
+
+def targets_answer(found: Scorecard) -> TargetsAnswer:
+    """Return the answer for a scorecard. Its main frame has every reading of every target."""
+    values: dict[str, object] = {name: len(found.having(name)) for name in get_args(Verdict)}
+    is_priced = found.bill is not None and found.bill.is_complete
+    values["monthly_usd"] = found.bill.total_usd if found.bill and is_priced else None
+    frames = {"targets": checks_frame(found.rows), "scorecard": found.frame()}
+    draw = partial(margins, [*map(_bar, found.main)])
+    return TargetsAnswer(
+        "targets", found.card(), frames, draw, values, found.exit_code, scorecard=found
+    )

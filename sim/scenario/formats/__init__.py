@@ -1,0 +1,1 @@
+"""The versions of the scenario format, which differ only in their defaults."""

@@ -1,0 +1,31 @@
+"""No printed interval is narrower than the real one."""
+
+import random
+
+from sim.analysis.formatting import interval, plus_minus, quantity, quantity_spread
+from sim.analysis.stats.intervals import Interval
+
+SIZES = {"": 1, "ns": 1, "us": 1e3, "ms": 1e6, "s": 1e9, "%": 1e4, "ppm": 1}
+
+
+def number(text: str) -> float:
+    digits, _, unit = text.partition(" ")
+    return float(digits.replace(",", "")) * SIZES[unit]
+
+
+def test_an_interval_that_holds_zero_is_printed_so() -> None:
+    assert interval(Interval(343_400, -400, 687_200, 0.95, 2), "ppm") == "34.34 % ± 35 %"
+
+
+def test_every_printed_interval_covers_the_real_one() -> None:
+    rng = random.Random(1)
+    for _ in range(500):
+        estimate = 10 ** rng.uniform(-1, 10)
+        below, above = (estimate * 10 ** rng.uniform(-6, 0.5) for _ in range(2))
+        found = Interval(estimate, estimate - below, estimate + above, 0.95, 3)
+        texts = [interval(found, unit) for unit in ("ns", "ppm", "count")]
+        texts += [quantity(name, estimate) + quantity_spread(name, found) for name in ("a_ns", "a")]
+        for text in [*texts, plus_minus(found, 2)]:
+            shown, reach = map(number, text.split(" ± "))
+            assert shown - reach <= found.lower, text
+            assert found.upper <= shown + reach, text

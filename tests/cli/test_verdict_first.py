@@ -1,0 +1,90 @@
+"""A run prints its verdict before it tests causes, counts them, and qualifies a hollow `met`."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+import sim
+from sim.analysis.diagnosis.repetitions import Repetitions
+from sim.analysis.story.answer import answer
+from sim.analysis.story.poor_service import reservation
+from sim.export.report.page import render
+from sim.record import machine
+from sim.settings.quantities import AtLeast, Between
+from tests.analysis.diagnosis.test_experiments import FOUR, crash
+from tests.cli.test_glance import printed, ran
+
+ANNOUNCEMENT = "verdict: missed; now repeating the run to test the causes"
+HALTING = FOUR | {"duration": "1 s", "faults": [crash(0, 1)]}
+
+
+@pytest.fixture(autouse=True)
+def _in_a_folder_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def test_repetitions_follow_the_verdict_and_count_in_the_cpu_time(monkeypatch) -> None:
+    """Each repetition prints a mark, and takes 100 s on the clock of CPU time."""
+    marks = []
+    repeat = Repetitions.shows
+
+    def marked(*arguments):
+        print("repetition")
+        marks.append(100 * 10**9)
+        return repeat(*arguments)
+
+    monkeypatch.setattr(Repetitions, "shows", marked)
+    monkeypatch.setattr(machine, "cpu_time_ns", lambda: sum(marks))
+    lines = ran(HALTING)
+    assert lines.count(ANNOUNCEMENT) == 1
+    assert lines.index("repetition") == lines.index(ANNOUNCEMENT) + 1
+    own_s = sim.open_run(lines[-1]).manifest["cpu_ns"] / 1e9
+    stated_s = float(re.search(r"([\d.]+) s of CPU", lines[-2])[1])
+    assert stated_s >= 100 * len(marks) + own_s - 0.05
+
+
+def test_a_run_that_is_not_repeated_announces_nothing() -> None:
+    lines = ran(FOUR | {"duration": "300 ms"})
+    assert [line for line in lines if line.startswith("verdict")] == ["verdict: met"]
+
+
+def test_a_suggested_command_is_whole_on_a_narrow_screen(monkeypatch) -> None:
+    monkeypatch.setattr("sim.analysis.diagnosis.experiments._AUTOMATIC_S", 0.001)
+    lines = ran(HALTING, columns=40)
+    assert f"creto-sim show {lines[-1]} --causes tests it." in lines
+
+
+def test_met_never_stands_alone_above_a_run_that_served_nobody_in_time() -> None:
+    """No commit takes as little as a millisecond, and the scenario expects only safety."""
+    hollow = {"duration": "1 s", "clients": {"rate": "100 /s"}, "request_deadline": "1 ms"}
+    lines = ran(FOUR | hollow | {"expect": [{"safety": "held"}]})
+    run = sim.open_run(lines[-1])
+    but = "but none of the transactions were served in time"
+    assert (run.verdict, run.exit_code) == ("met", 0)
+    assert lines[-3] == f"verdict: met, {but}"
+    assert printed("show", run.path)[0].endswith(f"met, {but}")
+    assert repr(run).splitlines()[0].endswith(f"met, {but}")
+    assert but in run.card().html()
+    assert but in render(run).partition("<header>")[2].partition("</header>")[0]
+    assert answer(run)[0].startswith("The run met all expectations, but ")
+
+
+@pytest.mark.parametrize(
+    ("share_ppm", "is_poor"),
+    [
+        (499_999, True),
+        (500_000, False),
+        (Between(0, 100_000), True),
+        (Between(0, 900_000), False),
+        (AtLeast(0), False),
+        (None, False),
+    ],
+)
+def test_service_is_called_poor_only_if_that_is_certain(share_ppm, is_poor: bool) -> None:
+    metrics = {"messages_served_in_time_ppm": 10**6, "lookups_served_in_time_ppm": share_ppm}
+    assert bool(reservation("met", [metrics])) == is_poor
+    assert ("1 of 2 runs" in reservation("met", [metrics, {}])) == is_poor
+    assert reservation("missed", [metrics]) == ""

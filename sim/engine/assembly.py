@@ -36,6 +36,7 @@ from sim.engine.faults.rollouts import turning_points as rollout_points
 from sim.engine.machines.lending import Lending
 from sim.engine.programs.clients import ProgramClients
 from sim.engine.recording.chain_rows import ChainRows
+from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.idle import IdlePeriods
 from sim.engine.recording.machine_rows import MachineRows
 from sim.engine.recording.pauses import PauseRows
@@ -159,7 +160,10 @@ def build_chain_rows(resolved: ResolvedScenario, rows: RowStream) -> ChainRows:
     sizes = limits_of(resolved).sizes
     known = (tuple(resolved.regions), resolved.honest, resolved.ledger, resolved.first)
     pauses = PauseRows(rows, resolved.nodes, resolved.scenario.consensus.timer_base_ns)
-    return ChainRows(rows, *known, sizes, pauses, chained=resolved.chained, later=resolved.later)
+    conduct = None if resolved.ledger is None else ConductRows(rows, resolved.nodes)
+    return ChainRows(
+        rows, *known, sizes, pauses, conduct, chained=resolved.chained, later=resolved.later
+    )
 
 
 def build_idle_periods(

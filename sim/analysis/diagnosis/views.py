@@ -5,7 +5,6 @@ The viewer draws these views, and the account of a pause explains those that fai
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Collection
 from functools import partial
 from typing import TypeAlias
@@ -148,8 +147,7 @@ def _draw_of(recorded: Recorded, epoch: int, weights: dict[int, WeightTable]) ->
     # The genesis block seeds the first epoch itself.
     if recorded.scenario.consensus.leader_seed == "vrf" and epoch > min(roots):
         genesis = bytes.fromhex(roots[min(roots)])
-        version = re.findall(r"\d+", recorded.data.run.manifest["versions"]["creto-sim"])
-        if tuple(map(int, version)) >= _SHARED_SEED_SINCE:
+        if recorded.data.run.version >= _SHARED_SEED_SINCE:
             seed = shared_seed(genesis, epoch - 1)
             draw_weights = weights.get(epoch - 1)
         else:

@@ -15,6 +15,7 @@ from dataclasses import replace
 from typing import Any
 
 from sim.engine.events.row_stream import RowStream
+from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.recording.rejoins import Rejoins
 from sim.monitor.base import NOBODY, handlers_of, remember
@@ -93,8 +94,8 @@ class _Entered:
 class ChainRows:
     """Writes the tables of the validators.
 
-    `honest` is the bitmap of honest validators. `ledger` is None for any protocol but the main one,
-    and then the run keeps the parameters of the `first` epoch throughout.
+    `honest` is the bitmap of honest validators. `ledger` and `conduct` are None for any protocol
+    but the main one, and then the run keeps the parameters of the `first` epoch throughout.
     """
 
     def __init__(
@@ -106,12 +107,14 @@ class ChainRows:
         first: EpochParameters,
         sizes: Sizes,
         pauses: PauseRows,
+        conduct: ConductRows | None,
         *,
         chained: bool = True,
         later: Sequence[EpochParameters] = (),
     ) -> None:
         self.sizes = sizes
         self.pauses = pauses
+        self._conduct = conduct
         self._chained = chained
         self._rows = rows
         self._row = rows.append_row
@@ -319,6 +322,8 @@ class ChainRows:
         tc = seen.tc
         if self._new("tc", tc.epoch, tc.view):
             self._certificate("timeout", node, now_ns, tc, NO_ID, len(tc.timeouts), seen.weight)
+            if self._conduct is not None:
+                self._conduct.view_failed(node, now_ns, tc)
 
     def _certificate(
         self, kind: str, node: int, now_ns: int, of: QC | TC, block: str, signers: int, weight: int
@@ -386,6 +391,8 @@ class ChainRows:
             self._split = True
         if self._ledger is not None:
             self._applied(block, self._ledger, now_ns)
+        if self._conduct is not None:
+            self._conduct.committed(block, now_ns)
         for each in self._later:
             if each.root_height == block.height:
                 self.epoch(replace(each, root=block.id), now_ns)
@@ -693,6 +700,8 @@ class ChainRows:
         self._count(node, "rejected", seen.what, seen.reason)
         if seen.reason in PEER_METRICS:
             self.suspects[PEER_METRICS[seen.reason], str(seen.sender)] += 1
+        if seen.reason == "invalid_signature" and self._conduct is not None:
+            self._conduct.invalid_signature(node, seen.sender)
 
     def _dropped(self, node: int, now_ns: int, seen: Dropped) -> None:
         self._count(node, "dropped", seen.queue, seen.reason, seen.dropped)
@@ -706,6 +715,8 @@ class ChainRows:
         self._closed_ns = now_ns
         self.pauses.close_second(now_ns)
         second = (now_ns - 1) // SECOND_NS
+        if self._conduct is not None:
+            self._conduct.close_second(second)
         written: dict[str, Sequence[Any]] = {
             "commits": self._commits,
             "views": self._views,

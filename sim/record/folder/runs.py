@@ -38,6 +38,8 @@ from sim.settings.quantities import Approximate, AtLeast, Between
 SCHEMA = "creto-sim-run/1"
 _LATER = ("ending", "slashes")
 """Tables added after the first release. Every later run lists `ending` in its manifest."""
+_FIRST_VERSIONS = dict.fromkeys(("votes", "failed_views", "invalid_signatures"), (0, 6))
+"""Tables that a manifest lists only if they have rows, with the version that first had them."""
 _ABSOLUTE = re.compile(r"(?<![\w.:/])(?:[A-Za-z]:)?[/\\](?:[^\s/\\'\"=:,]+[/\\])+")
 
 
@@ -253,8 +255,15 @@ class Run:
     def _keeps(self, table: TableDefinition) -> bool:
         return table.kept_at(self.detail, self.window and self.window.detail)
 
+    @property
+    def version(self) -> tuple[int, ...]:
+        """The version of creto-sim that made this run, such as (0, 6, 0)."""
+        return tuple(map(int, re.findall(r"\d+", self.manifest["versions"]["creto-sim"])))
+
     def _predates(self, name: str) -> bool:
         """Return True if the version that made this run did not have the table yet."""
+        if name in _FIRST_VERSIONS:
+            return self.version < _FIRST_VERSIONS[name]
         listed = (entry["tables"] for entry in self.manifest.get("digests", ()))
         # One version makes all replicates of a run, so the first that has tables decides.
         return name in _LATER and next(("ending" not in t for t in listed if "blocks" in t), False)

@@ -22,6 +22,8 @@ MILLION = (
     "retry_storm",
 )
 DIRECTORY = ("registry_storm", "churn", "flat_vs_hierarchical", "dht_million", "entry_gateways")
+STORED = ("hidden_attackers", "halt_repairs", "retry_remedies")
+"""`tests/notebooks` repeats these runs, and compares them with the stored ones."""
 
 
 @pytest.mark.parametrize("name", QUICK)
@@ -50,7 +52,7 @@ def test_the_scenario_of_the_directory_is_met(name: str) -> None:
 
 def test_every_scenario_is_of_a_kind_that_is_run() -> None:
     found = {path.stem for path in (ROOT / "scenarios").glob("*.yaml")}
-    assert found == {*QUICK, *DIRECTORY, *MILLION, "a_day", "million_agents_daily"}
+    assert found == {*QUICK, *DIRECTORY, *MILLION, *STORED, "a_day", "million_agents_daily"}
 
 
 def test_files_named_in_the_documentation_exist() -> None:

@@ -33,6 +33,7 @@ from sim.plots import catalogue
 from sim.plots.simple import note
 from sim.record.folder import runs
 from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.scenario.names import Names
 from sim.settings.quantities import DURATION
 
 if TYPE_CHECKING:
@@ -221,6 +222,16 @@ class Result(Answer, Run):
             return self.means(metrics)
         found = frames.frame_of(self, table, _names(metrics), point, replicate)
         return found if empty or table or metrics else ResultFrame.without_empty(found)
+
+    def validator_names(self) -> dict[int, str]:
+        """Return the name that your files give each validator, by its number in the tables.
+
+        A validator without a name has its number as text.
+        """
+        names = Names(self.scenario)
+        recorded = self.table("validators").select(pl.col("validator").max() + 1).collect().item()
+        count = max(recorded or 0, self.scenario.validators.count)
+        return {node: names.short(node) for node in range(count)}
 
     def means(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> pl.DataFrame:
         """Return one row for each point and metric, with the mean over the replicates.

@@ -331,10 +331,10 @@ def new(
         bool,
         typer.Option(
             "--notebook",
-            help="Write a Jupyter notebook. If FILE is first_run, quorum, forks, weights, attacks, "
-            "capacity, routing, sensitivity, protocols, validation, healing, findings, "
-            "retry_storm or slowdowns, it is the notebook on that subject. Any other name gives "
-            "first_run.",
+            help="Write a Jupyter notebook. If FILE is main_run, find_the_attackers, targets, "
+            "price_of_a_halt, forks, finding_agents, retry_storm, protocols or validation, it is "
+            "that notebook. A name from an earlier release gives the notebook on its subject, and "
+            "any other name gives main_run.",
         ),
     ] = False,
     validators: ValidatorFile = None,
@@ -446,7 +446,7 @@ def _notebook(name: str) -> str:
     """Return the shipped notebook of this name, or else the first one."""
     from sim.docs import starters
 
-    return starters.notebook_text(name if name in starters.notebooks() else "first_run")
+    return starters.notebook_text(name)
 
 
 def _scenario_files(file: Path, protocol: Path | None) -> dict[Path, str]:

@@ -16,6 +16,7 @@ import tempfile
 from importlib.util import find_spec
 from pathlib import Path
 
+from sim.docs.notebook_pages import add_notebooks
 from sim.extras import MissingLibrary, missing_library
 
 MANUAL = Path(__file__).parent
@@ -40,14 +41,11 @@ def build(folder: Path, manual: Path = MANUAL) -> Path:
     if find_spec("zensical") is None:
         raise missing_library("building the site", "zensical")
     sections = navigation((manual / "README.md").read_text("utf-8"))
-    nav = [
-        {"Index": "README.md"},
-        *({name: [dict([page]) for page in pages.items()]} for name, pages in sections.items()),
-    ]
     # The generator writes a cache beside its configuration, so it works on a copy.
     with tempfile.TemporaryDirectory() as name:
         copy = Path(name)
         shutil.copytree(manual, copy / "docs", ignore=_unpublished)
+        nav = _menu(sections, add_notebooks(copy / "docs"))
         settings = (MANUAL / "mkdocs.yml").read_text("utf-8") + f"nav: {json.dumps(nav)}\n"
         (copy / "mkdocs.yml").write_text(settings, "utf-8")
         command = [sys.executable, "-m", "zensical", "build", "--strict"]
@@ -57,6 +55,14 @@ def build(folder: Path, manual: Path = MANUAL) -> Path:
             raise SiteError(re.sub(r"(?s)(issues? found).*", r"\1", output))
         shutil.copytree(copy / "site", folder, dirs_exist_ok=True)
     return folder / "index.html"
+
+
+def _menu(sections: dict[str, dict[str, str]], notebooks: dict[str, str]) -> list[object]:
+    """Return the generator's navigation, with the notebooks after the first section."""
+    ordered = list(sections.items())
+    ordered.insert(1, ("Notebooks", notebooks))
+    menus = [{name: [dict([page]) for page in pages.items()]} for name, pages in ordered]
+    return [{"Index": "README.md"}, *menus]
 
 
 def _unpublished(folder: str, names: list[str]) -> list[str]:

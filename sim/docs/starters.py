@@ -2,35 +2,33 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 from sim.experiments.examples import NOTEBOOKS
 
+_SUCCESSORS = {
+    "first_run": "main_run",
+    "healing": "main_run",
+    "attacks": "find_the_attackers",
+    "capacity": "targets",
+    "quorum": "price_of_a_halt",
+    "weights": "price_of_a_halt",
+    "findings": "price_of_a_halt",
+    "routing": "finding_agents",
+    "sensitivity": "protocols",
+    "slowdowns": "protocols",
+}
+"""The names of earlier releases' notebooks, each with the notebook that has its subject."""
 
-def _files() -> dict[str, Path]:
+
+def notebook_files() -> dict[str, Path]:
+    """Return the file of each shipped notebook, by its name without the number."""
     return {path.stem.partition("_")[2]: path for path in sorted(NOTEBOOKS.glob("[0-9]*.ipynb"))}
 
 
-def notebooks() -> dict[str, str]:
-    """Return the name of each shipped notebook, with the question that it answers."""
-    return {
-        name: json.loads(path.read_bytes())["cells"][0]["source"][0].removeprefix("# ").strip()
-        for name, path in _files().items()
-    }
-
-
-def notebook_text(name: str = "first_run") -> str:
-    """Return a shipped notebook, which runs in any folder, as the text of an `.ipynb` file.
-
-    Args:
-        name: For example "attacks". Its number ("5") or its file name works too.
-
-    Raises:
-        ValueError: There is no such notebook. The message lists the names.
-    """
-    asked = name.lower().removesuffix(".ipynb").replace("-", "_")
-    for short, path in _files().items():
-        if asked in (short, path.stem) or asked.zfill(2) == path.stem[:2]:
-            return path.read_text(encoding="utf-8")
-    raise ValueError(f"there is no notebook {name!r}; choose one of {', '.join(_files())}")
+def notebook_text(name: str) -> str:
+    """Return the text of the shipped notebook on a subject, or else that of the first one."""
+    files = notebook_files()
+    subject = name.lower().replace("-", "_").lstrip("0123456789_")
+    file = files.get(_SUCCESSORS.get(subject, subject), files["main_run"])
+    return file.read_text(encoding="utf-8")

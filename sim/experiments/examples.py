@@ -9,19 +9,24 @@ NOTEBOOKS = (
     _PACKAGE / "notebooks" if (_PACKAGE / "notebooks").is_dir() else _PACKAGE.parent / "notebooks"
 )
 """The folder of the notebooks: inside the package in a wheel, and beside it in a checkout."""
+DATA = NOTEBOOKS / "data"
+EARLIER_DATA = DATA / "earlier"
+"""What only the notebooks of earlier releases read. They check it, so it is never remade."""
 
 
 def example(name: str) -> Path:
     """Return the path of a stored result that the shipped notebooks read.
 
     Args:
-        name: A run such as "first_run", the search "capacity" or "daily_plan", or a Parquet file
-            such as "phase.parquet". The runs keep only the tables that the notebooks need.
+        name: The run "main_run", "hidden_attackers" or "phase7", the study "halt_repairs" or
+            "retry_remedies", or the folder "evidence" with the manual's measurements. A name from
+            an earlier release, such as "first_run", gives a result of an earlier version.
 
     Raises:
         ValueError: There is no such example. The message lists the names.
     """
-    known = {path.name: path for path in sorted((NOTEBOOKS / "data").iterdir())}
+    current = {path.name: path for path in sorted(DATA.iterdir()) if path != EARLIER_DATA}
+    known = {path.name: path for path in EARLIER_DATA.iterdir()} | current
     if name not in known:
-        raise ValueError(f"there is no example {name!r}; choose one of {', '.join(known)}")
+        raise ValueError(f"there is no example {name!r}; choose one of {', '.join(current)}")
     return known[name]

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from sim.plots.attacks import attackers_weight, block_tree, owned_share
 from sim.plots.catalogue import RUN_PLOTS, plot_of
+from sim.plots.notebook import use_notebook_style
 from sim.plots.prices import attack_prices
 from sim.plots.protocol_slowdowns import slowdowns
 from sim.plots.study import draw_indices
@@ -36,6 +37,7 @@ __all__ = [
     "stations",
     "throughput",
     "traffic",
+    "use_notebook_style",
     "weights",
 ]
 

@@ -49,7 +49,7 @@ _HATCH_GREY = "#BBBBBB"
 HATCHED: dict[str, Any] = {"facecolor": "none", "hatch": "////", "linewidth": 0.5}
 """The look of a cell or a bar that shows a lower bound."""
 _WITHOUT_DATE = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
-_STYLE = Path(__file__).with_name("house.mplstyle")
+HOUSE_STYLE = Path(__file__).with_name("house.mplstyle")
 
 
 @contextmanager
@@ -64,7 +64,7 @@ def style() -> Iterator[None]:
         raise missing_library("drawing a figure", "matplotlib") from error
     from sim.plots.figure import missing_glyphs_allowed
 
-    house = mpl.rc_params_from_file(_STYLE, use_default_template=False)
+    house = mpl.rc_params_from_file(HOUSE_STYLE, use_default_template=False)
     with mpl.rc_context(house), missing_glyphs_allowed():
         yield
 

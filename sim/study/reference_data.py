@@ -2,9 +2,10 @@
 
 import sys
 
-from sim.docs.notebook_data import SEED, main
+from sim.docs.notebook_data import main
 
-__all__ = ["SEED"]
+SEED = 1
+"""The seed of the stored results that the notebooks of the first releases read."""
 
 if __name__ == "__main__":
     main(sys.argv[1:])

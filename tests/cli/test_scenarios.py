@@ -131,7 +131,7 @@ def test_new_writes_a_notebook(call: Callable[..., Result], tmp_path: Path) -> N
     for file, name in (("attacks", "attacks"), ("first_run", "first_run"), ("mine", "first_run")):
         assert (tmp_path / f"{file}.ipynb").read_text("utf-8") == starters.notebook_text(name)
     assert "already exists" in call("new", "attacks", "--notebook").stderr
-    assert all(name in call("new", "--help").stdout for name in starters.notebooks())
+    assert all(name in call("new", "--help").stdout for name in starters.notebook_files())
 
 
 @pytest.mark.parametrize(

@@ -15,8 +15,14 @@ from sim.moved import MOVED
 
 ROOT = Path(__file__).parents[2]
 MAY_USE_OLD_PATHS = ("sim/moved.py", "tests/compatibility/")
-DELETED = {f"sim.analysis.diagnosis.{name}" for name in ("blame", "obstacles", "quorums")}
-"""Rules that guessed causes. No page or notebook of a release offered them."""
+DELETED = {
+    *(f"sim.analysis.diagnosis.{name}" for name in ("blame", "obstacles", "quorums")),
+    *(f"sim.docs.findings.{name}" for name in ("measure", "origin")),
+}
+"""Rules that guessed causes, and the makers of an earlier notebook's data.
+
+No page or notebook of a release offered them.
+"""
 
 
 def test_every_old_import_path_leads_somewhere():

@@ -132,7 +132,7 @@ def _check(page: Path, *, renews: bool) -> int:
 
 def _keep_pictures(page: Path) -> None:
     """Replace each picture of the page by the file of its name, if the examples wrote one."""
-    from sim.docs.notebook_data import with_few_colours
+    from sim.docs.notebook_outputs import with_few_colours
 
     for link in re.findall(r"!\[.*?\]\((.+?\.png)\)", page.read_text("utf-8")):
         if drawn := sorted(Path().rglob(Path(link).name)):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -9,9 +10,14 @@ import pytest
 from tests.docs.examples import PAGES, renew_page, run_examples
 from tests.docs.excerpts import first_missing
 
+FURTHER_LIBRARIES = {"guide/other-tools": ("duckdb", "pandas", "pyarrow")}
+
 
 @pytest.mark.parametrize("page", PAGES)
 def test_the_examples_of_the_page_run(page: str, tmp_path: Path) -> None:
+    for library in FURTHER_LIBRARIES.get(page, ()):
+        if find_spec(library) is None:
+            pytest.skip(f"{library} is not installed; .ci/run installs it")
     done = run_examples(PAGES[page], tmp_path)
     print(done.stdout)
     assert done.returncode == 0, f"see the captured output, or run python -m tests.evidence {page}"

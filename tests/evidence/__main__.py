@@ -53,7 +53,7 @@ def main(names: Sequence[str]) -> int:
     chosen = [name for name in names if name in MEASUREMENTS]
     if "stale" in names:
         chosen += [*_stale_names(), *outdated()]
-    for name in dict.fromkeys(chosen):
+    for name in [name for name in MEASUREMENTS if name in chosen]:
         print(f"measuring {name}: {MEASUREMENTS[name].cost}", flush=True)
         MEASUREMENTS[name].renew()
     for name in _stale_names() if "outdated" in names else ():

@@ -8,6 +8,7 @@ from tests.evidence import (
     deployments,
     findings,
     leader_rates,
+    notebooks,
     real_systems,
     speed,
     target_edges,
@@ -26,5 +27,7 @@ _MODULES = (
     bft_smart,
     deployments,
     bug_searches,
+    # The notebooks show the other measurements, so they are renewed last.
+    notebooks,
 )
 MEASUREMENTS = {each.name: each for module in _MODULES for each in module.MEASUREMENTS}

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import polars as pl
 
 from sim.api.scenarios import Scenario, load_scenario
-from sim.docs.notebook_data import with_few_colours
+from sim.docs.notebook_outputs import with_few_colours
 from sim.engine.probe import Probe
 from sim.plots.style import COLOURS, MARKERS, new_figure, style
 from sim.protocol.units import PPM, SECOND_NS

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import time
-from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -14,12 +14,14 @@ from typing import Any
 import polars as pl
 
 import sim
-from sim.docs.notebook_data import with_few_colours
+from sim.docs.notebook_data import RUNS, keep_run
+from sim.docs.notebook_outputs import with_few_colours
 from sim.protocol.units import SECOND_NS
 from tests.evidence import fingerprints
 from tests.evidence.measurement import IMAGES, Measurement
+from tests.support.browsers import QUIET
 
-MAIN_JOB = "phase7_under_fire"
+MAIN_JOB = RUNS["main_run"].scenario
 _CLIENTS = {"clients": {"rate": "1000 /s"}, "consensus": {"timer_base": "5 s"}}
 
 
@@ -95,16 +97,23 @@ def _speed_fingerprint() -> str:
     return fingerprints.of_parts(settings, small, fingerprints.of_design(MAIN_JOB))
 
 
+def _opening_chart(run: sim.Result) -> bytes:
+    """Return the chart with which a run's report opens, as a browser draws it."""
+    from playwright.sync_api import sync_playwright
+
+    with TemporaryDirectory() as folder, sync_playwright() as playwright:
+        report = run.report(Path(folder) / "report.html")
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=QUIET)
+        page = browser.new_page(viewport={"width": 1000, "height": 900}, device_scale_factor=1.5)
+        page.goto(report.as_uri())
+        return page.locator("figure.course").screenshot()
+
+
 def _main_job_rows() -> pl.DataFrame:
-    with TemporaryDirectory() as folder:
-        run = sim.run(MAIN_JOB, folder)
-        figure = run.plot("throughput")
-        figure.set_size_inches(10, 4.4)
-        picture = BytesIO()
-        figure.savefig(picture, format="png", dpi=120)
-        (IMAGES / "main-run.png").write_bytes(with_few_colours(picture.getvalue()))
-        shown = run.frame().select("verdict", "blocks_committed", "longest_commit_gap_s")
-        return shown.with_columns(run_digest=pl.lit(run.digest[:16]))
+    run = keep_run("main_run")
+    (IMAGES / "main-run.png").write_bytes(with_few_colours(_opening_chart(run)))
+    shown = run.frame().select("verdict", "blocks_committed", "longest_commit_gap_s")
+    return shown.with_columns(run_digest=pl.lit(run.digest[:16]))
 
 
 def _main_job_fingerprint() -> str:
@@ -113,7 +122,7 @@ def _main_job_fingerprint() -> str:
 
 
 MEASUREMENTS = (
-    Measurement("main_job", _main_job_rows, _main_job_fingerprint, "about 1 CPU-minute"),
+    Measurement("main_job", _main_job_rows, _main_job_fingerprint, "about 1 CPU-minute; Chromium"),
     Measurement(
         "speed",
         _speed_rows,

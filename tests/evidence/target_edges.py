@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import polars as pl
 
 import sim
-from sim.docs.notebook_data import with_few_colours
+from sim.docs.notebook_outputs import with_few_colours
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all

@@ -1,1 +1,1 @@
-"""Measure the data of the notebook `12_findings`."""
+"""The released name of the program that remakes the notebook on the price of a halt."""

@@ -111,7 +111,7 @@ def test_what_an_earlier_release_called_a_halt_is_shown_as_a_stall(tmp_path: Pat
 
 
 def test_traffic_stored_before_an_outcome_was_added_is_read_and_verified() -> None:
-    run = open_run(STORED.parents[2] / "notebooks" / "data" / "first_run")
+    run = open_run(STORED.parents[2] / "notebooks" / "data" / "earlier" / "first_run")
     file = run.folder(0, 0) / "traffic.parquet"
     assert run.table("traffic").collect()["outcome"].cast(str).to_list() == (
         pl.read_parquet(file)["outcome"].cast(str).to_list()

@@ -12,7 +12,7 @@ from sim.analysis.story.answer import answer
 from sim.cli.main import app
 from tests.support.paths import ROOT
 
-CAPACITY = ROOT / "notebooks/data/capacity"
+CAPACITY = ROOT / "notebooks/data/earlier/capacity"
 NETWORK = {"title": "Four <b>validators</b>", "duration": "6 s", "validators": {"count": 4}}
 
 

@@ -1,0 +1,18 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/2
+title: PBFT on three continents
+question: >-
+  How long does a block take if the validators are in America, Europe and Asia? Expected: three
+  message delays, which are less than half a second. The notebook `protocols` compares other
+  protocols on this network.
+seed: 1
+duration: 3 s
+
+protocol: {kind: pbft}
+network: {bandwidth: 1 Gbit/s}
+validators: {count: 10, placement: [aws:us-east-1, aws:eu-central-1, aws:ap-northeast-1]}
+consensus: {timer_base: 2 s}
+
+expect:
+  - safety: held
+  - {metric: block_latency_p50, at_most: 500 ms}

@@ -1,0 +1,54 @@
+"""Run a notebook in Jupyter, and store its outputs compactly."""
+
+from __future__ import annotations
+
+import tempfile
+from base64 import b64decode, b64encode
+from importlib import import_module
+from io import BytesIO
+from pathlib import Path
+from typing import Any
+
+_ANSWER_TAG = "answer"
+"""The picture of the cell with this tag is repeated in the opening cell, as `answer.png`."""
+
+
+def execute(notebook: Path) -> str:
+    """Run a notebook in Jupyter in an empty folder, and return its text with the outputs."""
+    nbclient = import_module("nbclient")
+    nbformat = import_module("nbformat")
+    book = nbformat.read(notebook, as_version=4)
+    with tempfile.TemporaryDirectory() as folder:
+        nbclient.execute(book, folder, record_timing=False, coalesce_streams=True)
+    _compact(book)
+    book.cells[0].attachments = {"answer.png": {"image/png": _answer_picture(book)}}
+    book.metadata.language_info = {"name": "python"}
+    return f"{nbformat.writes(book)}\n"
+
+
+def _pictures(cell: Any) -> list[Any]:
+    return [out.data for out in cell.outputs if "image/png" in out.get("data", ())]
+
+
+def _answer_picture(book: Any) -> str:
+    (tagged,) = [cell for cell in book.cells if _ANSWER_TAG in cell.metadata.get("tags", ())]
+    return str(_pictures(tagged)[0]["image/png"])
+
+
+def _compact(book: Any) -> None:
+    """Drop the empty outputs that progress bars leave, and store the figures with 128 colours."""
+    for cell in (cell for cell in book.cells if "outputs" in cell):
+        cell.outputs = [out for out in cell.outputs if out.get("data") != {"text/plain": ""}]
+        for data in _pictures(cell):
+            small = with_few_colours(b64decode(data["image/png"]))
+            data["image/png"] = b64encode(small).decode()
+
+
+def with_few_colours(png: bytes) -> bytes:
+    """Return a picture with 128 colours, which is several times smaller."""
+    from PIL import Image
+
+    small = BytesIO()
+    picture = Image.open(BytesIO(png))
+    picture.quantize(128, Image.Quantize.FASTOCTREE).save(small, "png", optimize=True)
+    return small.getvalue()

@@ -1,0 +1,34 @@
+"""The look of the figures and tables that a notebook makes in its own cells."""
+
+from __future__ import annotations
+
+import polars as pl
+
+from sim.extras import missing_library
+from sim.plots.style import COLOURS, HOUSE_STYLE
+
+
+def use_notebook_style() -> None:
+    """Give all later Matplotlib figures and Polars tables the look of the shipped notebooks.
+
+    The colours `C0` to `C6` become a palette for colour-blind readers. Text in figures is shown as
+    it is, so a dollar sign in a validator's name starts no formula.
+    """
+    try:
+        import matplotlib.pyplot as plt
+    except ModuleNotFoundError as error:
+        raise missing_library("drawing a figure", "matplotlib") from error
+
+    plt.style.use(HOUSE_STYLE)
+    plt.rc("figure", figsize=(7.5, 3.0), dpi=115)
+    plt.rc("figure.constrained_layout", use=True)
+    plt.rc("axes", prop_cycle=f"cycler(color={list(COLOURS)})")
+    plt.rc("text", parse_math=False)
+    # Dark text on a transparent figure would vanish in JupyterLab's dark theme.
+    plt.rc("savefig", transparent=False)
+    pl.Config.set_tbl_rows(30)
+    pl.Config.set_tbl_hide_column_data_types()
+    pl.Config.set_tbl_hide_dataframe_shape()
+    pl.Config.set_fmt_str_lengths(100)
+    pl.Config.set_fmt_float("full")
+    pl.Config.set_thousands_separator(",")

@@ -1,0 +1,60 @@
+"""The tables of votes, failed views and invalid signatures agree with the other tables."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import polars as pl
+import pytest
+
+import sim
+from sim.analysis.diagnosis.views import scheduled_leaders, views_of
+
+CRASHED = 2
+FORGER = 5
+
+
+@pytest.fixture(scope="module")
+def run(tmp_path_factory):
+    network = {
+        "duration": "6 s",
+        "validators": {"count": 10, "placement": ["aws:us-east-1"]},
+        "consensus": {"timer_base": "300 ms", "min_block_interval": "100 ms"},
+        "faults": [{"kind": "crash", "nodes": {"ids": [CRASHED]}, "at": "0 s"}],
+        "adversaries": [
+            {"kind": "invalid_signature_flood", "nodes": {"ids": [FORGER]}, "every": "100 ms"}
+        ],
+    }
+    return sim.run(network, tmp_path_factory.mktemp("conduct"))
+
+
+def test_the_votes_are_those_of_certificates_and_committed_blocks(run):
+    votes = run.frame("votes")
+    assert set(votes["voter"]) == set(range(10)) - {CRASHED}
+    prompt = votes.filter(late=0).group_by("epoch", "view").len()
+    both = prompt.join(run.frame("certificates").filter(kind="quorum"), ["epoch", "view"], "left")
+    assert both["len"].to_list() == both["signers"].to_list()
+    committed = run.frame("blocks").filter(status="committed")
+    assert votes["late"].sum() == committed["late_votes"].sum() > 0
+
+
+def test_each_failed_view_depended_on_the_crashed_validator(run):
+    failed = run.frame("failed_views")
+    assert failed.height == run.frame("certificates").filter(kind="timeout").height > 0
+    assert all(CRASHED in pair for pair in failed.select("leader", "next_leader").rows())
+    leaders = {(epoch, view): who for epoch, view, who in failed["epoch", "view", "leader"].rows()}
+    recorded = run.diagnosis(test=False).recorded
+    assert scheduled_leaders(recorded, views_of(recorded), leaders) == leaders
+
+
+def test_invalid_signatures_name_their_sender(run):
+    rejected = run.frame("rejections").filter(reason="invalid_signature")["count"].sum()
+    senders = run.frame("invalid_signatures").group_by("sender").agg(pl.sum("count"))
+    assert senders.rows() == [(FORGER, rejected)]
+
+
+def test_a_run_of_an_earlier_version_does_not_claim_that_no_view_failed(run):
+    earlier = replace(run, manifest={**run.manifest, "versions": {"creto-sim": "0.5.0"}})
+    assert "failed_views" not in earlier.tables()
+    with pytest.raises(sim.RunError, match="an earlier version made this run"):
+        earlier.table("failed_views")

@@ -1,0 +1,123 @@
+"""What the notebooks say about their examples holds, and agrees with the product's own figures."""
+
+from __future__ import annotations
+
+import polars as pl
+import pytest
+
+import sim
+from tests.notebooks.cells import run_cells
+
+EUROPE = {"aws:eu-central-1", "aws:eu-west-2", "az:uksouth", "az:germanywestcentral"}
+
+
+@pytest.fixture(autouse=True)
+def _in_an_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def test_the_main_run():
+    book = run_cells("main_run")
+    metrics = book["run"].frame().row(0, named=True)
+    assert book["waits"]["wait_s"][0] == pytest.approx(metrics["longest_commit_gap_s"])
+    assert len(book["run"].diagnosis(test=False).incidents) == 2
+    struck = {*EUROPE, "az:usgovtexas"}
+    assert set(book["service"].filter(pl.col("missed_percent") > 20)["source_region"]) == struck
+    slow = book["tails"].filter(pl.col("p95_s") > 0.5)
+    assert set(slow.filter(kind="message")["source_region"]) == struck
+    assert slow.filter(pl.col("p95_s") > 5, kind="transaction").height == 14
+    assert book["failures"]["reason"].head(2).to_list() == ["gateway_down", "link_blocked"]
+    transactions = book["table"]("latency").filter(kind="transaction")
+    p99_s = transactions.select(book["percentile_s"](0.99)).item()
+    assert p99_s == pytest.approx(metrics["commit_latency_p99_s"], rel=0.04)
+
+
+def test_the_targets():
+    book = run_cells("targets")
+    documented = book["cards"].filter(design="phase7")
+    assert set(documented.filter(verdict="missed")["key"]) == {"agent_query", "recovery_time"}
+    assert round(book["bill"].total_usd) == documented["monthly_usd"][0]
+    assert book["bill"].assumed_usd > book["bill"].total_usd / 2
+    assert book["items"]["item"][-1] == "egress between clouds"
+    assert book["lanes"]["lane"][0] == "batches"
+    assert book["resources"]["sustained_percent"][-3:-1].is_between(20, 25).all()
+    assert book["edges"]["factor"].is_between(4, 4.5).all()
+    rate, kib, gbits, cores = book["assumptions"]["assumed"]
+    stated = {
+        "agents.workload.transactions.arrivals.rate": f"{rate} /s",
+        "agents.workload.transactions.size": f"{kib:g} KiB",
+        "network.bandwidth": f"{gbits:g} Gbit/s",
+        "validators.workers.agents": int(cores),
+    }
+    assert sim.load_scenario("phase7", stated).digest == sim.load_scenario("phase7").digest
+
+
+def test_the_price_of_a_halt():
+    book = run_cells("price_of_a_halt")
+    assert book["outcomes"]["halted_since_s"].is_not_null().to_list() == [True, False, False, False]
+    assert book["outcomes"]["attacker_stake_slashed"].sum() == 0
+    peak = book["at_their_peak"].row(0, named=True)
+    expected = 0.4 * peak["stake_percent"] + 0.6 * peak["seats_percent"]
+    assert peak["weight_percent"] == pytest.approx(expected, rel=0.03)
+    published = book["known"].filter(scenario="mute_then_silent_phase7")["stake"].item()
+    assert peak["stake_percent"] == pytest.approx(100 * published, rel=1e-3)
+    assert 5 < book["estimates"].filter(pl.col("weight_percent") > 33)["stake_percent"][0] < 10
+
+
+def test_the_fork():
+    book = run_cells("forks")
+    assert len(book["leaves"]) == 2
+    assert set(book["convictions"]["node"]) == book["attackers"] == {0, 1, 2, 3}
+    assert book["convictions"]["first_accused_s"].min() > 11
+    assert book["undone"]["blocks_undone"].to_list() == [book["losing"].height] * 3
+    assert book["undone"]["transactions_returned"].sum() == 0
+
+
+@pytest.mark.slow
+def test_finding_agents():
+    book = run_cells("finding_agents")
+    flat, one_replica, three_replicas, local = book["fast"]["within_10_ms_percent"]
+    assert flat < one_replica == three_replicas < local == 100
+    for row in book["eclipses"].iter_rows(named=True):
+        expected_percent = 1 if row["nodes"] >= row["replicas"] else 0
+        assert row["poisoned_percent"] == pytest.approx(expected_percent, rel=0.25)
+
+
+def test_the_retry_storm():
+    book = run_cells("retry_storm")
+    unchanged, backoff, jitter, budget, deadline, queue = book["summary"].sort("point").to_dicts()
+    assert book["summary"].filter("is_bad_at_the_end").to_dicts() == [unchanged, backoff]
+    assert book["summary"].row(0, named=True) == jitter
+    assert (
+        max(each["bad_seconds"] for each in (jitter, deadline, queue)) < budget["bad_seconds"] / 3
+    )
+    assert queue["served_twice"] == 0 < queue["dropped"]
+    afterwards = book["storm"].filter(pl.col("second") >= 15)
+    assert afterwards["wait_s"].min() > 2
+    # Twelve gateways have four servers each, and a request takes 800 us.
+    assert afterwards["served"].mean() == pytest.approx(12 * 4 / 800e-6, rel=0.01)
+
+
+@pytest.mark.slow
+def test_the_protocols():
+    book = run_cells("protocols")
+    creto, hotstuff, tendermint = book["differences"].to_dicts()
+    assert 0 < creto["from_ms"] < hotstuff["from_ms"]
+    assert not tendermint["is_clear"]
+    by_link = book["medians"].pivot("protocol.kind", index="mbit_per_s", values="mean")
+    slow, fast = by_link["creto"] / by_link["pbft"]
+    assert slow > fast > 1
+    beyond_a_crash = book["worst"].filter(pl.col("by_the_worst_rules") > 2 * pl.col("by_a_crash"))
+    assert beyond_a_crash["protocol"].to_list() == ["pbft"]
+
+
+def test_the_validation():
+    book = run_cells("validation")
+    assert book["balance"]["remainder"].to_list() == [0] * 6
+    misses = book["theory"].filter(pl.col("agree") < pl.col("cases"))
+    assert misses["part"].to_list() == ["delay with a truncated tail"]
+    assert book["accuracy"]["median_error_percent"].max() < 15
+    worst = book["smart"].top_k(2, by=pl.col("error").abs())
+    assert set(worst["case"]) == {"overloaded", "restart"}
+    matches = book["matches"].row(0, named=True)
+    assert matches["too_low"] > 0.8 * (matches["latencies"] - matches["matched"])

@@ -21,7 +21,9 @@ AGENTS = {"count": 40, "workload": {"messages": {"arrivals": {"kind": "poisson",
 def attacked(tmp_path_factory):
     folder = tmp_path_factory.mktemp("own")
     roster = folder / "validators.csv"
-    roster.write_text("name,region\n" + "".join(f"{name},aws:eu-west-1\n" for name in NAMES))
+    roster.write_text(
+        "name,region,stake\n" + "".join(f"{name},aws:eu-west-1,1000000\n" for name in NAMES)
+    )
     scenario = sim.load_scenario(CALM | {"validators": {"file": str(roster)}, "agents": AGENTS})
     return sim.run(scenario.with_attack("double_vote", nodes={"ids": [3]}, start="1 s"), folder)
 

@@ -22,7 +22,12 @@ def run(tmp_path_factory):
         "consensus": {"timer_base": "300 ms", "min_block_interval": "100 ms"},
         "faults": [{"kind": "crash", "nodes": {"ids": [CRASHED]}, "at": "0 s"}],
         "adversaries": [
-            {"kind": "invalid_signature_flood", "nodes": {"ids": [FORGER]}, "every": "100 ms"}
+            {
+                "kind": "invalid_signature_flood",
+                "nodes": {"ids": [FORGER]},
+                "every": "100 ms",
+                "victims": {"ids": [0, 1]},
+            }
         ],
     }
     return sim.run(network, tmp_path_factory.mktemp("conduct"))

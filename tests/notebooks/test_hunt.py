@@ -11,6 +11,7 @@ HUNT = "find_the_attackers"
 OBSERVABLE = (
     "votes",
     "evidence",
+    "slashes",
     "validators",
     "failed_views",
     "blocks",
@@ -52,6 +53,9 @@ def test_the_example_is_solved_without_the_truth():
 def test_in_the_main_run_only_selective_senders_escape():
     book = run_cells(HUNT, sim.open_run(sim.experiments.example("main_run")), until_tag="answer")
     assert book["accused"] <= book["attackers"]
+    assert (
+        book["proofs"]["stake_lost"].sum() == book["run"].frame()["attacker_stake_slashed"].item()
+    )
     escaped = book["attacks"].filter(pl.col("validator").is_in(book["traced"] - book["accused"]))
     assert set(escaped["kind"]) == {"selective_send"}
 

@@ -79,6 +79,37 @@ def test_the_requests_add_up(attacked):
     assert set(run_cells("validation", attacked)["balance"]["remainder"]) == {0}
 
 
+def test_repeated_faults_and_a_final_stall_are_shown_as_they_were(tmp_path):
+    crash = {"kind": "crash", "nodes": {"ids": [0, 1]}}
+    faults = [crash | {"at": "1 s", "until": "2 s"}, crash | {"at": "3 s"}]
+    workload = {"transactions": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}}
+    stalled = {"faults": faults, "agents": AGENTS | {"workload": workload}, "duration": "10 s"}
+    book = run_cells("main_run", sim.run(CALM | stalled, tmp_path))
+    assert book["troubles"].select("from_s", "to_s").rows() == [(1, 2), (3, 10)]
+    assert book["service"]["second"].max() == 4
+    assert book["service"].filter(second=4)["missed_percent"].min() > 50
+    assert book["overdue"] > 0
+
+
+def test_the_hunt_finds_an_equivocation_that_no_validator_saw(tmp_path):
+    scenario = sim.load_scenario(CALM | {"clients": {"rate": "50 /s"}})
+    run = sim.run(scenario.with_attack("equivocate", nodes={"ids": [1]}), tmp_path)
+    assert run.frame("evidence").is_empty()
+    assert run_cells("find_the_attackers", run, until_tag="truth")["accused"] == {1}
+
+
+def test_a_leader_that_restarts_during_its_turn_is_not_accused(tmp_path):
+    outage = sim.load_scenario(CALM).with_fault("crash", nodes="all", at="3 s", until="4 s")
+    book = run_cells("find_the_attackers", sim.run(outage, tmp_path), until_tag="truth")
+    assert book["bad_turns"].is_empty()
+
+
+def test_each_point_of_a_storm_is_judged_by_its_own_duration(tmp_path):
+    durations = {"duration": ["6 s", "9 s"]}
+    study = sim.sweep(CALM | {"agents": AGENTS}, durations, out=tmp_path, workers=0)
+    assert run_cells("retry_storm", study)["service"]["point"].to_list() == [0, 1, 1, 1, 1]
+
+
 @pytest.mark.slow
 def test_a_replica_in_each_region_keeps_lookups_at_home(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -89,5 +120,10 @@ def test_a_replica_in_each_region_keeps_lookups_at_home(tmp_path, monkeypatch):
 @pytest.mark.slow
 def test_hotstuff_is_slower_than_pbft_on_the_own_network(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    book = run_cells("protocols", sim.load_scenario(CALM | {"duration": "3 s"}))
+    book = run_cells(
+        "protocols",
+        sim.load_scenario(CALM).set({"duration": "3 s", "validators.machine": "aws:m6i.2xlarge"}),
+    )
+    slow_link, fast_link = book["medians"].filter(**{"protocol.kind": "hotstuff"})["mean"]
+    assert slow_link > 1.2 * fast_link
     assert book["gaps"]["hotstuff"].lower > 0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import polars as pl
 import pytest
 
 import sim
@@ -110,10 +111,35 @@ def test_each_point_of_a_storm_is_judged_by_its_own_duration(tmp_path):
     assert run_cells("retry_storm", study)["service"]["point"].to_list() == [0, 1, 1, 1, 1]
 
 
+def test_a_study_is_read_with_the_settings_of_its_first_point(tmp_path):
+    swept = {"request_deadline": ["2 s", "3 s"], "ledger.min_stake": [500_000, 1_000]}
+    study = sim.sweep(
+        CALM | {"clients": {"rate": "5 /s"}}, swept, design="zip", out=tmp_path, workers=0
+    )
+    assert run_cells("main_run", study)["deadline_s"] == 2
+    assert run_cells("price_of_a_halt", study)["min_stake"] == 500_000
+
+
+def test_a_fork_counts_although_its_victims_attack_later(tmp_path):
+    fork = sim.load_scenario("threats/fork_undone")
+    later = fork.with_attack("silent", nodes={"ids": [6, 7, 8]}, start="15 s")
+    book = run_cells("forks", sim.run(later, tmp_path))
+    assert (len(book["leaves"]), book["undone"].height, book["attackers"]) == (2, 3, {0, 1, 2, 3})
+
+
+def test_views_that_are_replayed_after_the_loss_of_a_disk_do_not_count(tmp_path):
+    lost = sim.load_scenario(CALM).with_fault(
+        "amnesia_crash", nodes={"ids": [1]}, at="4 s", until="5 s"
+    )
+    book = run_cells("find_the_attackers", sim.run(lost, tmp_path), until_tag="truth")
+    assert book["attendance"].filter(pl.col("began_s") < 3)["lag_s"].max() < 1
+
+
 @pytest.mark.slow
 def test_a_replica_in_each_region_keeps_lookups_at_home(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    book = run_cells("finding_agents", sim.load_scenario(CALM | {"agents": AGENTS}))
+    quorums = {"directory": {"replicas": 3, "reads": "quorum", "writes": "quorum"}}
+    book = run_cells("finding_agents", sim.load_scenario(CALM | {"agents": AGENTS | quorums}))
     assert book["work"]["crossings_per_lookup"][-1] == 0
 
 

@@ -24,6 +24,7 @@ pytest_plugins = [
     "tests.support.scenario_texts",
     "tests.tiers",
     "tests.rotation",
+    "tests.cutoff",
     "tests.crashes",
 ]
 

@@ -45,7 +45,7 @@ def project(tmp_path, monkeypatch):
     """Change into a small project that has copies of the plugins, and a list of its own."""
     tests = tmp_path / "tests"
     (tests / "engine/programs").mkdir(parents=True)
-    for name in ("rotation.py", "tiers.py"):
+    for name in ("cutoff.py", "rotation.py", "tiers.py"):
         shutil.copy(ROOT / "tests" / name, tests)
     (tests / "__init__.py").touch()
     (tests / "second_tier.txt").touch()
@@ -55,7 +55,7 @@ def project(tmp_path, monkeypatch):
     (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers =\n  slow\n  quick\n")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
-    monkeypatch.setenv("PYTEST_PLUGINS", "xdist.plugin,tests.tiers,tests.rotation")
+    monkeypatch.setenv("PYTEST_PLUGINS", "xdist.plugin,tests.tiers,tests.rotation,tests.cutoff")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     return tests
 
@@ -117,6 +117,18 @@ def test_a_test_starts_only_by_the_deadline_and_if_it_can_end_by_the_limit(proje
     said = output_of("--rotate", "abc", "--limit", time.time() + ASSUMED_S)
     assert "NOT TESTED: tests/test_some.py::test_unlisted might not end" in said
     assert "PASSED tests/test_some.py::test_listed" in said
+
+
+def test_a_cutoff_names_what_it_leaves_out(project):
+    said = output_of("--cutoff", time.time(), "-n", 2)
+    assert "NOT TESTED for lack of time: 8 tests" in said
+    assert "    4  tests/test_some.py" in said
+
+
+def test_before_the_cutoff_all_tests_run_from_a_file_that_the_commit_draws(project):
+    outputs = [output_of("--cutoff", "inf", "--first-file-by", commit) for commit in "ad"]
+    assert all("2 failed, 4 passed, 2 skipped" in said for said in outputs)
+    assert len({re.search(r"PASSED (\S+)", said)[1] for said in outputs}) == 2
 
 
 def test_a_test_that_does_not_pass_keeps_its_time(project):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from tempfile import TemporaryDirectory
 
 import polars as pl
@@ -74,12 +73,8 @@ def _slowdowns_fingerprint() -> str:
 
 
 def _outputs() -> pl.DataFrame:
-    rows = []
-    for name, file in FILES.items():
-        began_s = time.monotonic()
-        notebook_data.keep_outputs(file)
-        rows.append({"notebook": name, "wall_s": round(time.monotonic() - began_s)})
-    return pl.DataFrame(rows)
+    notebook_data.keep_outputs(*FILES.values())
+    return pl.DataFrame({"notebook": list(FILES)})
 
 
 def _outputs_fingerprint() -> str:

@@ -14,8 +14,8 @@ from sim.record.folder.runs import restored_metrics
 from sim.record.metrics.summary import CONTAINED_CAUSES
 from sim.record.metrics.unfinished import longest_wait_ns
 from sim.settings.quantities import AtLeast
+from tests.notebooks.cells import run_cells
 from tests.notebooks.test_figures import words
-from tests.notebooks.test_notebooks import NOTEBOOKS, _run
 
 NETWORK = {
     "duration": "2 s",
@@ -41,12 +41,11 @@ def test_newcomers_are_counted_with_the_weight_of_their_seats() -> None:
     assert [text.startswith(">") for text in words(gap.texts)] == [True, False]
 
 
-def test_the_notebook_of_weights_counts_newcomers(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.chdir(tmp_path)
-    Path("mine.yaml").write_text(with_newcomers().to_yaml())
-    additive, multiplied = _run(NOTEBOOKS[3], SCENARIO="mine.yaml")["table"]["weight_percent"]
+def test_the_notebook_of_weights_counts_newcomers(tmp_path: Path) -> None:
+    rules = {"weights.combine": ["additive", "stake_multiplied"]}
+    study = sim.sweep(with_newcomers(), rules, out=tmp_path, workers=0)
+    peaks = run_cells("price_of_a_halt", study)["at_their_peak"]
+    additive, multiplied = peaks["weight_percent"].round(1)
     assert additive == 33.6
     assert multiplied == pytest.approx(10, abs=0.5)
 

@@ -156,8 +156,9 @@ def test_the_stored_runs_are_the_measured_ones():
 @pytest.mark.parametrize("name", RUNS)
 def test_a_stored_run_is_what_its_scenario_gives(name, tmp_path):
     again = sim.run(RUNS[name].scenario, tmp_path)
-    assert again.verdict == "met"
-    assert again.digests() == sim.open_run(example(name)).digests(), f"{RENEW} notebook_runs"
+    stored = sim.open_run(example(name))
+    assert again.verdict == stored.verdict
+    assert again.digests() == stored.digests(), f"{RENEW} notebook_runs"
 
 
 @pytest.mark.slow

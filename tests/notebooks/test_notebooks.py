@@ -26,7 +26,7 @@ MOST_BYTES = 11_000_000
 LONG = ("finding_agents", "protocols")
 """The notebooks that run whole studies."""
 LIBRARIES = ("sim", "polars", "networkx", "matplotlib.pyplot", "matplotlib.colors")
-NUMBER = re.compile(r"(?<!Phase )(?<![\w.,])\d+(?:[.,]\d+)*")
+NUMBER = re.compile(r"(?<!Phase )(?<![\w.,])\d+(?:[.,]\d+)*\b")
 RENEW = "run python -m tests.evidence"
 
 

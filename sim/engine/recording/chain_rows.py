@@ -147,6 +147,7 @@ class ChainRows:
         self._has_forked = False
         """Whether an honest validator has committed a block that the others had passed over."""
         self._once = Recent(_ONCE_KEPT)
+        self._settled_ids = Recent(_ONCE_KEPT)
         self._rounds: dict[ViewChanged, _Entered] = {}
         self.suspects = Counter[tuple[str, str]]()
         """The totals of the alert metrics that name a peer, by metric and peer."""
@@ -215,9 +216,13 @@ class ChainRows:
         """Return the height that the tables give a block whose commit is being reported."""
         return self._blocks[block.id].height
 
+    def _is_known(self, block: Block) -> bool:
+        """Return whether a block is open or settled. A leader without its disk repeats old ones."""
+        return block.id in self._blocks or self._settled_ids.has(block.id)
+
     def proposed(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal as it leaves its proposer."""
-        if block.id not in self._blocks:
+        if not self._is_known(block):
             self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
             self._unsent.pop(block.id, None)
             for listener in self.first_proposals:
@@ -229,7 +234,7 @@ class ChainRows:
 
     def built(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal that has not left its proposer, which may hold a quorum alone."""
-        if block.id not in self._blocks and block.id not in self._unsent:
+        if not self._is_known(block) and block.id not in self._unsent:
             record = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
             remember(self._unsent, block.id, record)
 
@@ -425,15 +430,12 @@ class ChainRows:
         ]
         for key in settled:
             record = self._blocks.pop(key)
+            self._settled_ids.add(key)
             if record.committed_ns >= 0:
                 self._write(record, "committed")
                 self._settled = max(self._settled, record.block.height)
                 self._has_stragglers = record.held_by(self._honest) < self._honest.bit_count()
             else:
-                # A block that is proposed again after it was passed over gets a row each time.
-                if key in self._passed:
-                    earlier = self._passed.pop(key)
-                    self._write(earlier, earlier.passed_as)
                 record.passed_as = self._status(record)
                 self._passed[key] = record
         if self._passed:

@@ -365,6 +365,10 @@ class ClientPayload:
                     found.append((gateway, Submissions(first_ns, last_ns, count)))
         return found
 
+    def unanswered(self) -> list[tuple[int, Submissions]]:
+        """Return the transactions whose clients still wait, in the form of `uncommitted`."""
+        return self.uncommitted()
+
     def _received(self, gateway: int, submitted: int, now_ns: int) -> int:
         """Return how many of a gateway's first `submitted` transactions have crossed its link."""
         if (pace := self._paces.get(gateway)) is None:

@@ -46,12 +46,15 @@ class Execution:
         self.stages = stages
         """One for each validator, or none if execution takes no time."""
         self._delay_ns = delay_ns
-        self._answer = answer
+        self._on_answer = answer
+        self.unanswered: deque[Parts] = deque()
+        """The transactions of each committed block whose clients have no answer yet."""
         self._held: dict[int, deque[_HeldBlock]] = {}
         """The blocks that wait for cores, for each validator at which new ones must wait."""
 
     def run(self, parts: Parts, work_ns: int, now_ns: int) -> None:
         """Have every running validator execute a block that takes `work_ns` on one core."""
+        self.unanswered.append(parts)
         running = [stage for stage in self.stages if stage.node.is_running]
         needed = min(len(running), 2 * self._count // 3 + 1)
         if not any(stage.node.id in self._held for stage in running):
@@ -79,6 +82,10 @@ class Execution:
             self._env.at(done_ns + self._delay_ns, self._answer, parts)
         else:
             self._answer(parts)
+
+    def _answer(self, parts: Parts) -> None:
+        self.unanswered.remove(parts)
+        self._on_answer(parts)
 
     def done_ns(self, now_ns: int) -> list[int]:
         """Return the time that each validator's cores have spent on execution so far."""

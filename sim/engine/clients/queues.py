@@ -157,6 +157,14 @@ class QueuedPayload(ClientPayload):
         work_ns = self._costs.execute_ns * sum([count for _, count, _ in parts])
         self.execution.run(parts, work_ns, now_ns)
 
+    def unanswered(self) -> list[tuple[int, Submissions]]:
+        """Return the transactions that wait for a commit, for execution or for their answer."""
+        found = self.uncommitted()
+        for parts in self.execution.unanswered:
+            for gateway, _, submissions in parts:
+                found += [(gateway, each) for each in submissions]
+        return found
+
     def _finish(self, parts: Parts) -> None:
         """Record the latency of transactions, which leave their mempools now."""
         now_ns = self._env.now

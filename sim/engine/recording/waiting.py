@@ -27,8 +27,8 @@ _ORIGINS = ("workload", "attack")
 def record_waiting_clients(
     rows: RowStream, payload: Payload, regions: Sequence[str], now_ns: int
 ) -> None:
-    """Write the clients' uncommitted transactions. `regions` has the region of each validator."""
-    if isinstance(payload, ClientPayload) and (parts := payload.uncommitted()):
+    """Write the clients' unanswered transactions. `regions` has the region of each validator."""
+    if isinstance(payload, ClientPayload) and (parts := payload.unanswered()):
         names = list(dict.fromkeys(regions))
         # A part counts as old as its newest transaction, so that no age is overstated.
         found = [(TRANSACTION, names.index(regions[g]), 0, now_ns - p.last_ns) for g, p in parts]

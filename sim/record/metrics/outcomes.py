@@ -211,7 +211,7 @@ class RequestCounts:
     @cached_property
     def waiting_ages_ns(self) -> Mapping[int, int]:
         """The number of waiting requests by age."""
-        # Clients' transactions that are committed but not confirmed yet have no recorded age.
+        # Earlier releases recorded no age for transactions that were committed but not answered.
         none = [0] * len(self.offered)
         recorded = Counter(self.recorded_ages)
         everyone, newer = (self._newest(n, none) for n in (self.count("waiting"), recorded.total()))

@@ -14,7 +14,7 @@ expect:
 sweep:
   zip:
     agents.retries.backoff: [2, 4, 2, 2, 2, 2]
-    agents.retries.jitter: [null, null, 20 s, null, null, null]
+    agents.retries.jitter: [0 s, 0 s, 20 s, 0 s, 0 s, 0 s]
     agents.retries.budget: [null, null, null, {ratio: 10 %, burst: 1}, null, null]
     agents.retries.deadline_propagation: [false, false, false, false, true, false]
-    agents.ingress.queue: [null, null, null, null, null, 2000]
+    agents.ingress.queue: [50000, 50000, 50000, 50000, 50000, 2000]

@@ -101,7 +101,7 @@ def _environment() -> Environment:
         "together_with": lambda frame, other: pl.concat([frame, other], how="vertical_relaxed"),
         "worst_rates": leader_rates.worst_rates,
         "documented": lambda frame: frame.filter(pl.col("key").is_in(targets.IN_THE_DOCUMENT)),
-        "millions": lambda usd: f"${usd / 1e6:.1f} million",
+        "millions": lambda usd: f"${usd / 1e6:.2f} million",
         "price_change": targets.price_change_text,
     }
     templates.globals |= {"halting_timers": HALTING_TIMERS, "halting_views": HALTING_VIEWS}

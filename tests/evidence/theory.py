@@ -5,13 +5,14 @@ from __future__ import annotations
 import polars as pl
 
 import sim
+from sim.docs.notebook_data import keep_growth
 from sim.experiments.validation import components, systems
 from tests.evidence import fingerprints
 from tests.evidence.measurement import Measurement
 from tests.world.agents import storms
 
 _TOPICS = ("queues", "delays", "races", "protocols", "shortfalls", "registry")
-"""The topic "attacks" is left out, because its rows are read from a file and not simulated."""
+"""The topic "attacks" is left out, because the measurement `growth` covers it."""
 
 
 def _theory_rows() -> pl.DataFrame:
@@ -22,6 +23,15 @@ def _theory_fingerprint() -> str:
     small = (components.stations(400), components.races(10), systems.steps(sizes=(4,)))
     found = [f"{value:.4g}" for frame in small for value in frame["found"]]
     return fingerprints.of_parts(_TOPICS, found)
+
+
+def _growth_rows() -> pl.DataFrame:
+    return sim.experiments.validation_table(keep_growth())
+
+
+def _growth_fingerprint() -> str:
+    short = [systems.growth(attack, byzantine=4, blocks=10) for attack in systems.BAMBOO]
+    return fingerprints.of_parts(systems.GROWTH_BLOCKS, systems.BAMBOO, short)
 
 
 def _storm_rows() -> pl.DataFrame:
@@ -42,5 +52,6 @@ def _storm_fingerprint() -> str:
 
 MEASUREMENTS = (
     Measurement("theory", _theory_rows, _theory_fingerprint, "about 30 CPU-seconds"),
+    Measurement("growth", _growth_rows, _growth_fingerprint, "about 20 CPU-minutes"),
     Measurement("retry_storms", _storm_rows, _storm_fingerprint, "about 15 CPU-seconds"),
 )

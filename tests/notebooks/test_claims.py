@@ -23,6 +23,8 @@ def test_the_main_run():
     assert len(book["run"].diagnosis(test=False).incidents) == 2
     struck = {*EUROPE, "az:usgovtexas"}
     assert set(book["service"].filter(pl.col("missed_percent") > 20)["source_region"]) == struck
+    in_the_outage = book["service"].filter(source_region="az:usgovtexas", second=23)
+    assert in_the_outage["missed_percent"].item() > 70, "failovers must not dilute the share"
     slow = book["tails"].filter(pl.col("p95_s") > 0.5)
     assert set(slow.filter(kind="message")["source_region"]) == struck
     assert slow.filter(pl.col("p95_s") > 5, kind="transaction").height == 14
@@ -69,7 +71,7 @@ def test_the_fork():
     assert len(book["leaves"]) == 2
     assert set(book["convictions"]["node"]) == book["attackers"] == {0, 1, 2, 3}
     assert book["convictions"]["first_accused_s"].min() > 11
-    assert book["undone"]["blocks_undone"].to_list() == [book["losing"].height] * 3
+    assert book["undone"]["blocks_undone"].to_list() == [book["rivals"].height] * 3
     assert book["undone"]["transactions_returned"].sum() == 0
 
 
@@ -92,6 +94,8 @@ def test_the_retry_storm():
         max(each["bad_seconds"] for each in (jitter, deadline, queue)) < budget["bad_seconds"] / 3
     )
     assert queue["served_twice"] == 0 < queue["dropped"]
+    calm = book["last_second"].filter(pl.col("retries") < 100, pl.col("wait_s") < 0.01)
+    assert calm["point"].to_list() == [jitter["point"], queue["point"]]
     afterwards = book["storm"].filter(pl.col("second") >= 15)
     assert afterwards["wait_s"].min() > 2
     # Twelve gateways have four servers each, and a request takes 800 us.

@@ -164,7 +164,7 @@ def test_a_stored_run_is_what_its_scenario_gives(name, tmp_path):
 @pytest.mark.slow
 def test_the_stored_growth_is_what_its_study_gives():
     stored = pl.read_parquet(example("growth.parquet"))
-    assert growths().equals(stored), "run python -m sim.docs.notebook_data growth"
+    assert growths().equals(stored), f"{RENEW} growth"
 
 
 @pytest.mark.slow

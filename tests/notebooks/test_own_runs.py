@@ -47,7 +47,7 @@ def test_validators_have_their_own_names_or_their_numbers(attacked, idle):
 def test_a_calm_chain_has_no_pause_and_nobody_waits(run):
     book = run_cells("main_run", run)
     assert book["waits"]["wait_s"].max() < 1.2
-    assert book["missed"].is_empty()
+    assert book["service"]["missed"].sum() == 0
 
 
 def test_the_hunt_names_exactly_the_attackers(attacked, idle):
@@ -135,10 +135,68 @@ def test_views_that_are_replayed_after_the_loss_of_a_disk_do_not_count(tmp_path)
     assert book["attendance"].filter(pl.col("began_s") < 3)["lag_s"].max() < 1
 
 
+def test_expired_messages_count_once(tmp_path):
+    forgetful = sim.load_scenario(CALM | {"agents": AGENTS | {"store": {"ttl": "1 s"}}})
+    absent = forgetful.with_fault("mass_disconnect", share="50 %", at="2 s", until="5 s")
+    balance = run_cells("validation", sim.run(absent, tmp_path))["balance"]
+    assert balance["dropped"].sum() > 0
+    assert set(balance["remainder"]) == {0}
+
+
+def test_transactions_that_await_execution_are_under_way(tmp_path):
+    clients = {"rate": "200 /s", "costs": {"execute": "20 ms", "delay": "1 s"}}
+    run = sim.run(CALM | {"clients": clients}, tmp_path)
+    balance = run_cells("validation", run)["balance"].row(0, named=True)
+    assert balance["remainder"] == 0
+    # Of the 400 transactions of the first two seconds, those that were not served are overdue.
+    overdue = 400 - balance["delivered"]
+    # Ages are rounded down, by at most one block of 200 ms and one bucket of 150 ms.
+    assert overdue - 0.35 * 200 <= run_cells("main_run", run)["overdue"] <= overdue
+
+
+def test_agents_that_wait_for_a_halted_chain_have_not_recovered(tmp_path):
+    workload = {"transactions": {"arrivals": {"kind": "closed_loop", "think": "200 ms"}}}
+    waiting = sim.load_scenario(CALM | {"agents": AGENTS | {"workload": workload}})
+    halted = waiting.set(duration="16 s").with_fault("crash", nodes={"ids": [0, 1]}, at="2 s")
+    summary = run_cells("retry_storm", sim.run(halted, tmp_path))["summary"]
+    assert summary["is_bad_at_the_end"].item()
+
+
+def test_a_fork_that_outlasts_an_epoch_stays(tmp_path):
+    fork = sim.load_scenario("threats/fork_undone", {"consensus.epoch_blocks": 14})
+    run = sim.run(fork, tmp_path)
+    book = run_cells("forks", run)
+    assert book["endings"]["honest_validators"].to_list() == [3, 3]
+    assert book["undone"].is_empty()
+    assert book["slashes"]["stake_lost"].sum() == run.frame()["stake_slashed"].item()
+
+
+def test_attackers_that_never_wake_still_have_their_weight(tmp_path):
+    asleep = {"nodes": {"ids": [0]}, "then": "silent", "until_height": 500}
+    run = sim.run(sim.load_scenario(CALM).with_attack("sleeper", **asleep), tmp_path)
+    weight = run_cells("price_of_a_halt", run)["at_the_end"]["all_at_the_end_percent"]
+    assert weight.item() == pytest.approx(20)
+
+
+def test_the_loss_of_a_shard_takes_no_time(tmp_path):
+    network = sim.load_scenario(CALM | {"agents": AGENTS})
+    lost = network.with_fault("shard_loss", at="2 s", hosts={"ids": [1]})
+    troubles = run_cells("main_run", sim.run(lost, tmp_path))["troubles"]
+    assert troubles.select("from_s", "to_s").rows() == [(2, 2)]
+
+
+@pytest.mark.slow
+def test_protocols_that_cannot_carry_the_load_are_named(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    loaded = {"duration": "3 s", "clients": {"rate": "2000 /s", "size": "512 B"}}
+    overloaded = dict(run_cells("protocols", sim.load_scenario(CALM | loaded))["overloaded"].rows())
+    assert {"creto", "hotstuff"} <= set(overloaded[20])
+
+
 @pytest.mark.slow
 def test_a_replica_in_each_region_keeps_lookups_at_home(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    quorums = {"directory": {"replicas": 3, "reads": "quorum", "writes": "quorum"}}
+    quorums = {"directory": {"replicas": 3, "reads": "quorum", "writes": "quorum", "shards": 2}}
     book = run_cells("finding_agents", sim.load_scenario(CALM | {"agents": AGENTS | quorums}))
     assert book["work"]["crossings_per_lookup"][-1] == 0
 

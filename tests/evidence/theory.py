@@ -30,7 +30,7 @@ def _growth_rows() -> pl.DataFrame:
 
 
 def _growth_fingerprint() -> str:
-    short = [systems.growth(attack, byzantine=4, blocks=10) for attack in systems.BAMBOO]
+    short = [systems.growth(attack, byzantine=2, blocks=40) for attack in systems.BAMBOO]
     return fingerprints.of_parts(systems.GROWTH_BLOCKS, systems.BAMBOO, short)
 
 

@@ -3,7 +3,8 @@ name: halt_repairs
 title: The cheapest known halt of Phase 7, against single repairs
 question: 'Many small identities waste their turns as leaders until the quorum is 82 %, and then stop
   voting. Which single change defeats this attack? The notebook `price_of_a_halt` compares the runs. Expected:
-  safety holds, and the attacker loses no stake.'
+  safety holds, and the attacker loses no stake. Where the quorum never reaches 82 %, the attackers never
+  stop voting, so the verdict is "not tested".'
 seed: 2026
 replicates: 1
 duration: 104 s

@@ -209,12 +209,12 @@ sweep:
       - 2
       - 2
     agents.retries.jitter:
-      - "null"
-      - "null"
+      - 0 s
+      - 0 s
       - 20 s
-      - "null"
-      - "null"
-      - "null"
+      - 0 s
+      - 0 s
+      - 0 s
     agents.retries.budget:
       - "null"
       - "null"
@@ -231,9 +231,9 @@ sweep:
       - true
       - false
     agents.ingress.queue:
-      - "null"
-      - "null"
-      - "null"
-      - "null"
-      - "null"
+      - 50000
+      - 50000
+      - 50000
+      - 50000
+      - 50000
       - 2000

@@ -27,6 +27,10 @@ def test_the_extra_all_has_every_extra_for_users() -> None:
     assert EXTRAS["all"] == [f"creto-sim[{','.join(sorted(EXTRAS.keys() - {'all', 'dev'}))}]"]
 
 
+def test_the_notebooks_can_run_the_access_control_of_phase_7() -> None:
+    assert set(EXTRAS["compliance"]) <= set(EXTRAS["notebooks"])
+
+
 def test_nothing_tells_users_to_install_this_package_by_its_name() -> None:
     files = [ROOT / "README.md", *ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("scenarios/**/*.md")]
     files += [file for end in ("py", "md", "j2") for file in ROOT.glob(f"sim/**/*.{end}")]

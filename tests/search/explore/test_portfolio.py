@@ -138,7 +138,9 @@ def test_a_flaw_is_found_shortened_and_repeated(kind, broke, tmp_path):
     assert told.store(tmp_path).outcome == "violated"
     if broke == STANDSTILL:
         assert "locked on B" in str(told)
-        assert "Prepare of view" in told.conclusion()[-1]
+        *_, last_cause, timing = told.conclusion()
+        assert "Prepare of view" in last_cause
+        assert "the first timer lasted 3 rounds" in timing
 
 
 def test_a_counterexample_keeps_each_validators_order_and_names_hidden_certificates():

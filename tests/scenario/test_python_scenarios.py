@@ -118,6 +118,21 @@ def test_without_takes_along_what_needs_the_removed_part() -> None:
         bare.without("agent")
 
 
+@pytest.mark.parametrize("path", ["agents.directory.shards", "faults.0.until", "until"])
+def test_removing_an_unset_setting_changes_nothing(path):
+    scenario = load_scenario("million_agents").with_fault("crash", at="1 s", nodes={"ids": [0]})
+    assert scenario.without(path) == scenario
+
+
+@pytest.mark.parametrize(
+    "path", ["agents.directory.shrds", "faults.1", "faults.0.groups", "network.regions.atlantis"]
+)
+def test_removing_what_cannot_be_there_is_refused(path):
+    scenario = load_scenario("million_agents").with_fault("crash", at="1 s", nodes={"ids": [0]})
+    with pytest.raises(ScenarioErrors, match=f"cannot remove `{path}`"):
+        scenario.without(path)
+
+
 def test_without_renumbers_the_axes_of_a_sweep(net: Scenario) -> None:
     for node in (0, 1):
         net = net.with_fault("crash", nodes={"ids": [node]}, at="1 s")

@@ -33,7 +33,7 @@ def without(scenario: Scenario, paths: Sequence[str]) -> dict[str, Any]:
     plain: dict[str, Any] = to_plain(scenario)
     resolver = AmbiguityResolver(tree_of(plain, SourcePlace("", 0, 0), []), [])
     paths = [".".join(resolver.locate(path.split("."))[0]) for path in paths]
-    doomed = [_steps(plain, path) for path in paths]
+    doomed = [_steps(plain, path, resolver) for path in paths]
     leave_out_defaults(scenario, plain, paths)
     while doomed:
         before = {section: bool(plain.get(section)) for section in _DEPENDENT_LISTS}
@@ -72,17 +72,18 @@ def before_changes(scenario: Scenario, changes: Mapping[str, Any]) -> dict[str, 
     return plain
 
 
-def _steps(plain: dict[str, Any], path: str) -> Path:
-    """Return the keys and indices of a dotted path. An absent top-level section is no error."""
+def _steps(plain: dict[str, Any], path: str, resolver: AmbiguityResolver) -> Path:
+    """Return the keys and indices of a dotted path. Its last key may be a setting that is unset."""
+    names = path.split(".")
     at: Any = plain
     steps: list[str | int] = []
-    for name in path.split("."):
+    for depth, name in enumerate(names, 1):
         if isinstance(at, list) and name.isdecimal() and int(name) < len(at):
             steps.append(int(name))
         elif isinstance(at, dict) and name in at:
             steps.append(name)
-        elif path in members_of(Scenario):
-            return (path,)
+        elif depth == len(names) and isinstance(at, dict) and resolver.is_setting(names):
+            return (*steps, name)
         else:
             section = at if isinstance(at, dict) else {}
             known = members_of(Scenario) if at is plain else section

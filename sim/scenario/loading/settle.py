@@ -204,6 +204,12 @@ class AmbiguityResolver:
             at = _inside(at, name)
         return found, annotation
 
+    def is_setting(self, names: list[str]) -> bool:
+        """Return whether a path ends in a key of its section. Names that users choose are none."""
+        _, section = self.locate(names[:-1])
+        _, annotation = self.locate(names)
+        return bool(kinds_of(section)) and annotation is not None
+
 
 def settled(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None:
     """Rewrite all values of a tree in the spelling of their fields.

@@ -47,7 +47,7 @@ def test_validators_have_their_own_names_or_their_numbers(attacked, idle):
 def test_a_calm_chain_has_no_pause_and_nobody_waits(run):
     book = run_cells("main_run", run)
     assert book["waits"]["wait_s"].max() < 1.2
-    assert book["service"]["missed"].sum() == 0
+    assert book["setbacks"]["missed"].sum() == 0
 
 
 def test_the_hunt_names_exactly_the_attackers(attacked, idle):
@@ -86,7 +86,7 @@ def test_repeated_faults_and_a_final_stall_are_shown_as_they_were(tmp_path):
     workload = {"transactions": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}}
     stalled = {"faults": faults, "agents": AGENTS | {"workload": workload}, "duration": "10 s"}
     book = run_cells("main_run", sim.run(CALM | stalled, tmp_path))
-    assert book["troubles"].select("from_s", "to_s").rows() == [(1, 2), (3, 10)]
+    assert book["troubles"].select("from_s", "to_s").rows() == [(1, 2), (3, None)]
     assert book["service"]["second"].max() == 4
     assert book["service"].filter(second=4)["missed_percent"].min() > 50
     assert book["overdue"] > 0
@@ -120,11 +120,14 @@ def test_a_study_is_read_with_the_settings_of_its_first_point(tmp_path):
     assert run_cells("price_of_a_halt", study)["min_stake"] == 500_000
 
 
-def test_a_fork_counts_although_its_victims_attack_later(tmp_path):
+def test_a_fork_of_later_attackers_is_shown_apart_from_the_verdict(tmp_path):
     fork = sim.load_scenario("threats/fork_undone")
     later = fork.with_attack("silent", nodes={"ids": [6, 7, 8]}, start="15 s")
-    book = run_cells("forks", sim.run(later, tmp_path))
-    assert (len(book["leaves"]), book["undone"].height, book["attackers"]) == (2, 3, {0, 1, 2, 3})
+    run = sim.run(later, tmp_path)
+    book = run_cells("forks", run)
+    assert "agreement" not in run.frame("violations")["monitor"].to_list()
+    assert book["disagreement"].row(0) == (0, None, 4)
+    assert book["undone"]["blocks_undone"].to_list() == [4, 4, 4]
 
 
 def test_views_that_are_replayed_after_the_loss_of_a_disk_do_not_count(tmp_path):
@@ -167,6 +170,8 @@ def test_a_fork_that_outlasts_an_epoch_stays(tmp_path):
     run = sim.run(fork, tmp_path)
     book = run_cells("forks", run)
     assert book["endings"]["honest_validators"].to_list() == [3, 3]
+    tips = dict(book["blocks"].group_by("status").agg(pl.max("height")).rows())
+    assert tips["committed"] > tips["orphaned"]
     assert book["undone"].is_empty()
     assert book["slashes"]["stake_lost"].sum() == run.frame()["stake_slashed"].item()
 
@@ -178,11 +183,11 @@ def test_attackers_that_never_wake_still_have_their_weight(tmp_path):
     assert weight.item() == pytest.approx(20)
 
 
-def test_the_loss_of_a_shard_takes_no_time(tmp_path):
+def test_the_loss_of_a_shard_has_no_end(tmp_path):
     network = sim.load_scenario(CALM | {"agents": AGENTS})
     lost = network.with_fault("shard_loss", at="2 s", hosts={"ids": [1]})
     troubles = run_cells("main_run", sim.run(lost, tmp_path))["troubles"]
-    assert troubles.select("from_s", "to_s").rows() == [(2, 2)]
+    assert troubles.select("from_s", "to_s").rows() == [(2, None)]
 
 
 @pytest.mark.slow

@@ -456,16 +456,25 @@ class ChainRows:
         """Return the unwritten committed blocks that are on the surviving branch.
 
         At a fork, that is the branch that more honest validators have committed, since a validator
-        that gives way commits the other branch's blocks too.
+        that gives way commits the other branch's blocks too. In a tie, it is the longer branch.
         """
         following: dict[BlockId, list[_BlockRecord]] = {}
         committed = [record for record in self._blocks.values() if record.committed_ns >= 0]
         for record in committed:
             following.setdefault(record.block.parent, []).append(record)
+        tip_heights: dict[BlockId, int] = {}
+        for record in sorted(committed, key=lambda r: r.block.height, reverse=True):
+            block = record.block
+            tip_height = tip_heights.setdefault(block.id, block.height)
+            tip_heights[block.parent] = max(tip_height, tip_heights.get(block.parent, 0))
+
+        def rank(record: _BlockRecord) -> tuple[int, int, BlockId]:
+            return record.held_by(self._honest), tip_heights[record.block.id], record.block.id
+
         lowest = [r for r in committed if r.block.height == self._settled + 1]
         found: set[BlockId] = set()
         while lowest:
-            last = max(lowest, key=lambda r: (r.held_by(self._honest), r.block.id))
+            last = max(lowest, key=rank)
             found.add(last.block.id)
             lowest = following.get(last.block.id, [])
         return found

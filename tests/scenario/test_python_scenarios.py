@@ -118,7 +118,7 @@ def test_without_takes_along_what_needs_the_removed_part() -> None:
         bare.without("agent")
 
 
-@pytest.mark.parametrize("path", ["agents.directory.shards", "faults.0.until", "until"])
+@pytest.mark.parametrize("path", ["agents.directory.shards", "faults.0.until", "clients.rate"])
 def test_removing_an_unset_setting_changes_nothing(path):
     scenario = load_scenario("million_agents").with_fault("crash", at="1 s", nodes={"ids": [0]})
     assert scenario.without(path) == scenario
@@ -139,6 +139,7 @@ def test_without_renumbers_the_axes_of_a_sweep(net: Scenario) -> None:
     swept = net.with_sweep({"faults.0.at": ["1 s", "2 s"], "faults.1.at": ["3 s", "4 s"]})
     assert swept.without("faults.0").sweep.axes == (("faults.0.at", ("3 s", "4 s")),)
     assert swept.without("faults").sweep is None
+    assert swept.without("sweep.grid.faults.1.at").sweep.axes == swept.sweep.axes[:1]
 
 
 def test_names_work_anywhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,7 +12,7 @@ from sim.scenario.model import Scenario, validate
 from sim.scenario.sections.sweep import set_path
 from sim.settings.document import SourcePlace
 from sim.settings.errors import Path, ScenarioError, ScenarioErrors
-from sim.settings.fields import is_settings, members_of, to_plain, yaml_key
+from sim.settings.fields import is_settings, to_plain, yaml_key
 from sim.settings.spellings import hint
 from sim.settings.values import tree_of
 
@@ -73,24 +73,24 @@ def before_changes(scenario: Scenario, changes: Mapping[str, Any]) -> dict[str, 
 
 
 def _steps(plain: dict[str, Any], path: str, resolver: AmbiguityResolver) -> Path:
-    """Return the keys and indices of a dotted path. Its last key may be a setting that is unset."""
-    names = path.split(".")
+    """Return the keys and indices of a dotted path, which may name a setting that is unset."""
     at: Any = plain
     steps: list[str | int] = []
-    for depth, name in enumerate(names, 1):
+    # The key of a sweep's axis is itself a dotted path.
+    names = path.split(".", 2) if path.startswith("sweep.") else path.split(".")
+    for name in names:
         if isinstance(at, list) and name.isdecimal() and int(name) < len(at):
             steps.append(int(name))
-        elif isinstance(at, dict) and name in at:
-            steps.append(name)
-        elif depth == len(names) and isinstance(at, dict) and resolver.is_setting(names):
-            return (*steps, name)
-        else:
-            section = at if isinstance(at, dict) else {}
-            known = members_of(Scenario) if at is plain else section
+            at = at[int(name)]
+            continue
+        section = at if isinstance(at, dict) else {}
+        known = [*dict.fromkeys([*section, *resolver.keys_at([str(step) for step in steps])])]
+        if name not in known:
             message = f"cannot remove `{path}`: there is no `{name}`"
             message += f"; {hint(name, known)}" if known else ""
             raise ScenarioErrors([ScenarioError("", 0, 0, message)])
-        at = at[steps[-1]]
+        steps.append(name)
+        at = section.get(name)
     return tuple(steps)
 
 
@@ -102,7 +102,7 @@ def _remove(plain: dict[str, Any], steps: Path) -> None:
         at = at[step] if isinstance(step, int) else at.get(step) or {}
     if is_switch(plain.get("schema"), key := ".".join(map(str, steps))):
         set_path(plain, key, None)
-    elif isinstance(last, int) or last in at:
+    elif isinstance(last, int) or (isinstance(at, dict) and last in at):
         del at[last]
     prefix = [str(step) for step in outer]
     for kind, axes in list(plain.get("sweep", {}).items()):

@@ -204,11 +204,14 @@ class AmbiguityResolver:
             at = _inside(at, name)
         return found, annotation
 
-    def is_setting(self, names: list[str]) -> bool:
-        """Return whether a path ends in a key of its section. Names that users choose are none."""
-        _, section = self.locate(names[:-1])
+    def keys_at(self, names: list[str]) -> list[str]:
+        """Return the keys that the section at a canonical path may have, given its kind."""
+        at: YamlNode | None = self.root
+        for name in names:
+            at = _inside(at, name)
         _, annotation = self.locate(names)
-        return bool(kinds_of(section)) and annotation is not None
+        chosen = _chosen(at, annotation)
+        return list(members_of(chosen) if chosen else _known_keys(kinds_of(annotation)))
 
 
 def settled(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None:

@@ -169,11 +169,48 @@ def test_a_fork_that_outlasts_an_epoch_stays(tmp_path):
     fork = sim.load_scenario("threats/fork_undone", {"consensus.epoch_blocks": 14})
     run = sim.run(fork, tmp_path)
     book = run_cells("forks", run)
-    assert book["endings"]["honest_validators"].to_list() == [3, 3]
+    assert book["endings"].select("histories", "never_attacked", "attacked_afterwards").rows() == [
+        ([1], 3, 0),
+        ([1, 2], 0, 4),
+        ([2], 3, 0),
+    ]
     tips = dict(book["blocks"].group_by("status").agg(pl.max("height")).rows())
     assert tips["committed"] > tips["orphaned"]
     assert book["undone"].is_empty()
     assert book["slashes"]["stake_lost"].sum() == run.frame()["stake_slashed"].item()
+
+
+def test_a_history_that_everybody_has_forgotten_is_orphaned(tmp_path):
+    network = sim.load_scenario(CALM | {"clients": {"rate": "40 /s"}})
+    lost = network.with_fault(
+        "amnesia_crash", nodes={"ids": [0, 1, 2, 3, 4]}, at="4 s", until="5 s"
+    )
+    blocks = run_cells("forks", sim.run(lost, tmp_path))["blocks"]
+    rivals = blocks.filter(status="orphaned")
+    assert rivals["committed_s"].max() < 4
+    assert rivals["height"].max() > blocks.filter(status="committed")["height"].max()
+
+
+def test_a_dag_is_not_taken_for_a_fork(tmp_path):
+    run = sim.run(CALM | {"duration": "2 s", "protocol": {"kind": "bullshark"}}, tmp_path)
+    with pytest.raises(ValueError, match="needs a chain"):
+        run_cells("forks", run)
+
+
+def test_a_part_of_a_second_is_not_taken_for_a_lower_rate(tmp_path):
+    run = sim.run(CALM | {"duration": "7100 ms", "agents": AGENTS}, tmp_path)
+    assert run_cells("retry_storm", run)["last_second"]["second"].item() == 6
+
+
+@pytest.mark.slow
+def test_designs_are_compared_in_two_regions_without_their_partition():
+    regions = ["aws:eu-west-1", "aws:us-east-1"]
+    cut = {"kind": "drop", "between": [{"regions": [region]} for region in regions]}
+    parts = {"validators": {"count": 6, "placement": regions}, "network": {"rules": [cut]}}
+    book = run_cells("finding_agents", sim.load_scenario(CALM | parts | {"agents": AGENTS}))
+    assert book["replicas"] == (2, 1, 2, 2)
+    assert book["work"]["routing_failed"].sum() == 0
+    assert book["work"]["crossings_per_lookup"][0] > 0
 
 
 def test_attackers_that_never_wake_still_have_their_weight(tmp_path):

@@ -18,6 +18,7 @@ from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.recording.rejoins import Rejoins
+from sim.engine.recording.surviving_branch import surviving_branch
 from sim.monitor.base import NOBODY, handlers_of, remember
 from sim.protocol.effects import (
     Accused,
@@ -171,6 +172,8 @@ class ChainRows:
         """The highest block that an honest validator has committed."""
         self.height = 0
         """The height of `tip`."""
+        self._last_commits = [root] * len(self._regions)
+        """The block that each validator committed last."""
         self._split = False
         """Whether two branches were committed. Which survives is only known at the end."""
         self._settled = 0
@@ -354,6 +357,7 @@ class ChainRows:
                 (now_ns, node, seen.epoch, seen.view, seen.height, seen.block, seen.state)
             )
         self.heights[node] = seen.height
+        self._last_commits[node] = seen.block
         if self._absent and node in self._absent:
             pinned = self.epoch_of(seen.epoch)
             has_weight = pinned is None or pinned.weights.weights[node] > 0
@@ -453,31 +457,10 @@ class ChainRows:
             self._write(record, record.passed_as)
 
     def _history(self) -> set[BlockId]:
-        """Return the unwritten committed blocks that are on the surviving branch.
-
-        At a fork, that is the branch that more honest validators have committed, since a validator
-        that gives way commits the other branch's blocks too. In a tie, it is the longer branch.
-        """
-        following: dict[BlockId, list[_BlockRecord]] = {}
-        committed = [record for record in self._blocks.values() if record.committed_ns >= 0]
-        for record in committed:
-            following.setdefault(record.block.parent, []).append(record)
-        tip_heights: dict[BlockId, int] = {}
-        for record in sorted(committed, key=lambda r: r.block.height, reverse=True):
-            block = record.block
-            tip_height = tip_heights.setdefault(block.id, block.height)
-            tip_heights[block.parent] = max(tip_height, tip_heights.get(block.parent, 0))
-
-        def rank(record: _BlockRecord) -> tuple[int, int, BlockId]:
-            return record.held_by(self._honest), tip_heights[record.block.id], record.block.id
-
-        lowest = [r for r in committed if r.block.height == self._settled + 1]
-        found: set[BlockId] = set()
-        while lowest:
-            last = max(lowest, key=rank)
-            found.add(last.block.id)
-            lowest = following.get(last.block.id, [])
-        return found
+        """Return the unwritten committed blocks that are on the surviving branch."""
+        committed = [record.block for record in self._blocks.values() if record.committed_ns >= 0]
+        held = [block for node, block in enumerate(self._last_commits) if self._honest >> node & 1]
+        return surviving_branch(committed, self._settled + 1, held)
 
     def _status(self, record: _BlockRecord) -> str:
         block = record.block

@@ -124,6 +124,11 @@ def test_removing_an_unset_setting_changes_nothing(path):
     assert scenario.without(path) == scenario
 
 
+def test_switching_off_a_part_of_an_absent_section_does_not_create_that_section():
+    scenario = load_scenario("phase7_under_fire")
+    assert scenario.without("clients.costs") == scenario
+
+
 @pytest.mark.parametrize(
     "path", ["agents.directory.shrds", "faults.1", "faults.0.groups", "network.regions.atlantis"]
 )

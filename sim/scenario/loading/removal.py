@@ -33,7 +33,8 @@ def without(scenario: Scenario, paths: Sequence[str]) -> dict[str, Any]:
     plain: dict[str, Any] = to_plain(scenario)
     resolver = AmbiguityResolver(tree_of(plain, SourcePlace("", 0, 0), []), [])
     paths = [".".join(resolver.locate(path.split("."))[0]) for path in paths]
-    doomed = [_steps(plain, path, resolver) for path in paths]
+    located = [_steps(plain, path, resolver) for path in paths]
+    doomed = [steps for steps in located if steps is not None]
     leave_out_defaults(scenario, plain, paths)
     while doomed:
         before = {section: bool(plain.get(section)) for section in _DEPENDENT_LISTS}
@@ -72,8 +73,9 @@ def before_changes(scenario: Scenario, changes: Mapping[str, Any]) -> dict[str, 
     return plain
 
 
-def _steps(plain: dict[str, Any], path: str, resolver: AmbiguityResolver) -> Path:
-    """Return the keys and indices of a dotted path, which may name a setting that is unset."""
+def _steps(plain: dict[str, Any], path: str, resolver: AmbiguityResolver) -> Path | None:
+    """Return the keys and indices of a setting's dotted path, or None if its section is absent."""
+    has_section = True
     at: Any = plain
     steps: list[str | int] = []
     # The key of a sweep's axis is itself a dotted path.
@@ -83,7 +85,8 @@ def _steps(plain: dict[str, Any], path: str, resolver: AmbiguityResolver) -> Pat
             steps.append(int(name))
             at = at[int(name)]
             continue
-        section = at if isinstance(at, dict) else {}
+        has_section = isinstance(at, dict)
+        section = at if has_section else {}
         known = [*dict.fromkeys([*section, *resolver.keys_at([str(step) for step in steps])])]
         if name not in known:
             message = f"cannot remove `{path}`: there is no `{name}`"
@@ -91,7 +94,7 @@ def _steps(plain: dict[str, Any], path: str, resolver: AmbiguityResolver) -> Pat
             raise ScenarioErrors([ScenarioError("", 0, 0, message)])
         steps.append(name)
         at = section.get(name)
-    return tuple(steps)
+    return tuple(steps) if has_section else None
 
 
 def _remove(plain: dict[str, Any], steps: Path) -> None:
@@ -102,7 +105,7 @@ def _remove(plain: dict[str, Any], steps: Path) -> None:
         at = at[step] if isinstance(step, int) else at.get(step) or {}
     if is_switch(plain.get("schema"), key := ".".join(map(str, steps))):
         set_path(plain, key, None)
-    elif isinstance(last, int) or (isinstance(at, dict) and last in at):
+    elif isinstance(last, int) or last in at:
         del at[last]
     prefix = [str(step) for step in outer]
     for kind, axes in list(plain.get("sweep", {}).items()):

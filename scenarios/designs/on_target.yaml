@@ -4,8 +4,8 @@ title: Phase 7, changed to meet its targets
 question: >-
   Which changes let Phase 7 meet every target of its document? This version keeps a copy of the
   registry in each region, and goes on without a lost region. Expected: it serves its agents as
-  before, and `creto-sim targets designs/on_target` finds all targets met. It does not resist the
-  attacks in the findings, for which see `designs/repaired`.
+  before, and `creto-sim targets designs/on_target` finds all simulated targets met. It does not
+  resist the attacks in the findings, for which see `designs/repaired`.
 
 # A lookup that leaves its region takes longer than 10 ms, so each region holds every record.
 agents:

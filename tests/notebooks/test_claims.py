@@ -37,7 +37,9 @@ def test_the_main_run():
 def test_the_targets():
     book = run_cells("targets")
     documented = book["cards"].filter(design="phase7")
-    assert set(documented.filter(verdict="missed")["key"]) == {"agent_query", "recovery_time"}
+    missed = dict(documented.filter(verdict="missed").select("key", "margin").rows())
+    assert set(missed) == {"agent_query", "recovery_time", "aggregation"}
+    assert missed["aggregation"] > 0.8
     assert round(book["bill"].total_usd) == documented["monthly_usd"][0]
     assert book["bill"].assumed_usd > book["bill"].total_usd / 2
     assert book["items"]["item"][-1] == "egress between clouds"

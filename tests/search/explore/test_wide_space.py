@@ -61,7 +61,8 @@ def test_networks_that_tolerate_two_faults_get_a_fifth_of_the_time(model, sizes)
     ],
 )
 def test_a_flaw_of_the_wider_space_is_found_and_the_engine_repeats_it(name, shape, broke, tmp_path):
-    request, covered = searched(f"{WIDE}:{name}", shape, 1_000)
+    schedules = 500 if name == "PassesOverUndecided" else 400
+    request, covered = searched(f"{WIDE}:{name}", shape, schedules)
     assert (covered.finding.broke, covered.finding.shape) == (broke, shape)
     assert WorkerCoverage.of(covered.plain()) == covered
     Counterexample(request.network(shape), covered.finding.schedule).save(tmp_path / "found.yaml")

@@ -23,6 +23,7 @@ class RowStream:
         self.recorder = recorder
         self.keeps = recorder.keeps
         self.latency = recorder.latency
+        self.revise = recorder.revise
         self.on_row: Listeners = defaultdict(list)
         """Called with each row as a mapping, except for rows that are added as columns."""
         self.on_columns: Listeners = defaultdict(list)

@@ -12,13 +12,14 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.recording.rejoins import Rejoins
-from sim.engine.recording.surviving_branch import surviving_branch
+from sim.engine.recording.surviving_branch import with_final_status
 from sim.monitor.base import NOBODY, handlers_of, remember
 from sim.protocol.effects import (
     Accused,
@@ -176,8 +177,6 @@ class ChainRows:
         """The block that each validator committed last."""
         self._split = False
         """Whether two branches were committed. Which survives is only known at the end."""
-        self._settled = 0
-        """Height of the highest committed block that is written."""
         self.last_commit_ns = 0
         """When the latest block was first committed, or 0 before the first commit."""
         self.is_idle = False
@@ -437,7 +436,6 @@ class ChainRows:
             self._settled_ids.add(key)
             if record.committed_ns >= 0:
                 self._write(record, "committed")
-                self._settled = max(self._settled, record.block.height)
                 self._has_stragglers = record.held_by(self._honest) < self._honest.bit_count()
             else:
                 record.passed_as = self._status(record)
@@ -456,11 +454,11 @@ class ChainRows:
             record = self._passed.pop(tails[0] if tails else next(iter(self._passed)))
             self._write(record, record.passed_as)
 
-    def _history(self) -> set[BlockId]:
-        """Return the unwritten committed blocks that are on the surviving branch."""
-        committed = [record.block for record in self._blocks.values() if record.committed_ns >= 0]
-        held = [block for node, block in enumerate(self._last_commits) if self._honest >> node & 1]
-        return surviving_branch(committed, self._settled + 1, held)
+    def _settle_fork(self) -> None:
+        """Let one branch survive. A fork may undo blocks of any depth, so all rows can change."""
+        commits = enumerate(self._last_commits)
+        held = [block.hex() for node, block in commits if self._honest >> node & 1]
+        self._rows.revise("blocks", partial(with_final_status, last_commits=held))
 
     def _status(self, record: _BlockRecord) -> str:
         block = record.block
@@ -724,12 +722,12 @@ class ChainRows:
 
     def finish(self) -> None:
         """Write the blocks that are still open at the end. Of rival branches, one survives."""
-        history = self._history() if self._split and self._chained else None
-        for key, record in self._blocks.items():
-            undone = history is not None and record.committed_ns >= 0 and key not in history
-            self._write(record, "orphaned" if undone else self._status(record))
+        for record in self._blocks.values():
+            self._write(record, self._status(record))
         self._blocks.clear()
         self._write_passed(0)
+        if self._chained and (self._split or self._has_forked):
+            self._settle_fork()
         self.pauses.finish(self._closed_ns)
         self.rejoins.finish(self._closed_ns)
         self._end()

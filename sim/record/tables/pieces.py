@@ -150,6 +150,15 @@ class TableWriter:
             shutil.rmtree(self._staging)
             self._start_over()
 
+    def take_back(self) -> list[TablePart]:
+        """Remove all parts and return them, and delete the output that is already written."""
+        parts = self.parts
+        self.parts = []
+        if self._pieces:
+            shutil.rmtree(self._staging)
+        self._start_over()
+        return parts
+
     def write_ahead(self) -> None:
         """Write the next range of sorted rows during the run, if no more rows are expected in it.
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import shutil
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
@@ -36,6 +36,8 @@ from sim.record.tables.pieces import PIECE_ROWS, TablePart, TableWriter
 
 SharedParts = dict[str, list[tuple[TablePart, bytes]]]
 """For each table, its part files without their folder, each with its digest."""
+Revision = Callable[[pl.DataFrame], pl.DataFrame]
+"""Takes all rows of a table, in any order, and returns the rows that replace them."""
 
 
 def _one(value: Any) -> Any:
@@ -95,6 +97,8 @@ class Sink(Protocol):
         latency_ns: int,
     ) -> None: ...
 
+    def revise(self, table: str, revision: Revision) -> None: ...
+
 
 class NullRecorder:
     """A recorder that keeps nothing, for measurements without the cost of recording."""
@@ -107,7 +111,7 @@ class NullRecorder:
     def append(self, *rows: Any, **values: Any) -> None:
         """Discard the rows."""
 
-    append_row = append_rows = latency = append
+    append_row = append_rows = latency = revise = append
 
 
 class _Taken(NamedTuple):
@@ -368,6 +372,24 @@ class Recorder:
             bucket=bucket_of(latency_ns),
             count=1,
         )
+
+    def revise(self, table: str, revision: Revision) -> None:
+        """Replace all rows of a table, which must fit into memory. Call this only as the run ends.
+
+        The files of earlier parts stay as they are, since checkpoints may share them.
+        """
+        buffer = self._buffers.get(table)
+        if buffer is None:
+            self._refuse(table)
+            return
+        self._wait_for_parts()
+        frames = [part.rows().collect() for part in buffer.writer.take_back()]
+        self._held_bytes -= buffer.bytes
+        if (taken := buffer.take()) is not None:
+            frames.append(taken.frame())
+        if frames:
+            buffer.hold(revision(pl.concat(frames)))
+            self._held_bytes += buffer.bytes
 
     def _refuse(self, table: str) -> None:
         if self._closed:

@@ -67,6 +67,7 @@ class SteppedRecorder:
         self._recorder = recorder
         self._step_s = step_s
         self.keeps = recorder.keeps
+        self.revise = recorder.revise
         self._open: dict[tuple[str, ...], _CodedSums] = {}
         """The sums of the current step, by table and by the strings that stand for whole columns.
         """

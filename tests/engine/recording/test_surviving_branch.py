@@ -1,14 +1,21 @@
 """Which branch of a fork survives. A block's id spells its path, so `ab` is a child of `a`."""
 
-from types import SimpleNamespace
-
+import polars as pl
 import pytest
 
-from sim.engine.recording.surviving_branch import surviving_branch
+import sim
+from sim.engine.recording.surviving_branch import with_final_status
 
 
-def blocks(paths):
-    return [SimpleNamespace(id=path, parent=path[:-1], height=len(path)) for path in paths.split()]
+def statuses(committed, last_commits, proposed=""):
+    """Return the blocks of each status, given the blocks that were committed or only proposed."""
+    rows = [(path, 1, "committed") for path in committed.split()]
+    rows += [(path, -1, "orphaned") for path in proposed.split()]
+    blocks = pl.DataFrame(rows, ["block", "committed_ns", "status"], orient="row").with_columns(
+        parent=pl.col("block").str.head(-1), height=pl.col("block").str.len_chars()
+    )
+    final = with_final_status(blocks, last_commits.split())
+    return dict(final.group_by("status").agg(pl.col("block").sort().str.join(" ")).rows())
 
 
 @pytest.mark.parametrize(
@@ -22,9 +29,35 @@ def blocks(paths):
     ids=["more holders", "holders at several heights", "a tie", "holders before the fork"],
 )
 def test_the_side_with_more_last_commits_survives(last_commits, expected):
-    branch = surviving_branch(blocks("a ab abc az"), 1, last_commits.split())
-    assert branch == set(expected.split())
+    assert statuses("a ab abc az", last_commits)["committed"] == expected
 
 
-def test_the_branch_extends_the_blocks_that_are_written():
-    assert surviving_branch(blocks("ab z zy zyx"), 2, ["zyx"]) == {"ab"}
+def test_only_the_proposals_on_the_surviving_branch_are_pending():
+    assert statuses("a ab abc z", "z z abc", proposed="abcd zy zyx y") == {
+        "committed": "z",
+        "pending": "zy zyx",
+        "orphaned": "a ab abc abcd y",
+    }
+
+
+def test_a_branch_survives_although_the_commit_of_an_ancestor_was_not_seen():
+    assert statuses("a ab zy", "zy", proposed="z")["committed"] == "zy"
+
+
+@pytest.mark.parametrize("protocol", ["creto", "hotstuff", "pbft", "tendermint"])
+def test_a_long_history_that_everybody_has_lost_is_orphaned(protocol, tmp_path):
+    scenario = sim.load_scenario(
+        {
+            "duration": "6 s",
+            "protocol": {"kind": protocol},
+            "validators": {"count": 4, "placement": ["aws:eu-west-1"]},
+            "consensus": {"timer_base": "300 ms", "min_block_interval": "40 ms"},
+            "clients": {"rate": "200 /s"},
+        }
+    )
+    lost = scenario.with_fault("amnesia_crash", nodes="all", at="4 s", until="5 s")
+    run = sim.run(lost, tmp_path)
+    blocks = run.frame("blocks").drop_nulls("committed_s")
+    committed_again = run.frame("commits").filter(pl.col("time_s") > 5)["block"]
+    assert set(blocks.filter(status="committed")["block"]) == set(committed_again)
+    assert blocks.filter(status="orphaned").height > 64

@@ -254,6 +254,20 @@ def test_a_long_table_is_sorted_while_rows_still_come(tmp_path: Path) -> None:
     assert stored["time_ns"].to_list() == list(range(1000))
 
 
+def test_a_revision_reaches_the_rows_that_are_already_on_disk(tmp_path: Path) -> None:
+    revised = Recorder(tmp_path / "revised", buffer_rows=100, piece_rows=200)
+    direct = Recorder(tmp_path / "direct")
+    for i in range(1050):
+        revised.append_row("views", **view(i))
+        direct.append_row("views", **view(i, node=4))
+    (tmp_path / "checkpoint").mkdir()
+    revised.share_parts(tmp_path / "checkpoint")
+    revised.revise("views", lambda rows: rows.with_columns(pl.col("node") + 1))
+    revised.revise("blocks", lambda rows: pytest.fail("a table without rows is not revised"))
+    assert revised.close() == direct.close()
+    assert set(pl.read_parquet(tmp_path / "checkpoint" / "*.parquet")["node"]) == {3}
+
+
 def test_appends_with_words_of_their_own_keep_them(tmp_path: Path) -> None:
     recorder = Recorder(tmp_path / "r", vocabularies=VOCABULARIES)
     recorder.append("latency", counted(1, 2, 3) | {"kind": np.array([1, 0])})

@@ -792,10 +792,13 @@ class AgentModel:
         return np.array([rows["kind"], rows["source_region"], of_flood, ages_ns], np.int64).T
 
     def last_setbacks(self) -> dict[str, I64]:
-        """Return the columns of `tables.SETBACKS` for the requests that wait as the run ends."""
+        """Return the columns of `tables.SETBACKS` for the requests that the run leaves open."""
         rows, of_flood = self._waiting_rows()
-        judged = self._judge.unfinished(self._world, rows[~of_flood], self._now_ns)
-        return dict(zip(SETBACKS, judged, strict=True))
+        waiting = self._judge.unfinished(self._world, rows[~of_flood], self._now_ns)
+        stored = self._stored_rows()
+        honest = stored[~is_flooded(self._world, stored["ident"])]
+        excused = self._judge.still_stored(self._world, honest, self._now_ns)
+        return dict(zip(SETBACKS, np.hstack((waiting, excused)), strict=True))
 
     def victim_outcomes(self) -> list[VictimOutcomes]:
         """Return how the requests to the victims have fared, for each attack that names any."""
@@ -816,18 +819,21 @@ class AgentModel:
         rows = state.messages.row[np.flatnonzero(used)]
         return np.asarray(rows), is_flooded(state, rows["ident"])
 
+    def _stored_rows(self) -> Any:
+        """Return the row of each message that is stored for an offline agent."""
+        self._join()
+        offline_store = self._world.offline_store
+        return np.asarray(offline_store.row)[np.flatnonzero(in_use(offline_store))]
+
     def expiring(self) -> int:
         """Return how many stored messages will expire before their receivers come back.
 
         The count is exact, because each offline agent's return time has already been drawn.
         """
-        self._join()
-        offline_store = self._world.offline_store
+        rows = self._stored_rows()
         ttl_ns = self.parameters.store.ttl_ns
-        used = in_use(offline_store)
-        rows = offline_store.row[: len(used)]
-        back_ns = self._world.population["session"][rows["target"][used]] >> 1
-        return int(np.count_nonzero(back_ns - rows["stored_ns"][used] > ttl_ns)) if ttl_ns else 0
+        back_ns = self._world.population["session"][rows["target"]] >> 1
+        return int(np.count_nonzero(back_ns - rows["stored_ns"] > ttl_ns)) if ttl_ns else 0
 
     def lost_writes(self) -> dict[int, int]:
         """Return the acknowledged writes lost since the start, by the node that went down."""

@@ -19,6 +19,10 @@ from sim.world.chance import I64
 
 Requests: TypeAlias = NDArray[Any]
 """Rows of SETBACK_ROW or of MESSAGE_ROW, which share the fields that describe a request."""
+_STORED_REQUEST = np.dtype(
+    [("kind", np.uint8), ("source_region", np.uint8), ("created_ns", np.int64)]
+)
+"""The fields of a request that its row in `setbacks` needs."""
 
 
 class SetbackJudge:
@@ -61,6 +65,16 @@ class SetbackJudge:
         second = (now_ns - 1) // SECOND_NS
         lasted_ns = self._last_sent_ns(requests["attempt"].astype(np.int64))
         return _summed(second, requests, self.of_waiting(state, requests, now_ns), lasted_ns)
+
+    def still_stored(self, state: AgentModelState, stored: NDArray[Any], now_ns: int) -> I64:
+        """Excuse the honest messages, given as rows of STORED_ROW, that await offline receivers."""
+        requests = np.zeros(len(stored), _STORED_REQUEST)
+        requests["kind"] = kinds.MESSAGE
+        requests["source_region"] = np.asarray(state.contacts)["region"][stored["source"]]
+        step_ns = (stored["ident"] >> kinds.ID_INDEX_BITS) * GRID_NS
+        requests["created_ns"] = step_ns + stored["in_cell_ns"]
+        outcomes = np.full(len(stored), tables.EXCUSED)
+        return _summed((now_ns - 1) // SECOND_NS, requests, outcomes, np.zeros_like(outcomes))
 
     def of_waiting(self, state: AgentModelState, requests: Requests, now_ns: int) -> I64:
         """Return the outcome of each request that is still under way."""

@@ -28,6 +28,10 @@ def test_the_main_run():
     slow = book["tails"].filter(pl.col("p95_s") > 0.5)
     assert set(slow.filter(kind="message")["source_region"]) == struck
     assert slow.filter(pl.col("p95_s") > 5, kind="transaction").height == 14
+    in_time = (
+        1 - book["service"]["missed"].sum() / book["service"].select(book["judged"].sum()).item()
+    )
+    assert 100 * in_time == pytest.approx(metrics["served_in_time_percent"], abs=0.3)
     assert book["failures"]["reason"].head(2).to_list() == ["gateway_down", "link_blocked"]
     transactions = book["table"]("latency").filter(kind="transaction")
     p99_s = transactions.select(book["percentile_s"](0.99)).item()
@@ -71,7 +75,7 @@ def test_the_price_of_a_halt():
 def test_the_fork():
     book = run_cells("forks")
     assert len(book["leaves"]) == 2
-    assert set(book["convictions"]["node"]) == book["attackers"] == {0, 1, 2, 3}
+    assert set(book["convictions"]["node"]) == set(book["attackers"]["validator"]) == {0, 1, 2, 3}
     assert book["convictions"]["first_accused_s"].min() > 11
     assert book["undone"]["blocks_undone"].to_list() == [book["rivals"].height] * 3
     assert book["undone"]["transactions_returned"].sum() == 0

@@ -253,3 +253,63 @@ def test_hotstuff_is_slower_than_pbft_on_the_own_network(tmp_path, monkeypatch):
     slow_link, fast_link = book["medians"].filter(**{"protocol.kind": "hotstuff"})["mean"]
     assert slow_link > 1.2 * fast_link
     assert book["gaps"]["hotstuff"].lower > 0
+
+
+def test_messages_for_offline_agents_do_not_hide_a_halt(tmp_path):
+    poisson = {"arrivals": {"kind": "poisson", "rate": "5 /s"}}
+    workload = {"messages": poisson, "transactions": poisson}
+    network = sim.load_scenario(CALM | {"agents": {"count": 100, "workload": workload}})
+    halted = (
+        network.set(duration="12 s", request_deadline="1 s")
+        .with_fault("crash", nodes={"ids": [0, 1]}, at="0 s")
+        .with_fault("mass_disconnect", share="80 %", at="0 s", until="12 s")
+        .set({"agents.gateways": {"ids": [2, 3, 4]}})
+    )
+    run = sim.run(halted, tmp_path)
+    # All transactions are late, and only a fifth of the equally many messages can be judged.
+    missed_percent = 100 / 1.2
+    for name in ("main_run", "retry_storm"):
+        service = run_cells(name, run)["service"]
+        assert service["missed_percent"].mean() == pytest.approx(missed_percent, abs=4)
+    metrics = run.frame().row(0, named=True)
+    assert metrics["served_in_time_percent"] == pytest.approx(100 - missed_percent, abs=4)
+    assert metrics["agent_availability_percent"] == pytest.approx(100 - missed_percent, abs=4)
+
+
+def test_network_rules_are_on_the_timeline(tmp_path):
+    cut = {"kind": "drop", "from": {"ids": [0, 1]}, "start": "2 s", "end": "4 s"}
+    rules = [cut, {"kind": "delay", "amount": "5 ms", "to": {"ids": [2]}}]
+    book = run_cells("main_run", sim.run(CALM | {"network": {"rules": rules}}, tmp_path))
+    assert book["troubles"].rows() == [
+        ("rule", "drop", 2, 4, None),
+        ("rule", "delay", 0, None, None),
+    ]
+
+
+def test_failovers_are_no_new_requests(tmp_path):
+    network = sim.load_scenario(CALM | {"agents": AGENTS | {"count": 200, "failover": {}}})
+    outage = network.set(duration="12 s").with_fault(
+        "region_outage", regions=["aws:eu-west-1"], at="1 s"
+    )
+    run = sim.run(outage, tmp_path)
+    load = run_cells("retry_storm", run)["load"]
+    traffic = run.frame("traffic").filter(lane="agents", kind="message")
+    assert load["registrations"].sum() > 0
+    assert load["new"].sum() == traffic.filter(outcome="offered")["messages"].sum()
+    assert load["retries"].sum() == traffic.filter(outcome="retried")["messages"].sum()
+
+
+def test_an_attack_that_ended_before_a_fork_adds_no_weight(tmp_path):
+    fork = sim.load_scenario("threats/fork_undone")
+    earlier = fork.with_attack("delay_proposals", nodes={"ids": [9]}, amount="10 ms", end="500 ms")
+    overlaps = run_cells("forks", sim.run(earlier, tmp_path))["overlaps"].row(0, named=True)
+    assert overlaps["attackers"] / overlaps["total_weight"] == pytest.approx(0.4, abs=0.005)
+
+
+@pytest.mark.slow
+def test_replicas_go_only_to_the_regions_with_gateways(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    agents = AGENTS | {"gateways": {"ids": [0, 1, 3]}, "placement": ["aws:eu-west-1"]}
+    book = run_cells("finding_agents", sim.load_scenario(CALM | {"agents": agents}))
+    assert book["regions"] == 2
+    assert book["work"]["crossings_per_lookup"][-1] == 0

@@ -19,6 +19,8 @@ from sim.analysis.cost.usage import Usage, complete_replicates, measured
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import capitalised, plural, rounded
 from sim.analysis.frames import check_place
+from sim.analysis.load.judge import judge_load
+from sim.analysis.load.judgement import LoadJudgement, worst_of
 from sim.analysis.results import results_of, stored_scenario
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario import demand, sizing
@@ -363,6 +365,19 @@ def _small_samples(scenario: Scenario, results: Sequence[ReplicateResult]) -> It
             )
 
 
+def _unserved_load(replicates: Sequence[RunLimits]) -> list[str]:
+    """Return a warning if one of the replicates carried less than it was asked to."""
+    load = worst_of([judge_load(each) for each in replicates] or [LoadJudgement()])
+    if load.state == "overloaded":
+        trouble = f"is overloaded. {capitalised(str(load))}"
+    elif load.resource is not None and load.resource.follows_load:
+        # A closed loop slows down instead of falling behind, and a short run shows no trend.
+        trouble = f"is saturated at the {load.resource.description}"
+    else:
+        return []
+    return [f"This deployment {trouble}. The bill lacks the traffic that it could not carry."]
+
+
 def bill(
     run: Run, prices: PriceSource = None, point: int | None = None, replicate: int | None = None
 ) -> MonthlyCosts:
@@ -381,13 +396,7 @@ def bill(
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     verdicts = [results[n].verdict for n in numbers if n in results and results[n].verdict != "met"]
     limits = [RunLimits.of(run, scenario, results[n]) for n in numbers if n in results]
-    doubts = [f"This deployment is overloaded: {e.overload}." for e in limits if e.overload][:1]
-    full = [each.limit for each in limits if each.limit and each.limit.follows_load]
-    if full and not doubts:
-        doubts.append(
-            f"This deployment is saturated at the {full[0].description}. The bill lacks the "
-            "traffic that it could not carry."
-        )
+    doubts = _unserved_load(limits)
     if len(scenario.faults) > len(spikes_of(scenario)):
         doubts.append("The run has faults. The month is billed as if they recurred all the time.")
     if verdicts:

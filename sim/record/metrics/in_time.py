@@ -43,9 +43,19 @@ class SetbackSums(NamedTuple):
     """The sums of the table `setbacks` for one group of requests, by outcome."""
 
     excused: int = 0
+    failed: int = 0
     late: int = 0
     retrying: int = 0
     waiting: int = 0
+
+
+class _Unserved(NamedTuple):
+    """The judged requests of one group that were not served in time, or not yet."""
+
+    late: int
+    lost: int
+    young: int
+    """Those that still wait, and whose deadline has not passed."""
 
 
 class Timeliness(NamedTuple):
@@ -119,18 +129,31 @@ class Waits:
             return AtLeast(range_of(found)[0])
         return found
 
-    def timeliness(self, blame: BlameSums, deadline_ns: int) -> Timeliness:
+    def timeliness(
+        self, blame: BlameSums, deadline_ns: int, setbacks: SetbackSums | None = None
+    ) -> Timeliness:
         """Judge the requests by a deadline.
 
         A waiting request fares like the served ones that had waited as long (a Kaplan-Meier
         estimate). Where these predict nothing, it may or may not be in time until its deadline.
+
+        Only `setbacks` knows which of the failed or waiting messages were for offline agents. If it
+        is given, it says which requests count against the network.
         """
+
+        def judged(sure: int) -> Timeliness:
+            if setbacks is None:
+                unserved = self._unserved_by_traffic(blame, deadline_ns, sure)
+            else:
+                unserved = self._unserved_by_setbacks(setbacks)
+            return self._timeliness(unserved, deadline_ns, sure)
+
         within = self._latencies.count_within(deadline_ns)
-        found = self._timeliness(blame, deadline_ns, within)
+        found = judged(within)
         if not isinstance(within, Approximate):
             return found
-        fewer = found.least - self._timeliness(blame, deadline_ns, within.least).least
-        more = self._timeliness(blame, deadline_ns, within.most).most - found.most
+        fewer = found.least - judged(within.least).least
+        more = judged(within.most).most - found.most
         return found._replace(fewer=max(0, fewer), more=max(0, more))
 
     def without_failovers(
@@ -168,17 +191,29 @@ class Waits:
                 count -= taken
         return buckets
 
-    def _timeliness(self, blame: BlameSums, deadline_ns: int, sure: int) -> Timeliness:
+    def _unserved_by_traffic(self, blame: BlameSums, deadline_ns: int, sure: int) -> _Unserved:
+        requests = self.requests
+        overdue = requests.older_than(deadline_ns)
+        # A message whose receiver came back after the deadline is served late or still under way.
+        late = max(0, sum(self.served.values()) - sure + overdue - blame.held_too_long)
+        lost = sum(int(n.sum()) for why, n in requests.dropped.items() if why not in _USERS_OWN)
+        young = max(0, requests.count("waiting") - overdue)
+        return _Unserved(late, lost + blame.wrongly_refused, young)
+
+    def _unserved_by_setbacks(self, setbacks: SetbackSums) -> _Unserved:
+        dropped = self.requests.dropped
+        abandoned = sum(int(n.sum()) for why, n in dropped.items() if why in _USERS_OWN - _EXCUSED)
+        young = setbacks.retrying + setbacks.waiting
+        return _Unserved(setbacks.late, setbacks.failed - abandoned, young)
+
+    def _timeliness(self, unserved: _Unserved, deadline_ns: int, sure: int) -> Timeliness:
         """Judge the requests, given that `sure` of the served ones were in time."""
         requests = self.requests
-        served = self.served
         in_time = self._fastest(sure)
         overdue = requests.older_than(deadline_ns)
-        young = max(0, requests.count("waiting") - overdue)
-        # A message whose receiver came back after the deadline is served late or still under way.
-        missed = max(0, sum(served.values()) - sure + overdue - blame.held_too_long)
-        lost = sum(int(n.sum()) for why, n in requests.dropped.items() if why not in _USERS_OWN)
-        judged = sure + missed + young + lost + blame.wrongly_refused
+        missed = unserved.late
+        young = unserved.young
+        judged = sure + sum(unserved)
         if self.is_falling_behind:
             # In a queue that is clearly longer than the deadline, the newest will be late too.
             queue_ns = max(requests.backlog_ages_s[-1:], default=0) * SECOND_NS
@@ -186,11 +221,13 @@ class Waits:
             return Timeliness(judged, sure, sure if is_lost else sure + young)
         # Without a margin, the oldest request of a healthy run could seem stuck.
         margin_ns = 0 if overdue else quantile_ns(in_time, PPM // 2) or 0
+        # Excused messages have waited for their receivers, and so are among the oldest.
+        not_young = max(overdue, requests.count("waiting") - young)
         left = sure + missed
         late = 1.0
         unmatched = young
         for bucket, count in in_time.items():
-            unmatched = max(0, requests.older_than(bucket_edges(bucket)[1] + margin_ns) - overdue)
+            unmatched = max(0, requests.older_than(bucket_edges(bucket)[1] + margin_ns) - not_young)
             late *= 1 - count / (left + unmatched)
             left -= count
         estimate = (sure + missed + young) * (1 - late)

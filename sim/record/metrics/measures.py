@@ -92,6 +92,8 @@ class SharedMetricData:
         sums = self._blame.filter(pl.col("kind").is_in(kinds)).select(BlameSums._fields).sum()
         blame = BlameSums(*sums.row(0))
         waits = self._waits_of(kinds)
+        if kinds == GROUPS["messages"] and (setbacks := self._setbacks(kinds)).excused:
+            return waits.timeliness(blame, self.deadline_ns, setbacks)
         whole = waits.timeliness(blame, self.deadline_ns)
         if kinds != GROUPS["registrations"] or not whole.judged:
             return whole

@@ -313,3 +313,51 @@ def test_replicas_go_only_to_the_regions_with_gateways(tmp_path, monkeypatch):
     book = run_cells("finding_agents", sim.load_scenario(CALM | {"agents": agents}))
     assert book["regions"] == 2
     assert book["work"]["crossings_per_lookup"][-1] == 0
+
+
+def test_the_hunt_names_a_large_group_of_selective_senders(tmp_path):
+    network = sim.load_scenario(CALM | {"validators": {"count": 20}, "duration": "20 s"})
+    attacked = network.with_attack("selective_send", nodes={"ids": [0, 1, 2, 3]}, reach="50 %")
+    book = run_cells("find_the_attackers", sim.run(attacked, tmp_path), until_tag="truth")
+    assert book["accused"] == {0, 1, 2, 3}
+
+
+def test_the_load_of_attackers_is_shown_apart(tmp_path):
+    network = sim.load_scenario(CALM | {"agents": AGENTS})
+    spam = network.with_attack("agent_spam", agents={"ids": [0]}, rate="500 /s")
+    (load,) = (
+        run_cells("targets", sim.run(spam, tmp_path))["load"].filter(kind="message").to_dicts()
+    )
+    assert load["offered_per_s"] - load["attackers_per_s"] == pytest.approx(40 * 2, rel=0.15)
+
+
+def test_a_collapsed_network_has_no_latency_and_a_warning_on_its_bill(tmp_path):
+    crowded = {"clients": {"rate": "5000 /s"}, "network": {"bandwidth": "100 Mbit/s"}}
+    book = run_cells("targets", sim.run(CALM | crowded | {"duration": "10 s"}, tmp_path))
+    assert "commit_latency_p50_s" in book["metrics"]["lower_bounds"].item()
+    assert book["bill"].warnings[0].startswith("This deployment is overloaded. A growing backlog")
+
+
+@pytest.mark.slow
+def test_protocols_that_stall_are_not_ranked(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    crowded = {"clients": {"rate": "2000 /s"}, "network": {"bandwidth": "100 Mbit/s"}}
+    book = run_cells("protocols", sim.load_scenario(CALM | crowded | {"duration": "5 s"}))
+    assert set(book["left_out"].filter(validators=10)["protocol"]) == set(book["PROTOCOLS"])
+    assert book["differences"].is_empty()
+
+
+def test_a_fork_without_recorded_weights_is_not_said_to_have_no_attacker(tmp_path):
+    network = sim.load_scenario(CALM | {"protocol": {"kind": "hotstuff"}, "duration": "12 s"})
+    twins = network.set({"validators.count": 4}).with_attack("twins", nodes={"ids": [0, 1]})
+    book = run_cells("forks", sim.run(twins, tmp_path))
+    assert book["branchings"].height > 0
+    assert book["overlaps"].is_empty()
+
+
+def test_the_halts_of_all_replicates_are_counted(tmp_path):
+    silent = sim.load_scenario(CALM).with_attack("silent", nodes={"random": 1})
+    swept = {"adversaries.0.nodes.random": [1, 2]}
+    study = sim.sweep(silent, swept, replicates=2, out=tmp_path, workers=0)
+    outcomes = run_cells("price_of_a_halt", study)["outcomes"]
+    assert outcomes["replicates_halted"].to_list() == ["0 of 2", "2 of 2"]

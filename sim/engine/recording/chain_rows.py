@@ -12,14 +12,15 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Any
+
+import polars as pl
 
 from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.recording.rejoins import Rejoins
-from sim.engine.recording.surviving_branch import with_final_status
+from sim.engine.recording.surviving_branch import with_final_status, with_late_commits
 from sim.monitor.base import NOBODY, handlers_of, remember
 from sim.protocol.effects import (
     Accused,
@@ -53,7 +54,7 @@ _SETTLED_AFTER = 64
 _EPOCHS_KEPT = 64
 """More epochs than the kept blocks can span, since an epoch has at least three blocks."""
 _PASSED_KEPT = 64
-"""The number of passed-over blocks whose rows are held back, in case a fork commits them late."""
+"""The number of passed-over blocks that are kept for the monitors, in case a fork commits them."""
 _RIVALS_KEPT = 4
 """That number while all honest validators keep up. Rivals may settle before the winner does."""
 _ONCE_KEPT = 16_384
@@ -72,8 +73,6 @@ class _BlockRecord:
         self.certified_ns = self.committed_ns = self.quorum_ns = -1
         self.passed_as = ""
         """Its status when the chain had left it far behind, if it was not committed by then."""
-        self.certified_late_ns = -1
-        """When it was certified after that. The row shows this only if it is committed too."""
         self.holders = [False] * validators
         """Whether each validator has committed it, including Byzantine ones."""
         self.weight = 0
@@ -146,8 +145,11 @@ class ChainRows:
         self._has_stragglers = False
         """Whether an honest validator lacks the last settled block, and may commit a rival."""
         self._epochs: dict[int, EpochParameters] = {}
-        self._has_forked = False
-        """Whether an honest validator has committed a block that the others had passed over."""
+        self._passed_ids = Recent(_ONCE_KEPT)
+        self._late_commits: dict[BlockId, int] = {}
+        """When an honest validator first committed a block that the others had passed over."""
+        self._late_certificates: dict[BlockId, int] = {}
+        """When a block that had been passed over was first certified."""
         self._once = Recent(_ONCE_KEPT)
         self._settled_ids = Recent(_ONCE_KEPT)
         self._rounds: dict[ViewChanged, _Entered] = {}
@@ -319,8 +321,8 @@ class ChainRows:
             record.certified_ns = now_ns
             if self.certificate_times is not None:
                 self.certificate_times.append(now_ns)
-        elif record is None and (passed := self._passed.get(qc.block)) is not None:
-            passed.certified_late_ns = now_ns
+        elif record is None and self._passed_ids.has(qc.block):
+            self._late_certificates.setdefault(qc.block, now_ns)
         if self._new("qc", qc.epoch, qc.view, qc.block):
             signers = qc.signers.bit_count()
             self._certificate("quorum", node, now_ns, qc, qc.block.hex(), signers, seen.weight)
@@ -363,9 +365,8 @@ class ChainRows:
             self.rejoins.committed(node, now_ns, seen.block, has_weight=has_weight)
         record = self._blocks.get(seen.block) or self._record_of(seen.block)
         if record is None:
-            if seen.block in self._passed and self._honest >> node & 1:
-                _committed_late(self._passed[seen.block], now_ns)
-                self._has_forked = True
+            if self._passed_ids.has(seen.block) and self._honest >> node & 1:
+                self._late_commits.setdefault(seen.block, now_ns)
             return
         if record.holders[node]:
             return
@@ -440,8 +441,9 @@ class ChainRows:
             else:
                 record.passed_as = self._status(record)
                 self._passed[key] = record
+                self._passed_ids.add(key)
         if self._passed:
-            is_divided = self._has_stragglers or self._has_forked
+            is_divided = self._has_stragglers or bool(self._late_commits)
             self._write_passed(_PASSED_KEPT if is_divided else _RIVALS_KEPT)
 
     def _write_passed(self, kept: int) -> None:
@@ -454,11 +456,12 @@ class ChainRows:
             record = self._passed.pop(tails[0] if tails else next(iter(self._passed)))
             self._write(record, record.passed_as)
 
-    def _settle_fork(self) -> None:
-        """Let one branch survive. A fork may undo blocks of any depth, so all rows can change."""
+    def _after_fork(self, blocks: pl.DataFrame) -> pl.DataFrame:
+        """Return the final rows of `blocks`. A fork may commit or undo blocks of any depth."""
+        blocks = with_late_commits(blocks, self._late_commits, self._late_certificates)
         commits = enumerate(self._last_commits)
         held = [block.hex() for node, block in commits if self._honest >> node & 1]
-        self._rows.revise("blocks", partial(with_final_status, last_commits=held))
+        return with_final_status(blocks, held)
 
     def _status(self, record: _BlockRecord) -> str:
         block = record.block
@@ -726,8 +729,8 @@ class ChainRows:
             self._write(record, self._status(record))
         self._blocks.clear()
         self._write_passed(0)
-        if self._chained and (self._split or self._has_forked):
-            self._settle_fork()
+        if self._chained and (self._split or self._late_commits):
+            self._rows.revise("blocks", self._after_fork)
         self.pauses.finish(self._closed_ns)
         self.rejoins.finish(self._closed_ns)
         self._end()
@@ -749,15 +752,6 @@ class ChainRows:
             total_weight=sum(weights),
             level=0 if pinned is None else pinned.level,
         )
-
-
-def _committed_late(record: _BlockRecord, now_ns: int) -> None:
-    """Note that an honest validator commits a block against a chain that is far ahead."""
-    if record.committed_ns < 0:
-        record.committed_ns = now_ns
-        record.passed_as = "orphaned"
-        if record.certified_ns < 0:
-            record.certified_ns = record.certified_late_ns
 
 
 def _clamped(claimed: int) -> int:

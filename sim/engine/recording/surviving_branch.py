@@ -3,21 +3,39 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 import polars as pl
+
+from sim.protocol.types import BlockId
+
+
+def with_late_commits(
+    blocks: pl.DataFrame, commits_ns: Mapping[BlockId, int], certificates_ns: Mapping[BlockId, int]
+) -> pl.DataFrame:
+    """Return the rows of `blocks` with the times of those that were committed after their row."""
+    committed = {block.hex(): time_ns for block, time_ns in commits_ns.items()}
+    certified = {block.hex(): certificates_ns.get(block, -1) for block in commits_ns}
+
+    def filled(column: str, times_ns: dict[str, int]) -> pl.Expr:
+        late_ns = pl.col("block").replace_strict(times_ns, default=-1, return_dtype=pl.Int64)
+        return pl.when(pl.col(column) >= 0).then(column).otherwise(late_ns)
+
+    return blocks.with_columns(filled("committed_ns", committed), filled("certified_ns", certified))
 
 
 def with_final_status(blocks: pl.DataFrame, last_commits: Iterable[str]) -> pl.DataFrame:
     """Return all rows of `blocks` after a fork, with the status that the end of the run gives them.
 
     `last_commits` has the id of the block that each honest validator committed last.
+    A block that a validator without its disk proposed again keeps the row of its first commit.
     """
+    is_committed = pl.col("committed_ns") >= 0
+    blocks = blocks.sort(~is_committed, "proposed_ns").unique("block", keep="first")
     children: dict[str, list[str]] = {}
-    for block, parent in blocks.select("block", "parent").unique(maintain_order=True).iter_rows():
+    for block, parent in blocks.select("block", "parent").iter_rows():
         children.setdefault(parent, []).append(block)
     branch = _surviving_branch(blocks, children, last_commits)
-    is_committed = pl.col("committed_ns") >= 0
     status = (
         pl.when(is_committed & pl.col("block").is_in(branch))
         .then(pl.lit("committed"))
@@ -42,7 +60,7 @@ def _surviving_branch(
     holders = Counter(last_commits)
     committed = blocks.filter(pl.col("committed_ns") >= 0)
     tip_heights: dict[str, int] = dict(committed.select("block", "height").iter_rows())
-    highest_first = blocks.unique("block").sort("height", descending=True)
+    highest_first = blocks.sort("height", descending=True)
     for block, parent in highest_first.select("block", "parent").iter_rows():
         if block in tip_heights:
             holders[parent] += holders[block]

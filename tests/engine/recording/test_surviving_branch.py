@@ -12,7 +12,7 @@ def statuses(committed, last_commits, proposed=""):
     rows = [(path, 1, "committed") for path in committed.split()]
     rows += [(path, -1, "orphaned") for path in proposed.split()]
     blocks = pl.DataFrame(rows, ["block", "committed_ns", "status"], orient="row").with_columns(
-        parent=pl.col("block").str.head(-1), height=pl.col("block").str.len_chars()
+        proposed_ns=0, parent=pl.col("block").str.head(-1), height=pl.col("block").str.len_chars()
     )
     final = with_final_status(blocks, last_commits.split())
     return dict(final.group_by("status").agg(pl.col("block").sort().str.join(" ")).rows())
@@ -42,6 +42,18 @@ def test_only_the_proposals_on_the_surviving_branch_are_pending():
 
 def test_a_branch_survives_although_the_commit_of_an_ancestor_was_not_seen():
     assert statuses("a ab zy", "zy", proposed="z")["committed"] == "zy"
+
+
+def test_a_block_that_was_proposed_again_keeps_one_row():
+    assert statuses("a ab a z", "ab", proposed="ab") == {"committed": "a ab", "orphaned": "z"}
+
+
+def test_every_commit_of_a_long_range_attack_is_in_the_table(tmp_path):
+    run = sim.run("threats/long_range_fresh_node", tmp_path)
+    first_commits = run.frame("commits").filter(node=13).group_by("block").agg(pl.min("time_s"))
+    rivals = run.frame("blocks").filter(status="orphaned").join(first_commits, "block")
+    assert rivals["height"].min() == 2
+    assert rivals["committed_s"].to_list() == rivals["time_s"].to_list()
 
 
 @pytest.mark.parametrize("protocol", ["creto", "hotstuff", "pbft", "tendermint"])

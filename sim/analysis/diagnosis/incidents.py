@@ -23,7 +23,7 @@ from sim.analysis.diagnosis.wording import (
     instant_text,
     sentence,
 )
-from sim.analysis.formatting import DIGITS, plural, time_text
+from sim.analysis.formatting import DIGITS, capitalised, plural, time_text
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.analysis.replicate import RunData
 from sim.escapes import command_line
@@ -188,12 +188,17 @@ class Diagnosis:
         proof = recorded.violations.get("agreement", (0, {}))[1]
         height = min(lost["height"], default=proof.get("height"))
         opening = "Honest validators committed different blocks"
+        what = "honest validators committed conflicting blocks"
+        if height is None and "other_height" in proof:
+            # A validator reported two final chains, but nobody honest had committed the other.
+            what = "an honest validator saw two conflicting final chains"
+            opening = capitalised(what)
         opening += "" if height is None else f" from height {height:,} on"
         if lost.height:
             opening += f"; the branch that is not counted has {plural(lost.height, 'block')}"
         rivals = recorded.committed.filter(height=height or -1)["proposed_ns"]
         parted_ns = min(at_ns, max(rivals, default=at_ns))
-        return self._two_quorums("fork", parted_ns, at_ns, f"{opening}.")
+        return self._two_quorums("fork", parted_ns, at_ns, what, f"{opening}.")
 
     @property
     def _conflict(self) -> Incident | None:
@@ -205,21 +210,20 @@ class Diagnosis:
             "Two different blocks were certified in one view. No honest validators had committed "
             "conflicting blocks by the end."
         )
-        return self._two_quorums("conflict", at_ns, at_ns, opening)
+        what = "two blocks were certified in one view"
+        return self._two_quorums("conflict", at_ns, at_ns, what, opening)
 
     def _two_quorums(
-        self, kind: Literal["fork", "conflict"], parted_ns: int, at_ns: int, opening: str
+        self, kind: Literal["fork", "conflict"], parted_ns: int, at_ns: int, what: str, opening: str
     ) -> Incident:
         from sim.analysis.diagnosis.effects import SafetyBreach
         from sim.analysis.diagnosis.forks import ForkEvidence
 
         evidence = ForkEvidence(self.course, parted_ns, at_ns)
         title = "Fork"
-        what = "honest validators committed conflicting blocks"
         monitors = ["agreement"]
         if kind == "conflict":
             title = "Conflicting certificates"
-            what = "two blocks were certified in one view"
             monitors.append("certificate_uniqueness")
         effect = SafetyBreach.of(
             tuple(monitors), at_ns, self.recorded.end_ns, self.recorded.timer_ns

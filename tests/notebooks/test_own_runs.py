@@ -361,3 +361,28 @@ def test_the_halts_of_all_replicates_are_counted(tmp_path):
     study = sim.sweep(silent, swept, replicates=2, out=tmp_path, workers=0)
     outcomes = run_cells("price_of_a_halt", study)["outcomes"]
     assert outcomes["replicates_halted"].to_list() == ["0 of 2", "2 of 2"]
+
+
+def test_a_fork_of_a_dag_is_refused(tmp_path):
+    network = CALM | {"protocol": {"kind": "mysticeti"}, "validators": {"count": 4}}
+    twins = sim.load_scenario(network).with_attack("twins", nodes={"ids": [0, 1]}, start="1 s")
+    with pytest.raises(ValueError, match="needs a chain"):
+        run_cells("forks", sim.run(twins, tmp_path))
+
+
+def test_a_fork_that_was_only_seen_is_not_said_to_be_committed(tmp_path):
+    network = {
+        "validators": {"count": 7, "placement": ["aws:us-east-1"]},
+        "protocol": {"kind": "pbft"},
+        "consensus": {"timer_base": "200 ms", "timer_backoff": 1, "min_block_interval": "50 ms"},
+    }
+    sides = [{"ids": [5]}, {"ids": [6]}]
+    twins = (
+        sim.load_scenario(CALM | network)
+        .with_fault("crash", nodes={"ids": [6]}, at="500 ms", until="6 s")
+        .with_attack("twins", nodes={"ids": [0, 1, 2, 3, 4]}, sides=sides, start="1 s")
+    )
+    run = sim.run(twins, tmp_path)
+    assert run_cells("forks", run)["conflicts"].is_empty()
+    fork = run.diagnosis(test=False).incidents[0]
+    assert fork.what == "an honest validator saw two conflicting final chains"

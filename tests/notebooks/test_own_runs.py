@@ -335,7 +335,7 @@ def test_a_collapsed_network_has_no_latency_and_a_warning_on_its_bill(tmp_path):
     crowded = {"clients": {"rate": "5000 /s"}, "network": {"bandwidth": "100 Mbit/s"}}
     book = run_cells("targets", sim.run(CALM | crowded | {"duration": "10 s"}, tmp_path))
     assert "commit_latency_p50_s" in book["metrics"]["lower_bounds"].item()
-    assert book["bill"].warnings[0].startswith("This deployment is overloaded. A growing backlog")
+    assert "does not carry its load. A growing backlog" in book["bill"].warnings[0]
 
 
 @pytest.mark.slow

@@ -19,7 +19,7 @@ from sim.analysis.cost.usage import Usage, complete_replicates, measured
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import capitalised, plural, rounded
 from sim.analysis.frames import check_place
-from sim.analysis.load.judge import judge_load
+from sim.analysis.load.judge import judge_if_readable
 from sim.analysis.load.judgement import LoadJudgement, worst_of
 from sim.analysis.results import results_of, stored_scenario
 from sim.record.folder.runs import ReplicateResult, Run, RunError
@@ -367,9 +367,9 @@ def _small_samples(scenario: Scenario, results: Sequence[ReplicateResult]) -> It
 
 def _unserved_load(replicates: Sequence[RunLimits]) -> list[str]:
     """Return a warning if one of the replicates carried less than it was asked to."""
-    load = worst_of([judge_load(each) for each in replicates] or [LoadJudgement()])
+    load = worst_of([judge_if_readable(each) for each in replicates] or [LoadJudgement()])
     if load.state == "overloaded":
-        trouble = f"is overloaded. {capitalised(str(load))}"
+        trouble = f"does not carry its load. {capitalised(str(load))}"
     elif load.resource is not None and load.resource.follows_load:
         # A closed loop slows down instead of falling behind, and a short run shows no trend.
         trouble = f"is saturated at the {load.resource.description}"

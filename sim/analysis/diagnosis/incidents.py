@@ -24,7 +24,7 @@ from sim.analysis.diagnosis.wording import (
     sentence,
 )
 from sim.analysis.formatting import DIGITS, capitalised, plural, time_text
-from sim.analysis.load.judgement import LoadFinding, LoadJudgement
+from sim.analysis.load.judgement import LoadJudgement
 from sim.analysis.replicate import RunData
 from sim.escapes import command_line
 from sim.protocol.adaptive_quorum import LEVELS
@@ -125,12 +125,9 @@ class Diagnosis:
     @cached_property
     def load(self) -> LoadJudgement:
         """Whether the replicate carries its load after its warm-up, without any margin."""
-        from sim.analysis.load.judge import judge_load
+        from sim.analysis.load.judge import judge_if_readable
 
-        try:
-            return judge_load(self.limits, margin=0)
-        except RunError:
-            return LoadJudgement(doubts=(LoadFinding("short", to_ns=self.result.simulated_ns),))
+        return judge_if_readable(self.limits, margin=0)
 
     @cached_property
     def course(self) -> RunCourse:

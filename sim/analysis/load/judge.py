@@ -21,7 +21,7 @@ from sim.analysis.results import results_of
 from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
 from sim.engine.validators.servers import LEADER
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import NotRecorded, Run
+from sim.record.folder.runs import NotRecorded, Run, RunError
 from sim.record.metrics.outcomes import GROUPS, Outcomes, RequestCounts, has_attack_traffic
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
@@ -46,6 +46,14 @@ def judge_load(
     never idle only leaves a doubt. The service levels among `checks` are measured in the period.
     """
     return _LoadJudge(limits, margin).judgement(checks)
+
+
+def judge_if_readable(limits: RunLimits, *, margin: float = LEAST_MARGIN) -> LoadJudgement:
+    """Judge like `judge_load`, but leave the load unclear if a table of the run is missing."""
+    try:
+        return judge_load(limits, margin=margin)
+    except RunError:
+        return LoadJudgement(doubts=(LoadFinding("short", to_ns=limits.account.ended_ns),))
 
 
 def judge_study(run: Run, scenario: Scenario, checks: Sequence[Check] = ()) -> LoadJudgement:

@@ -428,3 +428,8 @@ def test_the_machines_of_a_region_are_listed_with_their_prices() -> None:
     assert (row["cores"], row["bandwidth (Gbit/s)"], row["usd_per_hour"]) == (8, 6.25, 0.968)
     assert "az:Standard_D16s_v5" in call("machines").stdout
     assert GOV in call("machines", "--region", "aws:us-gov-west1").stderr
+
+
+def test_a_bill_needs_no_table_that_only_judges_the_load() -> None:
+    without_setbacks = sim.open_run(sim.experiments.example("first_run"))
+    assert without_setbacks.cost().total_usd > 0

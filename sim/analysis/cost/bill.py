@@ -367,6 +367,9 @@ def _small_samples(scenario: Scenario, results: Sequence[ReplicateResult]) -> It
 
 def _unserved_load(replicates: Sequence[RunLimits]) -> list[str]:
     """Return a warning if one of the replicates carried less than it was asked to."""
+    if overload := next((each.overload for each in replicates if each.overload), ""):
+        # Unlike the judgement, this says whether the run slowed down for the machine.
+        return [f"This deployment is overloaded: {overload}."]
     load = worst_of([judge_if_readable(each) for each in replicates] or [LoadJudgement()])
     if load.state == "overloaded":
         trouble = f"does not carry its load. {capitalised(str(load))}"

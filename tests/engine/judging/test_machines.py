@@ -90,8 +90,7 @@ def test_the_same_traffic_fits_a_larger_machine() -> None:
 
 
 def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Path) -> None:
-    warning = sim.cost(overloaded).warnings[0]
-    assert "does not carry its load. An overloaded machine: from the" in warning
+    assert sim.cost(overloaded).warnings[0].startswith("This deployment is overloaded: from the")
     scenario = str(overloaded.path / "scenario.yaml")
     for number, more in enumerate(([], ["--run", str(overloaded.path)])):
         done = CliRunner().invoke(app, ["export", scenario, "--to", f"{tmp_path}/{number}", *more])

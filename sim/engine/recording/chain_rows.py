@@ -20,7 +20,11 @@ from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.recording.rejoins import Rejoins
-from sim.engine.recording.surviving_branch import with_final_status, with_late_commits
+from sim.engine.recording.surviving_branch import (
+    surviving_order,
+    with_final_status,
+    with_late_commits,
+)
 from sim.monitor.base import NOBODY, handlers_of, remember
 from sim.protocol.effects import (
     Accused,
@@ -73,14 +77,14 @@ class _BlockRecord:
         self.certified_ns = self.committed_ns = self.quorum_ns = -1
         self.passed_as = ""
         """Its status when the chain had left it far behind, if it was not committed by then."""
-        self.holders = [False] * validators
-        """Whether each validator has committed it, including Byzantine ones."""
+        self.heights = [0] * validators
+        """The height at which each validator, Byzantine or not, has committed it, or else 0."""
         self.weight = 0
         """The weight of these validators in the block's epoch."""
 
     def held_by(self, bitmap: int) -> int:
         """Return how many of the validators in `bitmap` have committed the block."""
-        return sum([bitmap >> node & 1 for node, holds in enumerate(self.holders) if holds])
+        return sum([bitmap >> node & 1 for node, height in enumerate(self.heights) if height])
 
 
 class _Entered:
@@ -368,9 +372,9 @@ class ChainRows:
             if self._passed_ids.has(seen.block) and self._honest >> node & 1:
                 self._late_commits.setdefault(seen.block, now_ns)
             return
-        if record.holders[node]:
+        if record.heights[node]:
             return
-        record.holders[node] = True
+        record.heights[node] = seen.height
         if record.committed_ns < 0 and self._honest >> node & 1:
             record.height = seen.height
             self._first_committed(record, now_ns)
@@ -462,6 +466,19 @@ class ChainRows:
         commits = enumerate(self._last_commits)
         held = [block.hex() for node, block in commits if self._honest >> node & 1]
         return with_final_status(blocks, held)
+
+    def _write_forked_dag(self) -> None:
+        """Write the committed blocks of a DAG that has forked, and forget them."""
+        committed = {key: each for key, each in self._blocks.items() if each.committed_ns >= 0}
+        logs = [
+            {each.heights[node]: key for key, each in committed.items() if each.heights[node]}
+            for node in members(self._honest)
+        ]
+        heights = surviving_order(logs)
+        for key, record in committed.items():
+            record.height = heights.get(key, record.height)
+            self._write(record, "committed" if key in heights else "orphaned")
+            del self._blocks[key]
 
     def _status(self, record: _BlockRecord) -> str:
         block = record.block
@@ -725,6 +742,8 @@ class ChainRows:
 
     def finish(self) -> None:
         """Write the blocks that are still open at the end. Of rival branches, one survives."""
+        if self._split and not self._chained:
+            self._write_forked_dag()
         for record in self._blocks.values():
             self._write(record, self._status(record))
         self._blocks.clear()

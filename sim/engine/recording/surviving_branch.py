@@ -1,9 +1,9 @@
-"""Choose the branch of a forked chain whose blocks the tables call committed."""
+"""Choose the history of a forked chain or DAG whose blocks the tables call committed."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 import polars as pl
 
@@ -46,6 +46,31 @@ def with_final_status(blocks: pl.DataFrame, last_commits: Iterable[str]) -> pl.D
         .otherwise(pl.lit("orphaned"))
     )
     return blocks.with_columns(status=status.cast(blocks.schema["status"]))
+
+
+def surviving_order(logs: Sequence[Mapping[int, BlockId]]) -> dict[BlockId, int]:
+    """Return the blocks of one history of a forked DAG, each with its height in that history.
+
+    `logs` has the block that each honest validator committed at each height. Histories of a DAG
+    may share blocks after they part, so parents cannot tell them apart. The rule at each fork is
+    that of a chain: more validators, then the longer side, then the higher id.
+    """
+    heights: dict[BlockId, int] = {}
+    tips = {node: max(log, default=0) for node, log in enumerate(logs)}
+    followers = set(tips)
+    for height in sorted({height for log in logs for height in log}):
+        sides: dict[BlockId, list[int]] = {}
+        for node in followers:
+            if height in logs[node]:
+                sides.setdefault(logs[node][height], []).append(node)
+        if not sides:
+            continue
+        ranks = [(len(nodes), max(tips[n] for n in nodes), block) for block, nodes in sides.items()]
+        *_, chosen = max(ranks)
+        heights[chosen] = height
+        del sides[chosen]
+        followers.difference_update(*sides.values())
+    return heights
 
 
 def _surviving_branch(

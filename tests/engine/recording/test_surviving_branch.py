@@ -4,7 +4,7 @@ import polars as pl
 import pytest
 
 import sim
-from sim.engine.recording.surviving_branch import with_final_status
+from sim.engine.recording.surviving_branch import surviving_order, with_final_status
 
 
 def statuses(committed, last_commits, proposed=""):
@@ -73,3 +73,46 @@ def test_a_long_history_that_everybody_has_lost_is_orphaned(protocol, tmp_path):
     committed_again = run.frame("commits").filter(pl.col("time_s") > 5)["block"]
     assert set(blocks.filter(status="committed")["block"]) == set(committed_again)
     assert blocks.filter(status="orphaned").height > 64
+
+
+@pytest.mark.parametrize(
+    ("logs", "expected"),
+    [
+        ("abcd axc axc", "axc"),
+        ("abcd axc", "abcd"),
+        ("a a acb abc ab", "abc"),
+        ("a.cd ab", "abcd"),
+    ],
+    ids=["more validators", "a tie", "another order", "a height that was skipped"],
+)
+def test_one_order_of_a_dag_survives(logs, expected):
+    by_height = [
+        {height: block for height, block in enumerate(log, 1) if block != "."}
+        for log in logs.split()
+    ]
+    assert surviving_order(by_height) == {block: at for at, block in enumerate(expected, 1)}
+
+
+def test_a_forked_dag_counts_the_blocks_of_one_history(tmp_path):
+    sides = [{"ids": [2]}, {"ids": [3]}]
+    twins = {"kind": "twins", "nodes": {"ids": [0, 1]}, "sides": sides, "start": "1 s"}
+    scenario = sim.load_scenario(
+        {
+            "duration": "4 s",
+            "seed": 2,
+            "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+            "network": {"delays": {"kind": "constant", "delay": "20 ms"}},
+            "protocol": {"kind": "mysticeti"},
+            "consensus": {"timer_base": "200 ms"},
+            "adversaries": [twins],
+        }
+    )
+    run = sim.run(scenario, tmp_path)
+
+    blocks = run.frame("blocks")
+    history = blocks.filter(status="committed").sort("height").select("height", "block")
+    commits = run.frame("commits").sort("height").select("node", "height", "block")
+    logs = [commits.filter(node=node).drop("node").rows() for node in (2, 3)]
+    assert history.rows() in logs
+    assert history.height == max(map(len, logs))
+    assert blocks.filter(pl.col("committed_s").is_not_null(), status="orphaned").height > 10

@@ -164,6 +164,8 @@ class Reference:
                 self._crash(node)
             case NodeUp(node):
                 self.down[node] = False
+                for agent in filter(self.online, list(self.stored)):
+                    self.sessions.release(agent)
             case ServiceRate():
                 self.stations.throttle(change.node, change.service_ppm, change.links_ppm)
             case LinkRates():

@@ -60,15 +60,7 @@ class SessionsReference:
         """Release what is stored for an agent that came back, and renew its lease."""
         now = self.env.now
         self.model.service.returned_ns[agent] = now
-        ttl = self.p.store.ttl_ns
-        for stored, _, stored_ns, event in self.model.stored.pop(agent, []):
-            if ttl and now - stored_ns > ttl:
-                event.fail(Lost(kinds.EXPIRED))
-            else:
-                self.model.ledgers.count(stored, now, RELEASED)
-                if now + self.p.store.release_delay_ns - stored.created_ns > self.p.deadline_ns:
-                    self.model.ledgers.count_blame(stored, now, HELD_TOO_LONG)
-                event.succeed(True)
+        self.release(agent)
         sessions = self.p.sessions
         if sessions and sessions.renew_within_ns:
             number = int(self.population.toggles[agent])
@@ -78,6 +70,23 @@ class SessionsReference:
             size = sessions.renew_size_bytes
             message = Message(ident, kinds.RENEWAL, agent, -1, size, send_ns)
             self.env.process(self.model.drawn(message))
+
+    def release(self, agent: int) -> None:
+        """Release the messages that running gateways store for an agent that is online."""
+        now = self.env.now
+        ttl = self.p.store.ttl_ns
+        for row in self.model.stored.pop(agent, []):
+            stored, host, stored_ns, event = row
+            if self.model.down[host]:
+                self.model.stored.setdefault(agent, []).append(row)
+                self.model.ledgers.note("stored_at_a_crashed_gateway")
+            elif ttl and now - stored_ns > ttl:
+                event.fail(Lost(kinds.EXPIRED))
+            else:
+                self.model.ledgers.count(stored, now, RELEASED)
+                if now + self.p.store.release_delay_ns - stored.created_ns > self.p.deadline_ns:
+                    self.model.ledgers.count_blame(stored, now, HELD_TOO_LONG)
+                event.succeed(True)
 
     def disconnect(self, change: Disconnect) -> None:
         now = self.env.now

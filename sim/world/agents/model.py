@@ -43,7 +43,13 @@ from sim.world.agents.kernels.attempts import (
     list_uncommitted,
     retry_expired,
 )
-from sim.world.agents.kernels.faults import crash, end_searches, forget, register_elsewhere
+from sim.world.agents.kernels.faults import (
+    crash,
+    end_searches,
+    forget,
+    register_elsewhere,
+    restart,
+)
 from sim.world.agents.kernels.lanes import book_running
 from sim.world.agents.kernels.offline_store import bring_near, expire
 from sim.world.agents.kernels.payload import CLOSED, COLUMNS, COUNT, GATEWAY, HEAD
@@ -505,7 +511,7 @@ class AgentModel:
                 crash(self._world, node, self._now_ns)
             case NodeUp(node):
                 self._check(node)
-                self._world.down[node] = 0
+                self._restart(node)
             case ServiceRate():
                 self._throttle(change)
             case LinkRates():
@@ -531,6 +537,13 @@ class AgentModel:
         nodes = len(self.parameters.node_region)
         if not 0 <= node < nodes:
             raise ValueError(f"node {node} does not exist: there are {nodes} nodes")
+
+    def _restart(self, node: int) -> None:
+        population = np.asarray(self._world.population)
+        stored = population["stored"]
+        receivers = np.flatnonzero((stored > 0) & (population["session"] & 1 == 1))
+        self._make_room(0, int(stored[receivers].sum()))
+        restart(self._world, node, receivers, self._now_ns)
 
     def _throttle(self, change: ServiceRate) -> None:
         node = change.node
@@ -832,8 +845,10 @@ class AgentModel:
         """
         rows = self._stored_rows()
         ttl_ns = self.parameters.store.ttl_ns
-        back_ns = self._world.population["session"][rows["target"]] >> 1
-        return int(np.count_nonzero(back_ns - rows["stored_ns"] > ttl_ns)) if ttl_ns else 0
+        session = self._world.population["session"][rows["target"]]
+        is_offline = session & 1 == 0
+        returns_too_late = (session >> 1) - rows["stored_ns"] > ttl_ns
+        return int(np.count_nonzero(is_offline & returns_too_late)) if ttl_ns else 0
 
     def lost_writes(self) -> dict[int, int]:
         """Return the acknowledged writes lost since the start, by the node that went down."""

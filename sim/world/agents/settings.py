@@ -529,7 +529,8 @@ class Store:
     """How long a message is stored before it is dropped as `expired`. With `0 s` messages never
     expire, and memory grows until all stores are full. The default is an assumption."""
     release_delay_ns: Annotated[int, duration("100 ms", "10 min")] = 100_000_000
-    """Time between an agent's return and the release of its stored messages."""
+    """Time between an agent's return and the release of its stored messages. If their gateway
+    is down, it counts from the restart."""
 
 
 @settings

@@ -216,6 +216,30 @@ def test_a_message_to_an_offline_agent_waits_for_its_return() -> None:
     assert latency["count"].sum() == counters.delivered[kinds.MESSAGE]
 
 
+def test_a_crashed_gateway_keeps_its_stored_messages_until_its_restart() -> None:
+    arrivals = s.Poisson(kind="poisson", rate_nhz=10**9)
+    only = (p.Traffic(kind=kinds.MESSAGE, arrivals=arrivals, size_bytes=99),)
+    source = model(traffic=only, store=s.Store(messages_per_agent=10**6))
+
+    def stored_at(time_ns):
+        source.advance(time_ns)
+        return source.counters().stored[kinds.MESSAGE]
+
+    source.apply(changes.Disconnect(share_ppm=PPM // 2, back_ns=3 * SECOND, spread_ns=0))
+    before = stored_at(2 * SECOND)
+    first, *others = range(len(source.parameters.node_region))
+    for node in (first, *others):
+        source.apply(changes.NodeDown(node))
+    assert stored_at(4 * SECOND) == before > 10
+    assert source.expiring() == 0
+
+    source.apply(changes.NodeUp(first))
+    assert 0 < stored_at(5 * SECOND) < before
+    for node in others:
+        source.apply(changes.NodeUp(node))
+    assert stored_at(6 * SECOND) == 0
+
+
 def test_unregistered_agents_are_refused_until_their_registration_is_in_force() -> None:
     half = replace(basic().directory, registered_ppm=0)
     traffic = tuple(t for t in basic().traffic if t.kind in (kinds.MESSAGE, kinds.REGISTRATION))

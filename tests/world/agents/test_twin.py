@@ -75,6 +75,7 @@ MUST_OCCUR = (
     "crash_with_queue_at_relay_downlink",
     *(f"held_at_gate_{gate}" for gate in range(4)),
     "crash_with_held",
+    "stored_at_a_crashed_gateway",
     *("overlapped", "resubmitted", "retry_cancelled", "over_budget", "abandoned_in_a_queue"),
     *("duplicate_message", "duplicate_transaction", "duplicate_registration", "false_answer"),
     *("slow_gateway", "stalled_gateway", "lying_gateway", "move_declined", "failed_back"),

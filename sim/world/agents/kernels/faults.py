@@ -1,4 +1,4 @@
-"""Apply faults to the model's state: crashes of nodes, and the registrations that follow."""
+"""Apply faults to the model's state: crashes and restarts, and the registrations that follow."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Any
 
 from sim.world.agents import state
 from sim.world.agents.kernels.attempts import settle_pass
+from sim.world.agents.kernels.offline_store import release
 from sim.world.agents.kernels.outcomes import let_go
 from sim.world.agents.kernels.replicas import crash_records
 from sim.world.agents.kernels.requests import attach, doubt_lease, new_message, share
@@ -59,6 +60,15 @@ def crash(model: Any, node: int, now_ns: int) -> None:
     crash_shard(model, node, now_ns)
     crash_resolve(model, node, now_ns, CRASH)
     crash_records(model, node, now_ns)
+    settle_pass(model, now_ns - 1, now_ns)
+
+
+@compiled
+def restart(model: Any, node: int, receivers: Any, now_ns: int) -> None:
+    """Restart a node at `now_ns`, and release what it stores for `receivers`, which are online."""
+    model.down[node] = 0
+    for receiver in receivers:
+        release(model, receiver, now_ns)
     settle_pass(model, now_ns - 1, now_ns)
 
 

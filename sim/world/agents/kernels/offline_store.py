@@ -65,24 +65,43 @@ def take_out(model: Any, place: int) -> int:
 
 @inner
 def release(model: Any, index: int, t: int) -> None:
-    """Release the stored messages of an agent that came back at `t`, and drop the expired ones."""
-    constants = model.constants[0]
-    place = model.population[index].stored_head
-    for _ in range(model.population[index].stored):
-        kept = model.offline_store.row[place]
-        expired = 0 < constants.store_ttl_ns < t - kept.stored_ns
-        slot = take_out(model, place)
-        place = kept.following
-        if expired:
-            lose(model, slot, t, kinds.EXPIRED)
+    """Release the messages that running gateways store for an agent that is online at `t`.
+
+    Those of crashed gateways stay in the agent's list, in their order.
+    """
+    agent = model.population[index]
+    rows = model.offline_store.row
+    place = agent.stored_head
+    last_left = -1
+    for _ in range(agent.stored):
+        following = rows[place].following
+        if not model.down[rows[place].station]:
+            send_on(model, place, t)
+        elif last_left < 0:
+            agent.stored_head = place
+            last_left = place
         else:
-            message = model.messages.row[slot]
-            due = t + constants.release_delay_ns
-            count_message(model, message, state.RELEASED_COLUMN)
-            is_late = due - message.created_ns > constants.deadline_ns
-            if is_late and not is_flooded(model, message.ident):
-                model.counts.blame[MESSAGE, message.source_region, HELD_TOO_LONG] += 1
-            schedule(model.pending, state.EGRESS, due, slot, kept.station, 0)
+            rows[last_left].following = place
+            last_left = place
+        place = following
+
+
+@inner
+def send_on(model: Any, place: int, t: int) -> None:
+    """Hand a stored message to its gateway's egress, or drop it if it has expired."""
+    constants = model.constants[0]
+    expired = 0 < constants.store_ttl_ns < t - model.offline_store.row[place].stored_ns
+    slot = take_out(model, place)
+    if expired:
+        lose(model, slot, t, kinds.EXPIRED)
+        return
+    message = model.messages.row[slot]
+    due = t + constants.release_delay_ns
+    count_message(model, message, state.RELEASED_COLUMN)
+    is_late = due - message.created_ns > constants.deadline_ns
+    if is_late and not is_flooded(model, message.ident):
+        model.counts.blame[MESSAGE, message.source_region, HELD_TOO_LONG] += 1
+    schedule(model.pending, state.EGRESS, due, slot, message.station, 0)
 
 
 @compiled

@@ -67,7 +67,7 @@ class SetbackJudge:
         return _summed(second, requests, self.of_waiting(state, requests, now_ns), lasted_ns)
 
     def still_stored(self, state: AgentModelState, stored: NDArray[Any], now_ns: int) -> I64:
-        """Excuse the honest messages, given as rows of STORED_ROW, that await offline receivers."""
+        """Excuse the honest messages, given as rows of STORED_ROW, whose receivers were offline."""
         requests = np.zeros(len(stored), _STORED_REQUEST)
         requests["kind"] = kinds.MESSAGE
         requests["source_region"] = np.asarray(state.contacts)["region"][stored["source"]]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import polars as pl
+import pytest
 
 import sim
 from tests.notebooks.cells import run_cells
@@ -18,6 +19,26 @@ OBSERVABLE = (
     "views",
     "invalid_signatures",
 )
+SMALL = {
+    "schema": "creto-sim/2",
+    "seed": 2,
+    "duration": "20 s",
+    "validators": {"count": 30},
+    "consensus": {"timer_base": "1 s", "min_block_interval": "100 ms"},
+}
+WITHHOLDING = {
+    "kind": "withhold",
+    "nodes": {"ids": [1, 2, 3, 4, 5, 6]},
+    "what": ["proposals"],
+    "victims": {"ids": [20]},
+}
+DEAD_LINKS = {
+    "kind": "link_loss",
+    "at": "1 s",
+    "from": {"ids": [1, 2, 3, 4, 5, 6]},
+    "to": {"ids": [20]},
+}
+SELECTIVE = {"kind": "selective_send", "nodes": {"ids": [11]}, "reach": "50 %"}
 
 
 class OperatorsView:
@@ -58,6 +79,35 @@ def test_in_the_main_run_only_selective_senders_escape():
     )
     escaped = book["attacks"].filter(pl.col("validator").is_in(book["traced"] - book["accused"]))
     assert set(escaped["kind"]) == {"selective_send"}
+
+
+@pytest.mark.parametrize(
+    "trouble",
+    [
+        {"adversaries": [SELECTIVE, WITHHOLDING]},
+        {"adversaries": [SELECTIVE], "faults": [DEAD_LINKS]},
+    ],
+    ids=["withholding", "dead_links"],
+)
+def test_a_validator_that_misses_proposals_is_no_selective_sender(trouble, tmp_path):
+    book = run_cells(HUNT, sim.run(SMALL | trouble, tmp_path), until_tag="truth")
+    assert book["accused"] == {11}
+    assert 20 in book["unwell"]
+    assert book["lapses"].filter(validator=20)["most_lapses"].item() == 0
+
+
+def test_a_delay_below_the_block_interval_is_told_from_slow_clocks_and_disks(tmp_path):
+    slow_blocks = {"timer_base": "2 s", "min_block_interval": "1 s"}
+    scenario = (
+        sim.load_scenario(SMALL | {"consensus": slow_blocks, "duration": "60 s"})
+        .with_attack("delay_proposals", nodes={"ids": [3, 5]}, amount="600 ms")
+        .with_fault("clock_skew", nodes={"ids": [10, 11]}, at="1 s", rate=0.8)
+        .with_fault("slow_disk", nodes={"ids": [13]}, at="1 s", write="500 ms")
+    )
+    book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
+    assert book["accused"] == set(book["late_leaders"]["validator"]) == {3, 5}
+    assert book["turns"].filter(validator=11)["held_s"].max() > 1.2
+    assert book["unwell"] == {13}
 
 
 def test_the_hunt_meets_its_goals_on_unseen_seeds():

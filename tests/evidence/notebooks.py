@@ -15,7 +15,7 @@ from tests.notebooks.cells import FILES, run_cells, sources
 
 HUNT = "find_the_attackers"
 UNSEEN_SEEDS = range(101, 121)
-"""The thresholds of the hunt were chosen on the seeds 1 to 7, and on the main run."""
+"""The thresholds of the hunt were chosen on the seeds 1 to 11, and on the main run."""
 _STORED_HERE = [name for name in notebook_data.RUNS if name != "main_run"]
 """The measurement `main_job` stores the main run, so that the README shows the same one."""
 _SIMULATED_IN_CELLS = ("threats/fork_undone", "phase7", "baselines/three_continents")

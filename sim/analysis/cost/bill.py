@@ -16,7 +16,7 @@ from sim.analysis.cost.lines import EGRESS, ITEMS, MONTH_S, TRAFFIC, BillLine
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
 from sim.analysis.cost.prices import PriceSource as PriceSource
 from sim.analysis.cost.usage import Usage, complete_replicates, measured
-from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.diagnosis.limits import RunLimits, with_effect
 from sim.analysis.formatting import capitalised, plural, rounded
 from sim.analysis.frames import check_place
 from sim.analysis.load.judge import judge_if_readable
@@ -365,12 +365,13 @@ def _small_samples(scenario: Scenario, results: Sequence[ReplicateResult]) -> It
             )
 
 
-def _unserved_load(replicates: Sequence[RunLimits]) -> list[str]:
-    """Return a warning if one of the replicates carried less than it was asked to."""
-    if overload := next((each.overload for each in replicates if each.overload), ""):
-        # Unlike the judgement, this says whether the run slowed down for the machine.
+def _unserved_load(judgements: list[LoadJudgement]) -> list[str]:
+    """Return a warning if one of the replicates was asked for more than it can carry."""
+    findings = (finding for each in judgements for finding in each.findings)
+    if machine := next((each for each in findings if each.reason == "machine"), None):
+        overload = with_effect(machine.detail, is_too_good=machine.is_too_good)
         return [f"This deployment is overloaded: {overload}."]
-    load = worst_of([judge_if_readable(each) for each in replicates] or [LoadJudgement()])
+    load = worst_of(judgements or [LoadJudgement()])
     if load.state == "overloaded":
         trouble = f"does not carry its load. {capitalised(str(load))}"
     elif load.resource is not None and load.resource.follows_load:
@@ -399,7 +400,7 @@ def bill(
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     verdicts = [results[n].verdict for n in numbers if n in results and results[n].verdict != "met"]
     limits = [RunLimits.of(run, scenario, results[n]) for n in numbers if n in results]
-    doubts = _unserved_load(limits)
+    doubts = _unserved_load([judge_if_readable(each) for each in limits])
     if len(scenario.faults) > len(spikes_of(scenario)):
         doubts.append("The run has faults. The month is billed as if they recurred all the time.")
     if verdicts:

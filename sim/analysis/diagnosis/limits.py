@@ -219,15 +219,17 @@ class RunLimits:
             found.append((load.resource, shares if load.lane == WHOLE else _capped(shares)))
         return found
 
+    @property
+    def overloads(self) -> Sequence[MachineOverload]:
+        """The times at which a machine was asked for more than it has; none if not recorded."""
+        return self.account.overloads if self._is_readable else ()
+
     @cached_property
     def overload(self) -> str:
         """A clause about the first machine that was asked for more than it has; empty if none."""
-        if not self._is_readable or not (overloads := self.account.overloads):
+        if not self.overloads:
             return ""
-        effect = "it does not catch up, so a longer run at this load would be worse"
-        if self.is_too_good:
-            effect = "the run does not slow down for that, so its results are too optimistic"
-        return f"{self.overload_text(overloads[0])}; {effect}"
+        return with_effect(self.overload_text(self.overloads[0]), is_too_good=self.is_too_good)
 
     def overload_text(self, overload: MachineOverload) -> str:
         """Return a clause that says when which machine needed how much."""
@@ -246,7 +248,7 @@ class RunLimits:
     @property
     def is_too_good(self) -> bool:
         """Whether some machine did more than it can, because the excess could not wait."""
-        return self._is_readable and not all(each.is_queued for each in self.account.overloads)
+        return not all(each.is_queued for each in self.overloads)
 
     @property
     def unslowed_excess(self) -> float:
@@ -293,6 +295,13 @@ class RunLimits:
             f"at least {sent} out{' (more as leader)' if leads else ''}, {received} in, "
             f"{work}, {plural(use.connections, 'connection')}"
         )
+
+
+def with_effect(overload: str, *, is_too_good: bool) -> str:
+    """Add to a clause about an overloaded machine what that means for the results of its run."""
+    if is_too_good:
+        return f"{overload}; the run does not slow down for that, so its results are too optimistic"
+    return f"{overload}; it does not catch up, so a longer run at this load would be worse"
 
 
 def _is_space(load: ClassLoad) -> bool:

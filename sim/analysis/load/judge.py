@@ -49,11 +49,12 @@ def judge_load(
 
 
 def judge_if_readable(limits: RunLimits, *, margin: float = LEAST_MARGIN) -> LoadJudgement:
-    """Judge like `judge_load`, but leave the load unclear if a table of the run is missing."""
+    """Judge like `judge_load`, but judge only the machines if a table of the run is missing."""
     try:
         return judge_load(limits, margin=margin)
     except RunError:
-        return LoadJudgement(doubts=(LoadFinding("short", to_ns=limits.account.ended_ns),))
+        doubt = LoadFinding("short", to_ns=limits.account.ended_ns)
+        return LoadJudgement(tuple(_overloaded_machines(limits)), (doubt,))
 
 
 def judge_study(run: Run, scenario: Scenario, checks: Sequence[Check] = ()) -> LoadJudgement:
@@ -70,6 +71,19 @@ def is_full(load: ClassLoad, margin: float = LEAST_MARGIN) -> bool:
     A mempool counts as full in every second with a refusal, so its refusals decide instead.
     """
     return load.follows_load and load.lane != MEMPOOL and load.sustained_ppm >= PPM * (1 - margin)
+
+
+def _overloaded_machines(limits: RunLimits) -> Iterator[LoadFinding]:
+    """Yield the first overload. One that was over before a stated period does not count."""
+    from_ns = (limits.first or 0) * SECOND_NS
+    if first := next((each for each in limits.overloads if each.to_ns > from_ns), None):
+        yield LoadFinding(
+            "machine",
+            detail=limits.overload_text(first),
+            from_ns=first.from_ns,
+            to_ns=first.to_ns,
+            is_too_good=limits.is_too_good,
+        )
 
 
 class _LoadJudge:
@@ -110,7 +124,7 @@ class _LoadJudge:
                 has_open_loop = True
                 self._judge_backlog(group, requests)
         self._findings.sort(key=lambda each: -each.share)
-        self._findings[:0] = self._overloaded_machines()
+        self._findings[:0] = _overloaded_machines(self._limits)
         if has_open_loop:
             self._findings += self._growing_queues()
         self._judge_full_resources()
@@ -207,15 +221,6 @@ class _LoadJudge:
     def _late_growth(self, requests: RequestCounts) -> float:
         late = slice(self._seconds // 2, self._seconds)
         return float(requests.entered["waiting"][late].sum() / max(1, requests.offered[late].sum()))
-
-    def _overloaded_machines(self) -> Iterator[LoadFinding]:
-        """Yield the first overload. One that was over before a stated period does not count."""
-        limits = self._limits
-        from_ns = (limits.first or 0) * SECOND_NS
-        overloads = self._account.overloads if limits.overload else []
-        if first := next((each for each in overloads if each.to_ns > from_ns), None):
-            words = limits.overload_text(first)
-            yield LoadFinding("machine", detail=words, from_ns=first.from_ns, to_ns=first.to_ns)
 
     def _growing_queues(self) -> Iterator[LoadFinding]:
         """Yield the stations whose waits grow. One among many holds back too little traffic."""

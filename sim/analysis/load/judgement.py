@@ -53,6 +53,8 @@ class LoadFinding:
     to_ns: int = 0
     is_steep: bool = False
     """Whether a backlog grows as fast as the metric `overloaded_since` requires."""
+    is_too_good: bool = False
+    """Whether the run did not slow down for an overloaded machine."""
 
     @property
     def spares_chain(self) -> bool:

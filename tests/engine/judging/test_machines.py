@@ -100,6 +100,22 @@ def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Pat
     assert CliRunner().invoke(app, other).exit_code == 2
 
 
+@pytest.mark.parametrize("lacks_a_table", [False, True])
+def test_a_bill_lacks_no_traffic_if_the_run_did_not_slow_down(
+    lacks_a_table: bool, tmp_path: Path
+) -> None:
+    scenario = clients("pbft", "validators.max_connections=2")
+    path = sim.run(scenario, tmp_path, progress=False).path
+    if lacks_a_table:
+        next(path.rglob("waiting.parquet")).write_bytes(b"")
+    run = sim.open_run(path)
+    machine = run.diagnosis().load.findings[0]
+    assert (machine.reason, machine.is_too_good) == ("machine", True)
+    warning = sim.cost(run).warnings[0]
+    assert warning == f"This deployment is overloaded: {run.diagnosis().limits.overload}."
+    assert warning.endswith("its results are too optimistic.")
+
+
 def test_an_overloaded_gateway_has_no_headroom(tmp_path: Path) -> None:
     """The link is full at 1 / 1.34 of the load, whatever the scenario expects."""
     scenario = gateways("expect=[{safety: held}]")

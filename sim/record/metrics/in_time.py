@@ -6,7 +6,7 @@ Both include the requests that still wait at the end. The `README.md` beside thi
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
@@ -16,16 +16,16 @@ from sim.record.metrics.histogram import LatencyHistogram, bucket_edges, quantil
 from sim.record.metrics.outcomes import RequestCounts
 from sim.settings.quantities import Approximate, AtLeast, Between, estimated, range_of
 
+_ABANDONED = "sender_offline"
+"""The reason of a request whose sender left before a retry. `setbacks` lists it as failed."""
 _USERS_OWN = frozenset(
     (
         *("not_registered", "unknown_target"),
-        *("sender_offline", "requester_offline", "store_full", "expired", "withdrawn"),
+        *(_ABANDONED, "requester_offline", "store_full", "expired", "withdrawn"),
     )
 )
 """The reasons for which a request is dropped because an agent is unregistered or offline, or no
 longer needs it."""
-_EXCUSED = _USERS_OWN - {"sender_offline"}
-"""Those of them for which `setbacks` excuses a request."""
 _CLEARLY = 1.2
 """A time is clearly longer than another if it is this many times as long."""
 _MANY_PPM = 5_000
@@ -130,24 +130,54 @@ class Waits:
         return found
 
     def timeliness(
-        self, blame: BlameSums, deadline_ns: int, setbacks: SetbackSums | None = None
+        self, setbacks: SetbackSums, deadline_ns: int, *, has_failovers: bool = False
     ) -> Timeliness:
-        """Judge the requests by a deadline.
+        """Judge the requests of agents, of which `setbacks` lists those that were not in time.
 
-        A waiting request fares like the served ones that had waited as long (a Kaplan-Meier
-        estimate). Where these predict nothing, it may or may not be in time until its deadline.
+        With `has_failovers`, the excused requests that were in time are left out too, because no
+        user has asked for them.
 
-        Only `setbacks` knows which of the failed or waiting messages were for offline agents. If it
-        is given, it says which requests count against the network.
+        In a period, `setbacks` lists all that wait at the end, and `requests` only those that were
+        offered in it. The others do not count. The requests that a period serves from before it
+        stand in for as many young ones, or else quick failures would weigh too little.
         """
+        requests = self.requests
+        dropped = {why: int(counts.sum()) for why, counts in requests.dropped.items()}
+        # Each dropped request is failed or excused. `record.step` may cut some off a period.
+        failed = min(setbacks.failed, sum(dropped.values()))
+        excused_drops = sum(dropped.values()) - failed
+        excused = setbacks.excused - excused_drops
+        lost = failed - dropped.get(_ABANDONED, 0)
+        listed_young = setbacks.retrying + setbacks.waiting
+        not_young = max(0, sum(requests.recorded_ages.values()) - listed_young)
+        young = min(listed_young, max(0, requests.count("waiting") - not_young))
+
+        def judged(within: int) -> Timeliness:
+            slow = sum(self.served.values()) - within + not_young
+            excused_slow = min(excused, max(0, slow - setbacks.late))
+            failovers = min(within, excused - excused_slow) if has_failovers else 0
+            unserved = _Unserved(slow - excused_slow, lost, young)
+            return self._timeliness(unserved, deadline_ns, within - failovers, failovers)
+
+        return self._with_error(judged, deadline_ns)
+
+    def timeliness_by_traffic(self, blame: BlameSums, deadline_ns: int) -> Timeliness:
+        """Judge requests that `setbacks` does not cover: of clients, or of earlier releases."""
+        requests = self.requests
+        overdue = requests.older_than(deadline_ns)
+        lost = sum(int(n.sum()) for why, n in requests.dropped.items() if why not in _USERS_OWN)
+        young = max(0, requests.count("waiting") - overdue)
 
         def judged(sure: int) -> Timeliness:
-            if setbacks is None:
-                unserved = self._unserved_by_traffic(blame, deadline_ns, sure)
-            else:
-                unserved = self._unserved_by_setbacks(setbacks)
+            # A message whose receiver came back after the deadline is late or still under way.
+            late = max(0, sum(self.served.values()) - sure + overdue - blame.held_too_long)
+            unserved = _Unserved(late, lost + blame.wrongly_refused, young)
             return self._timeliness(unserved, deadline_ns, sure)
 
+        return self._with_error(judged, deadline_ns)
+
+    def _with_error(self, judged: Callable[[int], Timeliness], deadline_ns: int) -> Timeliness:
+        """Apply `judged` to the number of latencies within the deadline, and to its range."""
         within = self._latencies.count_within(deadline_ns)
         found = judged(within)
         if not isinstance(within, Approximate):
@@ -155,32 +185,6 @@ class Waits:
         fewer = found.least - judged(within.least).least
         more = judged(within.most).most - found.most
         return found._replace(fewer=max(0, fewer), more=max(0, more))
-
-    def without_failovers(
-        self, whole: Timeliness, blame: BlameSums, setbacks: SetbackSums
-    ) -> Timeliness:
-        """Take the registrations of failovers, which no user has asked for, out of `whole`.
-
-        Only `setbacks` tells them apart. It lists each of them as excused, like the requests that
-        an agent is to blame for, and it gives every other request its exact outcome.
-        """
-        requests = self.requests
-        dropped = {why: int(counts.sum()) for why, counts in requests.dropped.items()}
-        own = sum(n for why, n in dropped.items() if why in _EXCUSED) - blame.wrongly_refused
-        failovers = setbacks.excused - own
-        if failovers <= 0:
-            return whole
-        lost = sum(n for why, n in dropped.items() if why not in _USERS_OWN) + blame.wrongly_refused
-        young = setbacks.retrying + setbacks.waiting
-        # A period may serve requests that were offered before it, so its count can be negative.
-        waiting = max(requests.count("waiting"), sum(requests.recorded_ages.values()))
-        sure = max(0, requests.count("served") + waiting - failovers - setbacks.late - young)
-        decided = sure + setbacks.late
-        judged = decided + young + lost
-        if self.is_falling_behind or not decided:
-            return Timeliness(judged, sure, sure + young)
-        estimate = sure + young * sure / decided
-        return Timeliness(judged, estimate, estimate)
 
     def _fastest(self, count: int) -> dict[int, int]:
         """Return how many of the `count` fastest served requests are in each bucket."""
@@ -191,25 +195,17 @@ class Waits:
                 count -= taken
         return buckets
 
-    def _unserved_by_traffic(self, blame: BlameSums, deadline_ns: int, sure: int) -> _Unserved:
-        requests = self.requests
-        overdue = requests.older_than(deadline_ns)
-        # A message whose receiver came back after the deadline is served late or still under way.
-        late = max(0, sum(self.served.values()) - sure + overdue - blame.held_too_long)
-        lost = sum(int(n.sum()) for why, n in requests.dropped.items() if why not in _USERS_OWN)
-        young = max(0, requests.count("waiting") - overdue)
-        return _Unserved(late, lost + blame.wrongly_refused, young)
+    def _timeliness(
+        self, unserved: _Unserved, deadline_ns: int, sure: int, failovers: int = 0
+    ) -> Timeliness:
+        """Judge the requests, given that `sure` of the served ones were in time.
 
-    def _unserved_by_setbacks(self, setbacks: SetbackSums) -> _Unserved:
-        dropped = self.requests.dropped
-        abandoned = sum(int(n.sum()) for why, n in dropped.items() if why in _USERS_OWN - _EXCUSED)
-        young = setbacks.retrying + setbacks.waiting
-        return _Unserved(setbacks.late, setbacks.failed - abandoned, young)
-
-    def _timeliness(self, unserved: _Unserved, deadline_ns: int, sure: int) -> Timeliness:
-        """Judge the requests, given that `sure` of the served ones were in time."""
+        A waiting request fares like the served ones that had waited as long (a Kaplan-Meier
+        estimate). Where these predict nothing, it may or may not be in time until its deadline.
+        The `failovers` that were in time too are taken to have had the same latencies as `sure`.
+        """
         requests = self.requests
-        in_time = self._fastest(sure)
+        in_time = self._fastest(sure + failovers) if sure else {}
         overdue = requests.older_than(deadline_ns)
         missed = unserved.late
         young = unserved.young
@@ -223,10 +219,11 @@ class Waits:
         margin_ns = 0 if overdue else quantile_ns(in_time, PPM // 2) or 0
         # Excused messages have waited for their receivers, and so are among the oldest.
         not_young = max(overdue, requests.count("waiting") - young)
-        left = sure + missed
+        left: float = sure + missed
         late = 1.0
         unmatched = young
-        for bucket, count in in_time.items():
+        for bucket, with_failovers in in_time.items():
+            count = with_failovers * sure / (sure + failovers)
             unmatched = max(0, requests.older_than(bucket_edges(bucket)[1] + margin_ns) - not_young)
             late *= 1 - count / (left + unmatched)
             left -= count

@@ -17,7 +17,6 @@ from typing import TypeAlias
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
-from sim.record.folder.runs import NotRecorded
 from sim.record.metrics import unfinished
 from sim.record.metrics.histogram import LatencyHistogram, bucket_edges
 from sim.record.metrics.in_time import BlameSums, SetbackSums, Timeliness, Waits, in_time_ppm
@@ -28,6 +27,7 @@ from sim.record.metrics.outcomes import (
     RequestCounts,
     Tables,
     few,
+    has_rows,
     honest_tables,
 )
 from sim.record.metrics.service import RegionService, recorded_service
@@ -89,25 +89,24 @@ class SharedMetricData:
 
     def timeliness(self, kinds: tuple[str, ...]) -> Timeliness:
         """Return how many requests of some kinds were served by the deadline."""
-        sums = self._blame.filter(pl.col("kind").is_in(kinds)).select(BlameSums._fields).sum()
-        blame = BlameSums(*sums.row(0))
         waits = self._waits_of(kinds)
-        if kinds == GROUPS["messages"] and (setbacks := self._setbacks(kinds)).excused:
-            return waits.timeliness(blame, self.deadline_ns, setbacks)
-        whole = waits.timeliness(blame, self.deadline_ns)
-        if kinds != GROUPS["registrations"] or not whole.judged:
-            return whole
-        return waits.without_failovers(whole, blame, self._setbacks(kinds))
+        of_kinds = pl.col("kind").is_in(kinds)
+        if self._setbacks is None:
+            sums = self._blame.filter(of_kinds).select(BlameSums._fields).sum()
+            return waits.timeliness_by_traffic(BlameSums(*sums.row(0)), self.deadline_ns)
+        setbacks = SetbackSums(*self._setbacks.filter(of_kinds).drop("kind").sum().row(0))
+        has_failovers = kinds == GROUPS["registrations"]
+        return waits.timeliness(setbacks, self.deadline_ns, has_failovers=has_failovers)
 
-    def _setbacks(self, kinds: tuple[str, ...]) -> SetbackSums:
-        try:
-            rows = self.tables("setbacks").filter(pl.col("kind").is_in(kinds))
-        except NotRecorded:
-            return SetbackSums()
+    @cached_property
+    def _setbacks(self) -> pl.DataFrame | None:
+        """The `SetbackSums` of each kind; None if the table does not cover the run's requests."""
+        if not has_rows(self.tables, "demand"):
+            return None
         counts = (
             pl.col("count").filter(outcome=name).sum().alias(name) for name in SetbackSums._fields
         )
-        return SetbackSums(*few(rows.select(counts)).row(0))
+        return few(self.tables("setbacks").group_by("kind").agg(counts))
 
     @cached_property
     def _blame(self) -> pl.DataFrame:

@@ -86,10 +86,10 @@ def has_attack_traffic(tables: Tables) -> bool:
 
     Raises NotRecorded if they did in a run of a version that did not count those requests apart.
     """
-    if _has_rows(tables, "attack_traffic"):
+    if has_rows(tables, "attack_traffic"):
         return True
     # A version that counts them apart also records `machines` for every run with agents.
-    if _has_rows(tables, "machines") or not _has_rows(tables, "faults", kind=FLOODS):
+    if has_rows(tables, "machines") or not has_rows(tables, "faults", kind=FLOODS):
         return False
     raise NotRecorded(
         "the attackers' requests were not recorded apart: an earlier version made this run; "
@@ -97,7 +97,7 @@ def has_attack_traffic(tables: Tables) -> bool:
     )
 
 
-def _has_rows(tables: Tables, name: str, **among: tuple[str, ...]) -> bool:
+def has_rows(tables: Tables, name: str, **among: tuple[str, ...]) -> bool:
     """Return whether a table was recorded and has a row with one of the values in each column."""
     conditions = [pl.col(column).is_in(values) for column, values in among.items()]
     try:

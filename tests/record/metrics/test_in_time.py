@@ -10,7 +10,7 @@ import sim
 from sim.engine.probe import Probe
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.histogram import bucket_of
-from sim.record.metrics.in_time import BlameSums, Timeliness, Waits, in_time_ppm
+from sim.record.metrics.in_time import BlameSums, SetbackSums, Timeliness, Waits, in_time_ppm
 from sim.record.metrics.measures import SharedMetricData, in_time
 from sim.record.metrics.outcomes import GROUPS, OUTCOMES, RequestCounts
 from sim.settings.quantities import AtLeast, Between
@@ -37,7 +37,7 @@ def share_ppm(
     ages = {age * SECOND_NS // 100: 1 for age in range(waiting)}
     requests = RequestCounts(20 * SECOND_NS, np.full(20, 100), entered, reasons, 0, ages)
     waits = Waits(requests, served, SECOND_NS // 10, has_halted)
-    return in_time_ppm([waits.timeliness(BlameSums(*blame), deadline_s * SECOND_NS)])
+    return in_time_ppm([waits.timeliness_by_traffic(BlameSums(*blame), deadline_s * SECOND_NS)])
 
 
 def test_requests_that_are_too_young_to_judge_do_not_count_as_late() -> None:
@@ -93,6 +93,49 @@ def test_what_users_cause_themselves_is_left_out() -> None:
 def test_a_held_message_excuses_no_other_and_a_wrong_refusal_counts() -> None:
     assert share_ppm({FAST: 1_200, SLOW: 800}, blame=(500, 0)) == 800_000
     assert share_ppm({FAST: 1_200}, blame=(0, 300), unknown_target=800) == 800_000
+
+
+def judged_by_setbacks(
+    served: dict[int, int],
+    setbacks: SetbackSums,
+    waiting: int = 0,
+    waited_before: int = 0,
+    has_failovers: bool = False,
+    **dropped: int,
+) -> Timeliness:
+    """Judge a period that has served `waited_before` requests from before it."""
+    none = np.zeros(1, np.int64)
+    entered = dict.fromkeys(OUTCOMES, none) | {"waiting": none + waiting - waited_before}
+    reasons = {reason: none + count for reason, count in dropped.items()}
+    requests = RequestCounts(SECOND_NS, none + 1_000, entered, reasons, 0, {0: waiting})
+    return Waits(requests, served).timeliness(setbacks, 5 * SECOND_NS, has_failovers=has_failovers)
+
+
+def test_setbacks_say_which_of_the_slow_and_the_dropped_requests_count() -> None:
+    """Of 300 slow and 200 dropped messages, 100 and 150 were for offline agents."""
+    setbacks = SetbackSums(excused=250, failed=50, late=200)
+    found = judged_by_setbacks({FAST: 500, SLOW: 300}, setbacks, link_loss=190, sender_offline=10)
+    assert found[:3] == pytest.approx((500 + 200 + 40, 500, 500))
+
+
+def test_a_failover_is_left_out_whether_it_is_quick_slow_or_dropped() -> None:
+    """There are 300 quick, 100 slow and 50 dropped failovers."""
+    setbacks = SetbackSums(excused=450, failed=20, late=30)
+    found = judged_by_setbacks({FAST: 500, SLOW: 130}, setbacks, has_failovers=True, link_loss=70)
+    assert found[:3] == pytest.approx((200 + 30 + 20, 200, 200))
+
+
+@pytest.mark.parametrize("has_failovers", [False, True])
+def test_requests_that_were_stuck_before_a_period_do_not_count(has_failovers: bool) -> None:
+    found = judged_by_setbacks({FAST: 1_000}, SetbackSums(late=400), has_failovers=has_failovers)
+    assert found[:3] == (1_000, 1_000, 1_000)
+
+
+def test_a_steady_period_judges_as_many_requests_as_it_offers() -> None:
+    """A fifth fail at once. The others take a while, so 100 wait at either end of the period."""
+    setbacks = SetbackSums(failed=200, waiting=100)
+    found = judged_by_setbacks({FAST: 800}, setbacks, 100, waited_before=100, link_loss=200)
+    assert in_time_ppm([found]) == 800_000
 
 
 def test_groups_weigh_by_their_requests() -> None:

@@ -113,7 +113,7 @@ def build_payload(
     if agent_model is not None and is_certified:
         return CertifiedAgentPayload(agent_model, untouched, resolved, chain_rows.epoch_of)
     if agent_model is not None and scenario.agents is not None:
-        return AgentPayload(agent_model, untouched, scenario.agents.pull_after_ns)
+        return AgentPayload(agent_model, untouched, resolved, scenario.agents.pull_after_ns)
     if is_certified and scenario.clients is not None:
         return CertifiedClientPayload(scenario.clients, resolved, rows, chain_rows.epoch_of)
     if (batches := _scripted_batches(scenario)) is not None:

@@ -362,8 +362,12 @@ class Validity(Monitor):
         reason = "unknown_block" if block is None else self._fault(seen, block)
         if reason is not None:
             self._fire(node, now_ns, now_ns, height=seen.height, block=seen.block, why=reason)
-        if block is not None:
+        if block is not None and self._is_followed(block):
             self._latest = block
+
+    def _is_followed(self, block: Block) -> bool:
+        """Return whether a block extends the branch whose transactions are checked."""
+        return self._latest is None or block.parent == self._latest.id
 
     def _fault(self, seen: Committed, block: Block) -> str | None:
         if (block.id, block.epoch, block.view, block.height) != (
@@ -409,7 +413,7 @@ class Validity(Monitor):
 
     def _payload_fault(self, block: Block) -> str | None:
         """Return how a block repeats or skips transaction numbers, or None. Skip rival branches."""
-        if self._latest is not None and block.parent != self._latest.id:
+        if not self._is_followed(block):
             return None
         for ref in block.payload:
             expected = self._next.get(ref.gateway, 0)

@@ -79,6 +79,9 @@ class RequestPayload(NamedTuple):
     ready. A driver that cannot foresee that answers at once. A later request replaces this one."""
     any_from: tuple[int, ...] | None = None
     """The same for a batch of any gateway. It has the first transaction of each that counts."""
+    final_tx: tuple[int, ...] | None = None
+    """With a request for transactions to propose: the first of each gateway that is not final for
+    this validator. After a fork, it is offered them even if another history has committed them."""
 
 
 class RequestBlocks(NamedTuple):

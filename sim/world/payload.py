@@ -5,10 +5,16 @@ Implementations need no event loop, because the driver passes the time with each
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Protocol, TypeAlias
 
 from sim.protocol.types import Block, PayloadRef
 from sim.world.agents.kinds import NEVER
+
+FinalTx: TypeAlias = tuple[int, ...] | None
+"""By gateway, the first transaction that the asking validator's own history has not committed.
+
+It is None while there is only one history. The source then goes by the commits that it knows.
+"""
 
 _SHORTEST_LOOK_NS = 1_000_000
 _LONGEST_LOOK_NS = 50_000_000
@@ -27,8 +33,13 @@ def next_look_ns(since_ns: int, now_ns: int) -> int:
 class Payload(Protocol):
     """A source of transaction batches: the agent model, a script, or `NoPayload`."""
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
-        """Return references to batches that `validator` holds and has not yet been given."""
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
+        """Return references to batches that `validator` holds and that its history lacks.
+
+        Those that it has been given before may be left out.
+        """
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         """Return the earliest time at which `validator` can hold all of `refs`, or NEVER.
@@ -44,8 +55,10 @@ class Payload(Protocol):
         An earlier one means that the batch is ready, or that the source cannot tell.
         """
 
-    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
-        """Return when a validator holds a batch that is not committed and that it could propose.
+    def next_batch_ns(
+        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
+    ) -> int:
+        """Return when a validator holds a batch that its history lacks and that it could propose.
 
         Only the transactions of each gateway from `next_tx` on count. A time after `now_ns` is only
         a lower bound, so the caller must ask again at that time, unless it is NEVER.
@@ -56,13 +69,15 @@ class Payload(Protocol):
         later."""
 
     def commit(self, block: Block, now_ns: int) -> None:
-        """Mark the transactions of `block` as final."""
+        """Mark the transactions of `block` as final. Each counts once, in whichever history."""
 
 
 class NoPayload:
     """The payload source of a scenario without transactions."""
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
         return ()
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
@@ -71,7 +86,9 @@ class NoPayload:
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
         return now_ns
 
-    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+    def next_batch_ns(
+        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
+    ) -> int:
         return int(NEVER)
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:

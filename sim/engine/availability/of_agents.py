@@ -11,6 +11,7 @@ from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
 from sim.world.chance import I64
+from sim.world.payload import FinalTx
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
@@ -33,7 +34,7 @@ class CertifiedAgentPayload:
         self._horizon = horizon
         self._resolved = resolved
         self._epoch_of = epoch_of
-        self._commits = AgentPayload(agent_model, horizon, None)
+        self._commits = AgentPayload(agent_model, horizon, resolved, None)
         self._taken = [0] * len(resolved.nodes)
         """By gateway: `take_closed` has returned the transactions below this number."""
         self._certified: QuorumStore
@@ -42,8 +43,15 @@ class CertifiedAgentPayload:
         """Send the acknowledgements and the certificates over a simulated network."""
         self._certified = QuorumStore(self, self._resolved, transport, self._epoch_of)
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
-        return self._certified.new_refs(validator, now_ns)
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
+        """Return the batches whose certificates a validator has.
+
+        Of a batch that only another history has committed, it has the certificate with the batch.
+        """
+        certified = self._certified.new_refs(validator, now_ns)
+        return (*self._commits.committed_elsewhere(validator, now_ns, final_tx), *certified)
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         return self._certified.ready_ns(validator, refs, now_ns)
@@ -51,8 +59,10 @@ class CertifiedAgentPayload:
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
         return self._commits.own_batch_ns(validator, first, now_ns)
 
-    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
-        return self._commits.next_batch_ns(validator, next_tx, now_ns)
+    def next_batch_ns(
+        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
+    ) -> int:
+        return self._commits.next_batch_ns(validator, next_tx, now_ns, final_tx)
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         """Ignore batches that a validator returns, as all uncommitted ones are offered again."""

@@ -18,6 +18,7 @@ from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
 from sim.scenario.sections.protocols import Clients
 from sim.world.chance import I64
+from sim.world.payload import FinalTx
 
 
 class CertifiedClientPayload(BatchedPayload):
@@ -56,8 +57,20 @@ class CertifiedClientPayload(BatchedPayload):
     def _check_ns(self, transactions: int) -> int:
         return super()._check_ns(transactions) + self._added.per_copy_ns
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
-        return self._certified.new_refs(validator, now_ns)
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
+        """Return the batches whose certificates a validator has.
+
+        Of a batch that only another history has committed, it has the certificate with the batch.
+        """
+        elsewhere = [
+            batch.ref
+            for gateway, first in enumerate(final_tx or ())
+            for batch in self._closed_from(gateway, first)
+            if batch.ref.first < self._ended[gateway] and batch.held_ns[validator] <= now_ns
+        ]
+        return (*elsewhere, *self._certified.new_refs(validator, now_ns))
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         return self._certified.ready_ns(validator, refs, now_ns)

@@ -24,7 +24,7 @@ from sim.scenario.sections.protocols import ClientBatches, Clients
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
 from sim.world.network.tcp import SEGMENT_BYTES
-from sim.world.payload import NoPayload, Payload, next_look_ns
+from sim.world.payload import FinalTx, NoPayload, Payload, next_look_ns
 
 _RETRY_NS = 50_000_000
 """The longest pause before a gateway tries again to close a full batch that is held up."""
@@ -155,13 +155,21 @@ class BatchedPayload(QueuedPayload):
         answered_ns = now_ns if batch is None else self._answered_ns(batch, now_ns)
         return answered_ns if answered_ns < NEVER else now_ns
 
-    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+    def next_batch_ns(
+        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
+    ) -> int:
         gateways = self._gateways_of(validator)
-        return min(self._usable_ns(validator, each, next_tx[each], now_ns) for each in gateways)
+        ended = final_tx or self._ended
+        return min(
+            self._usable_ns(validator, each, max(next_tx[each], ended[each]), now_ns)
+            for each in gateways
+        )
 
     def _usable_ns(self, validator: int, gateway: int, first: int, now_ns: int) -> int:
         """Return when a validator may be offered a gateway's batch from a transaction on."""
-        batch = self._open[gateway].get(max(first, self._ended[gateway]))
+        batch = self._open[gateway].get(first)
+        if first < self._ended[gateway]:
+            batch = next(self._closed_from(gateway, first))
         if batch is None:
             return max(self._next_close_ns[gateway], now_ns + 1)
         if gateway == validator:
@@ -170,21 +178,24 @@ class BatchedPayload(QueuedPayload):
             usable_ns = batch.held_ns[validator]
         return usable_ns if usable_ns < NEVER else next_look_ns(batch.held_ns[gateway], now_ns)
 
-    def _acknowledged(self, gateway: int, now_ns: int) -> list[PayloadRef]:
+    def _acknowledged(self, gateway: int, now_ns: int, final_tx: FinalTx) -> list[PayloadRef]:
         """Return a gateway's batches up to the first whose acknowledgements it still awaits."""
         refs = []
-        for batch in self._open[gateway].values():
+        for batch in self._lacking(gateway, final_tx):
             if self._answered_ns(batch, now_ns) > now_ns:
                 break
             batch.answers_ns = None
             refs.append(batch.ref)
         return refs
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
-        refs = self._acknowledged(validator, now_ns)
-        for gateway, batches in enumerate(self._open if self._chained else ()):
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
+        refs = self._acknowledged(validator, now_ns, final_tx)
+        for gateway in self._gateways_of(validator):
             if gateway != validator:
-                refs += [each.ref for each in batches.values() if each.held_ns[validator] <= now_ns]
+                batches = self._lacking(gateway, final_tx)
+                refs += [each.ref for each in batches if each.held_ns[validator] <= now_ns]
         return tuple(refs)
 
 

@@ -9,12 +9,14 @@ In a graph of peers it needs an open path, and takes the latency of that path to
 
 from __future__ import annotations
 
+from array import array
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.clients.latencies import ClientLatencies, Served
 from sim.engine.clients.submissions import Submissions, submissions_of
 from sim.engine.events.row_stream import RowStream
@@ -24,7 +26,7 @@ from sim.readers.load.tables import NS_NHZ
 from sim.scenario.sections.chain import Consensus
 from sim.scenario.sections.protocols import Clients
 from sim.world.agents.kinds import GRID_NS, NEVER
-from sim.world.payload import next_look_ns
+from sim.world.payload import FinalTx, next_look_ns
 from sim.world.recent import Recent
 
 if TYPE_CHECKING:
@@ -86,15 +88,17 @@ class ClientPayload:
         self._firsts = [0]
         self._sizes = list[int]()
 
-        self._skipped: list[list[range]] = [[] for _ in regions]
-        """For each gateway, the transactions that later ones have overtaken, as a DAG allows."""
-        self._ended = [0] * len(regions)
-        """Committed transactions, by validator."""
+        self._first_commits = FirstCommits(len(regions))
+        self._ended = self._first_commits.ended
+        """By gateway: the transactions that some history has committed."""
         self._offered = [0] * len(regions)
         self._handed = [0] * len(regions)
         """By gateway: the transactions that leaders have been offered, in final references."""
-        self._cuts: list[list[int]] = [[] for _ in regions]
-        """By gateway: the ends of the uncommitted references to batches that were still filling."""
+        self._cuts = [array("q") for _ in regions]
+        """By gateway: the ends of the references that do not follow from the size of a batch.
+
+        They outlast their commit, so that every history gets the same references.
+        """
         self._latencies: list[Served] = []
         """The transactions served in the current second."""
         self.fine_latencies = ClientLatencies(regions)
@@ -224,23 +228,25 @@ class ClientPayload:
         begins, size = self._batch_at(first)
         return last < begins + size and ref == self._ref(gateway, first, last + 1)
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
         refs = []
         present = self._round(now_ns)
+        ended = final_tx or self._ended
         for gateway, until_ns in self._heard(validator, now_ns):
             then = present if until_ns == now_ns else self._round(until_ns)
             arrived = self._received(gateway, _gateways_part(gateway, *then), now_ns)
-            if arrived > self._ended[gateway]:
-                refs += self._hand_over(gateway, arrived)
+            if arrived > ended[gateway]:
+                refs += self._hand_over(gateway, ended[gateway], arrived)
         return tuple(refs)
 
-    def _hand_over(self, gateway: int, arrived: int) -> list[PayloadRef]:
-        """Return references to the uncommitted ones of a gateway's first `arrived` transactions.
+    def _hand_over(self, gateway: int, number: int, arrived: int) -> list[PayloadRef]:
+        """Return references to a gateway's transactions from `number` to before `arrived`.
 
         All leaders must get the same references, since a mempool refuses those that overlap.
         """
         limits = self._limits
-        number = self._ended[gateway]
         fit = self._per_block // self._batch_at(number)[1]
         ahead = BLOCKS_AHEAD * min(limits.max_block_refs, fit)
         refs = []
@@ -269,11 +275,14 @@ class ClientPayload:
             return now_ns
         return self._ready_at_gateway_ns(validator, min(first, submitted), now_ns)
 
-    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+    def next_batch_ns(
+        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
+    ) -> int:
         heard = dict(self._heard(validator, now_ns))
+        ended = final_tx or self._ended
         soonest_ns = int(NEVER)
         for gateway in self._gateways_of(validator):
-            first = max(next_tx[gateway], self._ended[gateway])
+            first = max(next_tx[gateway], ended[gateway])
             ready_ns = self._ready_at_gateway_ns(gateway, first, now_ns)
             if ready_ns <= now_ns and gateway in heard:
                 ready_ns += now_ns - heard[gateway]
@@ -315,31 +324,13 @@ class ClientPayload:
     def commit(self, block: Block, now_ns: int) -> None:
         """Record the latencies of a block's transactions."""
         for ref in block.payload:
-            if self._is_made(ref, now_ns) and self._commits_first_time(ref):
+            if self._is_made(ref, now_ns) and self._first_commits.add(ref):
                 self._serve(ref.gateway, self.submissions(ref), now_ns)
-                if cuts := self._cuts[ref.gateway]:
-                    del cuts[: bisect_right(cuts, ref.last + 1)]
 
     def _serve(self, gateway: int, submissions: list[Submissions], now_ns: int) -> None:
         """Note that some transactions of a gateway are served now."""
         for first_ns, last_ns, count in submissions:
             self._latencies.append((gateway, now_ns - last_ns, now_ns - first_ns, count))
-
-    def _commits_first_time(self, ref: PayloadRef) -> bool:
-        """Note that a batch commits, and return False if it has done so before."""
-        gateway = ref.gateway
-        skipped = self._skipped[gateway]
-        if ref.first >= self._ended[gateway]:
-            if ref.first > self._ended[gateway]:
-                skipped.append(range(self._ended[gateway], ref.first))
-            self._ended[gateway] = ref.last + 1
-            return True
-        for place, gap in enumerate(skipped):
-            if ref.first in gap and ref.last in gap:
-                rest = range(gap.start, ref.first), range(ref.last + 1, gap.stop)
-                skipped[place : place + 1] = filter(None, rest)
-                return True
-        return False
 
     def _submitted_to_each(self, now_ns: int) -> list[int]:
         present = self._round(now_ns)
@@ -356,7 +347,7 @@ class ClientPayload:
         """
         found = []
         for gateway, (ended, end) in enumerate(zip(self._ended, self._admitted(), strict=True)):
-            for waiting in (*self._skipped[gateway], range(ended, end)):
+            for waiting in (*self._first_commits.skipped[gateway], range(ended, end)):
                 step = max(1, len(waiting) // _WAITING_PARTS)
                 for first in waiting[::step]:
                     count = min(step, waiting.stop - first)

@@ -6,18 +6,48 @@ Answers are cached, since all voters of one block ask the same.
 
 from __future__ import annotations
 
+from array import array
+from bisect import bisect_right
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from sim.protocol.types import Block, PayloadRef
 from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
+from sim.world.payload import FinalTx
 
 if TYPE_CHECKING:
+    from sim.engine.resolved import ResolvedScenario
     from sim.world.agents.model import AgentModel
 
 _EVEN_TIMEOUTS = 10
 """A voter pulls overdue batches so many times at even intervals, and then whenever its wait has
 doubled."""
+
+
+class _CommittedBatches:
+    """The references of one gateway that some history has committed, in little memory."""
+
+    def __init__(self, gateway: int) -> None:
+        self._gateway = gateway
+        self.end = 0
+        """The transactions below this number are committed."""
+        self._firsts = array("q")
+        self._lasts = array("q")
+        self._sizes_bytes = array("q")
+
+    def add(self, ref: PayloadRef) -> None:
+        """Note the first commit of a batch."""
+        if ref.first >= self.end:
+            self.end = ref.last + 1
+            self._firsts.append(ref.first)
+            self._lasts.append(ref.last)
+            self._sizes_bytes.append(ref.size_bytes)
+
+    def since(self, number: int, most: int) -> list[PayloadRef]:
+        """Return up to `most` references, from the one with a transaction on."""
+        at = bisect_right(self._lasts, number - 1)
+        columns = (each[at : at + most] for each in (self._firsts, self._lasts, self._sizes_bytes))
+        return [PayloadRef(self._gateway, *row) for row in zip(*columns, strict=True)]
 
 
 class AgentPayload:
@@ -29,7 +59,11 @@ class AgentPayload:
     """
 
     def __init__(
-        self, agent_model: AgentModel, horizon: Callable[[int], int], pull_after_ns: int | None
+        self,
+        agent_model: AgentModel,
+        horizon: Callable[[int], int],
+        resolved: ResolvedScenario,
+        pull_after_ns: int | None,
     ) -> None:
         self._agent_model = agent_model
         self._horizon = horizon
@@ -41,18 +75,41 @@ class AgentPayload:
         """For each list of references, when each validator holds all; None if any is forged."""
         self._solved_ns = 0
         """The time up to which the agent model had run when `_held` was computed."""
-        self._ended: dict[int, int] = {}
-        """By gateway: the transactions below this number are committed."""
+        self._committed = [_CommittedBatches(node.id) for node in resolved.nodes]
+        self._room = max(1, resolved.scenario.consensus.mempool_refs // len(resolved.nodes))
+        """The most batches of one gateway that a mempool takes."""
 
     def _advance(self, now_ns: int) -> None:
         if self._agent_model.now_ns < now_ns:
             self._agent_model.advance(now_ns, self._horizon(now_ns))
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
         self._advance(now_ns)
         fresh = self._agent_model.new_refs(validator, now_ns)
-        again = self._returned.pop(validator, None)
-        return fresh if again is None else (*again, *fresh)
+        again = self._returned.pop(validator, [])
+        if elsewhere := self.committed_elsewhere(validator, now_ns, final_tx):
+            again = list(dict.fromkeys(elsewhere + again))
+        return (*again, *fresh) if again else fresh
+
+    def committed_elsewhere(
+        self, validator: int, now_ns: int, final_tx: FinalTx
+    ) -> list[PayloadRef]:
+        """Return the batches that a validator holds and that only another history has committed."""
+        refs = self._lacking(final_tx, self._room)
+        if not refs:
+            return []
+        held_ns = self._agent_model.held_ns(refs)[:, validator].tolist()
+        return [ref for ref, since_ns in zip(refs, held_ns, strict=True) if since_ns <= now_ns]
+
+    def _lacking(self, final_tx: FinalTx, most: int) -> tuple[PayloadRef, ...]:
+        """Return up to `most` committed batches of each gateway that a history lacks."""
+        if final_tx is None:
+            return ()
+        gateways = zip(self._committed, final_tx, strict=True)
+        refs = [ref for committed, first in gateways for ref in committed.since(first, most)]
+        return self._agent_model.made(tuple(refs))
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         self._advance(now_ns)
@@ -104,14 +161,18 @@ class AgentPayload:
         """Return the present, because the agent model does not foresee when a batch closes."""
         return now_ns
 
-    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+    def next_batch_ns(
+        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
+    ) -> int:
         self._advance(now_ns)
         # Later batches arrive after the time up to which the agent model has run.
         unknown_ns = self._agent_model.now_ns + 1
-        wanted = [
+        wanted = list(self._lacking(final_tx, 1))
+        ended = final_tx or [each.end for each in self._committed]
+        wanted += [
             ref
             for ref in self._agent_model.uncommitted()
-            if ref.first == max(next_tx[ref.gateway], self._ended.get(ref.gateway, 0))
+            if ref.first == max(next_tx[ref.gateway], ended[ref.gateway])
         ]
         if not wanted:
             return unknown_ns
@@ -126,10 +187,11 @@ class AgentPayload:
         Each branch commits a gateway's ranges in order and without gaps. If two branches were both
         committed, which violates safety, each transaction counts once, at its first commit.
         """
-        ended = self._ended
-        new = [ref for ref in block.payload if ref.first >= ended.get(ref.gateway, 0)]
-        refs = self._agent_model.made(tuple(new))
+        committed = self._committed
+        made = self._agent_model.made(block.payload)
+        refs = tuple([ref for ref in made if ref.first >= committed[ref.gateway].end])
         if refs:
-            ended.update((ref.gateway, ref.last + 1) for ref in refs)
+            for ref in refs:
+                committed[ref.gateway].add(ref)
             self._advance(now_ns)
             self._agent_model.commit(refs, now_ns)

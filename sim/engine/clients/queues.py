@@ -8,8 +8,9 @@ the commit all validators execute the block, and then the client has its answer.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
+from itertools import pairwise
 
 from sim.engine.clients.clients import BLOCKS_AHEAD, ClientPayload
 from sim.engine.clients.copies import ClientBatch
@@ -26,7 +27,7 @@ from sim.scenario.sections.protocols import Clients
 from sim.scenario.sybils import with_newcomers
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto import schemes
-from sim.world.payload import next_look_ns
+from sim.world.payload import FinalTx, next_look_ns
 
 _BATCHES_PER_BLOCK = 16
 """A full block has at least this many batches, so that whole batches fill it well."""
@@ -71,7 +72,9 @@ class QueuedPayload(ClientPayload):
         self._refused = [0] * len(nodes)
         """By validator: the refusals that have rows."""
         self._open: list[dict[int, ClientBatch]] = [{} for _ in nodes]
-        """Batches that are not committed, by validator and first transaction."""
+        """Batches that no history has committed, by validator and first transaction."""
+        self._spreading: list[dict[int, ClientBatch]] = [{} for _ in nodes]
+        """Committed batches that some validator may still lack, in the form of `_open`."""
 
     def _intake(self, validator: int, now_ns: int) -> Intake:
         """Return a validator's intake, advanced to the present."""
@@ -91,9 +94,35 @@ class QueuedPayload(ClientPayload):
         """Close a gateway's next batch, which ends before its transaction `end`."""
         first = self._closed[gateway]
         self._closed[gateway] = end
-        ref = PayloadRef(gateway, first, end - 1, (end - first) * self._clients.size_bytes)
+        self._cuts[gateway].append(end)
+        ref = self._ref(gateway, first, end)
         batch = self._open[gateway][first] = ClientBatch(ref, len(self._nodes), now_ns)
         return batch
+
+    def _lacking(self, gateway: int, final_tx: FinalTx) -> Iterable[ClientBatch]:
+        """Return a gateway's earliest batches that a history lacks, as many as a mempool takes."""
+        if final_tx is None:
+            return self._open[gateway].values()
+        return self._closed_from(gateway, final_tx[gateway])
+
+    def _closed_from(self, gateway: int, number: int) -> Iterator[ClientBatch]:
+        """Yield a mempool's share of a gateway's batches, from the one with a transaction on."""
+        cuts = self._cuts[gateway]
+        at = bisect_right(cuts, number)
+        for first, end in pairwise((cuts[at - 1] if at else 0, *cuts[at : at + self._room])):
+            batch = self._open[gateway].get(first) or self._spreading[gateway].get(first)
+            if batch is None:
+                # It was forgotten when all validators held it.
+                batch = ClientBatch(self._ref(gateway, first, end), len(self._nodes), 0)
+                batch.held_ns = [0] * len(self._nodes)
+            yield batch
+
+    def _retire(self, ref: PayloadRef, now_ns: int) -> None:
+        """Take a committed batch from the open ones, and forget the oldest that all hold."""
+        spreading = self._spreading[ref.gateway]
+        spreading[ref.first] = self._open[ref.gateway].pop(ref.first)
+        while spreading and max((oldest := next(iter(spreading.values()))).held_ns) <= now_ns:
+            del spreading[oldest.ref.first]
 
     def _check(self, validator: int, transactions: int, now_ns: int) -> int:
         """Have a validator check other gateways' transactions, and return when it is done."""
@@ -148,7 +177,7 @@ class QueuedPayload(ClientPayload):
         parts: Parts = []
         for ref in filter(self._batch_of, block.payload):
             gateway = ref.gateway
-            del self._open[gateway][ref.first]
+            self._retire(ref, now_ns)
             self._ended[gateway] = ref.last + 1
             parts.append((gateway, ref.tx_count, self.submissions(ref)))
             self._intakes[gateway].forget(ref.last + 1)
@@ -203,7 +232,9 @@ class InlinePayload(QueuedPayload):
         self._ahead = BLOCKS_AHEAD * self._per_block
         """The most transactions of one gateway that are in uncommitted batches."""
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
         refs: list[PayloadRef] = []
         for gateway, until_ns in self._heard(validator, now_ns):
             intake = self._intake(gateway, now_ns)
@@ -213,7 +244,7 @@ class InlinePayload(QueuedPayload):
                 end = self._first_after(gateway, until_ns, end)
             while self._closed[gateway] < end and len(batches) < self._room:
                 self._cut(gateway, min(end, self._closed[gateway] + self._most), until_ns)
-            for batch in batches.values():
+            for batch in self._lacking(gateway, final_tx):
                 if batch.held_ns[gateway] > until_ns:
                     break
                 refs.append(batch.ref)

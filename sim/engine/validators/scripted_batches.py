@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from sim.protocol.types import PayloadRef
 from sim.scenario.sections.lockstep import BATCH_BYTES, LockstepBatch
 from sim.world.agents.kinds import NEVER
-from sim.world.payload import NoPayload
+from sim.world.payload import FinalTx, NoPayload
 
 
 class ScriptedBatches(NoPayload):
@@ -31,14 +31,18 @@ class ScriptedBatches(NoPayload):
             if batch.withheld:
                 self.withheld.append(ref)
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
         """Return all batches that a validator holds. Its mempool skips those that it knows."""
         return tuple(ref for ref in self.entered_ns if self._held_ns(validator, ref) <= now_ns)
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         return max([now_ns, *(self._held_ns(validator, ref) for ref in refs)])
 
-    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+    def next_batch_ns(
+        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
+    ) -> int:
         wanted = [ref for ref in self.entered_ns if ref.first == next_tx[ref.gateway]]
         return min((self._held_ns(validator, ref) for ref in wanted), default=int(NEVER))
 

@@ -161,7 +161,7 @@ class Leading:
         if self.request_id is None:
             # Ask for the latest transactions. The answer calls `on_payload`.
             self.request_id = core.next_request_id()
-            out.append(RequestPayload((), self.request_id))
+            out.append(RequestPayload((), self.request_id, None, None, core.final_state().next_tx))
 
     def on_payload(self, core: Validator, event: PayloadReady, out: list[Effect]) -> None:
         """Fill a block with the transactions that have arrived, and propose it."""

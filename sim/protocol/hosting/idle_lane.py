@@ -67,11 +67,6 @@ class IdleLane:
         self._first = FARTHEST
         self._next_tx = ()
 
-    def look(self, out: list[Effect]) -> None:
-        """End the waits, and ask for the batches that have arrived."""
-        self.forget()
-        out.append(RequestPayload((), 0))
-
     def must_poll(self, answered_ns: int) -> bool:
         """Return whether the driver has answered at once, since it cannot foresee the batch."""
         return answered_ns == self._asked_ns

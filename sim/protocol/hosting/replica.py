@@ -388,10 +388,14 @@ class Replica:
     def batches(self, next_tx: tuple[int, ...]) -> tuple[PayloadRef, ...] | None:
         """Return a block's worth of batches from `next_tx` on, or None while they are requested."""
         if self._drawn_ns != self._now_ns:
-            self._out.append(RequestPayload((), 0))
+            self._request_batches()
             self._has_missed = True
             return None
         return self._drawn(self._not_final(next_tx), self.parameters.max_block_refs)
+
+    def _request_batches(self) -> None:
+        """Ask for the batches that have arrived and that are not final here."""
+        self._out.append(RequestPayload((), 0, None, None, self.blocks.tip.next_tx))
 
     def _not_final(self, next_tx: tuple[int, ...]) -> tuple[int, ...]:
         """Return where the transactions of a block continue, given those of its first parent."""
@@ -433,7 +437,7 @@ class Replica:
         if self._drawn_ns == self._now_ns:
             self._idle_lane.wait_for_any(next_tx, self._now_ns, self._out)
         else:
-            self._out.append(RequestPayload((), 0))
+            self._request_batches()
         return False
 
     def own_batches(self, first: int = 0) -> tuple[PayloadRef, ...] | None:
@@ -479,7 +483,7 @@ class Replica:
         pause_ns = max(1, self._patience_ns // _POLLS_PER_TIMER)
         if self._waiting is None and self.timer(_POLL, pause_ns, self._polls):
             self._polls += 1
-            self._out.append(RequestPayload((), 0))
+            self._request_batches()
         self._has_missed |= self._waiting is None
         return self._waiting
 
@@ -706,7 +710,7 @@ class Replica:
             if name == REPAIR:
                 self._repair()
             elif name == LANE_POLL:
-                self._idle_lane.look(self._out)
+                self._look_for_batches()
                 return False
         elif isinstance(event, PayloadReady):
             if event.request_id in (AWAITED_BATCH, AWAITED_ANY_BATCH):
@@ -730,7 +734,12 @@ class Replica:
         if self._idle_lane.must_poll(self._now_ns):
             self._arm(LANE_POLL, None, self._idle_lane.pause_ns(self.committed, self._now_ns))
         else:
-            self._idle_lane.look(self._out)
+            self._look_for_batches()
+
+    def _look_for_batches(self) -> None:
+        """End the waits for batches, and ask for those that have arrived."""
+        self._idle_lane.forget()
+        self._request_batches()
 
     def _take_payload(self, event: PayloadReady) -> None:
         if not event.request_id:

@@ -219,8 +219,9 @@ METRICS: tuple[RunMetric, ...] = (
         **_OUTCOMES["transactions"],
         transactions_committed=(
             "transactions committed",
-            "transactions that at least one honest validator has committed, each counted once; "
-            "this can exceed `transactions_served`, which needs a quorum",
+            "transactions that at least one honest validator has committed and that no fork has "
+            "undone, each counted once; this can exceed `transactions_served`, which needs a "
+            "quorum",
             transactions_committed,
         ),
         commit_share_ppm=(

@@ -1,0 +1,31 @@
+"""Tell the first commit of a batch from the later ones, which rival histories make."""
+
+from __future__ import annotations
+
+from sim.protocol.types import PayloadRef
+
+
+class FirstCommits:
+    """The transactions of each gateway that some history has committed."""
+
+    def __init__(self, gateways: int) -> None:
+        self.ended = [0] * gateways
+        """By gateway: the number that follows the last committed transaction."""
+        self.skipped: list[list[range]] = [[] for _ in range(gateways)]
+        """By gateway: the transactions that later ones have overtaken, as a DAG allows."""
+
+    def add(self, ref: PayloadRef) -> bool:
+        """Note that a batch commits, and return False if it has done so before."""
+        gateway = ref.gateway
+        skipped = self.skipped[gateway]
+        if ref.first >= self.ended[gateway]:
+            if ref.first > self.ended[gateway]:
+                skipped.append(range(self.ended[gateway], ref.first))
+            self.ended[gateway] = ref.last + 1
+            return True
+        for place, gap in enumerate(skipped):
+            if ref.first in gap and ref.last in gap:
+                rest = range(gap.start, ref.first), range(ref.last + 1, gap.stop)
+                skipped[place : place + 1] = filter(None, rest)
+                return True
+        return False

@@ -1,0 +1,63 @@
+"""Each history of a fork gets the transactions that it lacks, and each transaction counts once."""
+
+import polars as pl
+import pytest
+
+from tests.engine.worlds import AGENTS, ran
+
+BATCHES = {"size": "50 kB", "age": "50 ms"}
+LOADS = {
+    "plain": {"clients": {"rate": "70 /s"}},
+    "filling": {"clients": {"rate": "7000 /s", "size": "100 B"}},
+    "mempool": {"clients": {"rate": "70 /s", "mempool": 1000}},
+    "batches": {"clients": {"rate": "70 /s", "batches": BATCHES}},
+    "certificates": {"clients": {"rate": "70 /s", "batches": {**BATCHES, "certificates": {}}}},
+    "agents": {"agents": AGENTS},
+    "agents_certificates": {"agents": {**AGENTS, "batch_certificates": {}}},
+}
+PACE = {"timer_base": "200 ms", "timer_backoff": 1, "epoch_blocks": None, "leader": None}
+ALL_DISKS_LOST = {"kind": "amnesia_crash", "nodes": "all", "at": "1 s", "until": "1200 ms"}
+TWINS = {
+    "kind": "twins",
+    "nodes": {"ids": [0, 1, 2]},
+    "sides": [{"ids": [3, 4]}, {"ids": [5, 6]}],
+    "start": "1 s",
+}
+
+
+def forked(folder, protocol, load, **more):
+    sections = {"protocol": {"kind": protocol}, "consensus": PACE, "quorum": None, "expect": None}
+    return ran(folder, **sections, **LOADS[load], **more)
+
+
+def transactions(result, outcome):
+    return result.frame("traffic").filter(kind="transaction", outcome=outcome)["messages"].sum()
+
+
+def monitors(result):
+    return set(result.frame("violations")["monitor"])
+
+
+@pytest.mark.parametrize(
+    "case", [*(f"creto-{load}" for load in LOADS), "pbft-plain", "bullshark-batches"]
+)
+def test_a_chain_that_lost_all_disks_commits_everything_again(tmp_path, case):
+    result = forked(tmp_path, *case.split("-"), faults=[ALL_DISKS_LOST])
+    offered = transactions(result, "offered")
+    delivered = transactions(result, "delivered")
+    assert 0.8 * offered < delivered <= result.metric("transactions_committed") <= offered
+    assert result.frame("latency").filter(kind="transaction")["count"].sum() == delivered
+    assert "agreement" in monitors(result)
+    assert monitors(result) <= {"agreement", "certificate_uniqueness"}
+
+
+@pytest.mark.parametrize("load", ["plain", "filling", "mempool", "batches", "agents"])
+def test_both_sides_of_a_fork_commit_the_transactions_of_their_gateways(tmp_path, load):
+    """Each side hears five of seven gateways during four of five seconds."""
+    result = forked(tmp_path, "pbft", load, validators={"count": 7}, adversaries=[TWINS])
+    offered = transactions(result, "offered")
+    blocks = result.frame("blocks").filter(pl.col("committed_ns") >= 0)
+    for status in ("committed", "orphaned"):
+        assert 0.4 * offered < blocks.filter(status=status)["transactions"].sum() <= offered
+    assert transactions(result, "delivered") <= offered
+    assert monitors(result) <= {"agreement", "certificate_uniqueness"}

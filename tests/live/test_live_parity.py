@@ -50,7 +50,7 @@ class Script:
         self._ready_ns: dict[tuple[int, tuple[PayloadRef, ...]], int] = {}
         self.transactions: list[PayloadRef] = []
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
+    def new_refs(self, validator, now_ns, final_tx=None) -> tuple[PayloadRef, ...]:
         turn = self.asked[validator]
         self.asked[validator] = turn + 1
         first = self._next[validator]

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple, TypeAlias
 from sim.attacks.same_kind import EntryPeriod, SameKind
 from sim.attacks.sybils import Attackers
 from sim.attacks.triggers import When
-from sim.protocol.effects import Broadcast, Effect, Send
+from sim.protocol.effects import Broadcast, Committed, Effect, Send
 from sim.protocol.events import Event
 from sim.protocol.messages import Message, Proposal, TimeoutMessage, VoteMessage
 from sim.protocol.types import Block, Operation, PayloadRef, Vote
@@ -65,7 +65,13 @@ class Corrupted(NamedTuple):
     """An effect that marks the validator that emits it as no longer honest."""
 
 
-Edited: TypeAlias = Effect | Delayed | Alarm | Corrupted
+class TwinCommitted(NamedTuple):
+    """An attacker's second copy has committed a block, so its weight counts for that block."""
+
+    commit: Committed
+
+
+Edited: TypeAlias = Effect | Delayed | Alarm | Corrupted | TwinCommitted
 
 
 class Coalition:

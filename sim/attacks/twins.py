@@ -16,12 +16,13 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
-from sim.attacks.base import EVERYTHING, Alarm, Edited, ValidatorAttack
+from sim.attacks.base import EVERYTHING, Alarm, Edited, TwinCommitted, ValidatorAttack
 from sim.attacks.same_kind import SameKind
 from sim.protocol import events, messages
 from sim.protocol.effects import (
     Broadcast,
     Certified,
+    Committed,
     EpochChanged,
     Persist,
     PersistentState,
@@ -78,8 +79,8 @@ class DoubledValidators(ValidatorAttack):
     """
 
     decides = EVERYTHING
-    # The effects of second copies that monitors see. Their certificates are as real as any other.
-    observed: ClassVar[tuple[type[Any], ...]] = (Certified, Certificate)
+    # What is recorded of second copies. Their certificates and commits are as real as any other.
+    observed: ClassVar[tuple[type[Any], ...]] = (Certified, Certificate, Committed)
 
     def prepare(self) -> None:
         self._second: dict[int, Validator] = {}
@@ -180,7 +181,9 @@ class DoubledValidators(ValidatorAttack):
             return [effect._replace(request_id=effect.request_id + SECOND_COPY_OFFSET)]
         if isinstance(effect, Persist):
             self._disk[me] = effect.state
-        return [effect] if isinstance(effect, self.observed) else []
+        if not isinstance(effect, self.observed):
+            return []
+        return [TwinCommitted(effect) if isinstance(effect, Committed) else effect]
 
 
 def _content(message: Message) -> object:
@@ -299,9 +302,9 @@ class LongRange(DoubledValidators):
     """Attackers build an alternative history from genesis and present it to their victims.
 
     When the attack starts, a second copy of each attacker begins at genesis, as if with old keys
-    whose stake has long been withdrawn. The first copies carry on as before. If the attackers hold
-    a quorum of the genesis weight, the second copies certify their own history at the normal block
-    rate, with no stake left to slash.
+    whose stake has long been withdrawn. The victims talk only to the second copies, and all other
+    validators only to the first. If the attackers hold a quorum of the genesis weight, the second
+    copies certify their own history at the normal block rate, with no stake left to slash.
 
     A validator checks the proofs of its last four epochs. It ignores a conflict in an older epoch.
     It halts at a conflict within those epochs, so unbonding has to take longer than that. A

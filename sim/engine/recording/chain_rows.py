@@ -21,7 +21,7 @@ from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.recording.rejoins import Rejoins
 from sim.engine.recording.surviving_branch import (
-    surviving_order,
+    with_final_order,
     with_final_status,
     with_late_commits,
 )
@@ -77,14 +77,14 @@ class _BlockRecord:
         self.certified_ns = self.committed_ns = self.quorum_ns = -1
         self.passed_as = ""
         """Its status when the chain had left it far behind, if it was not committed by then."""
-        self.heights = [0] * validators
-        """The height at which each validator, Byzantine or not, has committed it, or else 0."""
+        self.holders = [False] * validators
+        """Whether each validator has committed it, including Byzantine ones."""
         self.weight = 0
         """The weight of these validators in the block's epoch."""
 
     def held_by(self, bitmap: int) -> int:
         """Return how many of the validators in `bitmap` have committed the block."""
-        return sum([bitmap >> node & 1 for node, height in enumerate(self.heights) if height])
+        return sum([bitmap >> node & 1 for node, holds in enumerate(self.holders) if holds])
 
 
 class _Entered:
@@ -183,6 +183,8 @@ class ChainRows:
         """The block that each validator committed last."""
         self._split = False
         """Whether two branches were committed. Which survives is only known at the end."""
+        self._commits_since_split: list[dict[int, BlockId]] = [{} for _ in self._regions]
+        """In a DAG that has split: the block that each validator last committed at each height."""
         self.last_commit_ns = 0
         """When the latest block was first committed, or 0 before the first commit."""
         self.is_idle = False
@@ -367,20 +369,34 @@ class ChainRows:
             pinned = self.epoch_of(seen.epoch)
             has_weight = pinned is None or pinned.weights.weights[node] > 0
             self.rejoins.committed(node, now_ns, seen.block, has_weight=has_weight)
+        is_honest = self._honest >> node & 1
         record = self._blocks.get(seen.block) or self._record_of(seen.block)
-        if record is None:
-            if self._passed_ids.has(seen.block) and self._honest >> node & 1:
-                self._late_commits.setdefault(seen.block, now_ns)
+        if record is not None:
+            if is_honest and record.committed_ns < 0:
+                record.height = seen.height
+                self._first_committed(record, now_ns)
+            elif is_honest and record.height != seen.height:
+                # The histories of a DAG may differ only in their order.
+                self._split = True
+            self._add_holder(record, node, seen.epoch, now_ns)
+        elif is_honest and self._passed_ids.has(seen.block):
+            self._late_commits.setdefault(seen.block, now_ns)
+        if self._split and not self._chained:
+            self._commits_since_split[node][seen.height] = seen.block
+
+    def twin_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Count an attacker towards the quorum of a block that its second copy has committed."""
+        if (record := self._record_of(seen.block)) is not None:
+            self._add_holder(record, node, seen.epoch, now_ns)
+
+    def _add_holder(self, record: _BlockRecord, node: int, epoch_number: int, now_ns: int) -> None:
+        """Note that a validator has committed a block, which may complete its quorum."""
+        if record.holders[node]:
             return
-        if record.heights[node]:
-            return
-        record.heights[node] = seen.height
-        if record.committed_ns < 0 and self._honest >> node & 1:
-            record.height = seen.height
-            self._first_committed(record, now_ns)
+        record.holders[node] = True
         if record.quorum_ns >= 0:
             return
-        epoch = self.epoch_of(seen.epoch)
+        epoch = self.epoch_of(epoch_number)
         if epoch is None:
             return
         record.weight += epoch.weights.weights[node] if node < len(epoch.weights.weights) else 0
@@ -462,23 +478,14 @@ class ChainRows:
 
     def _after_fork(self, blocks: pl.DataFrame) -> pl.DataFrame:
         """Return the final rows of `blocks`. A fork may commit or undo blocks of any depth."""
+        if not self._chained:
+            honest = [node for node in range(len(self._regions)) if self._honest >> node & 1]
+            logs = [(self.heights[node], self._commits_since_split[node]) for node in honest]
+            return with_final_order(blocks, logs)
         blocks = with_late_commits(blocks, self._late_commits, self._late_certificates)
         commits = enumerate(self._last_commits)
         held = [block.hex() for node, block in commits if self._honest >> node & 1]
         return with_final_status(blocks, held)
-
-    def _write_forked_dag(self) -> None:
-        """Write the committed blocks of a DAG that has forked, and forget them."""
-        committed = {key: each for key, each in self._blocks.items() if each.committed_ns >= 0}
-        logs = [
-            {each.heights[node]: key for key, each in committed.items() if each.heights[node]}
-            for node in members(self._honest)
-        ]
-        heights = surviving_order(logs)
-        for key, record in committed.items():
-            record.height = heights.get(key, record.height)
-            self._write(record, "committed" if key in heights else "orphaned")
-            del self._blocks[key]
 
     def _status(self, record: _BlockRecord) -> str:
         block = record.block
@@ -742,13 +749,11 @@ class ChainRows:
 
     def finish(self) -> None:
         """Write the blocks that are still open at the end. Of rival branches, one survives."""
-        if self._split and not self._chained:
-            self._write_forked_dag()
         for record in self._blocks.values():
             self._write(record, self._status(record))
         self._blocks.clear()
         self._write_passed(0)
-        if self._chained and (self._split or self._late_commits):
+        if self._split or self._late_commits:
             self._rows.revise("blocks", self._after_fork)
         self.pauses.finish(self._closed_ns)
         self.rejoins.finish(self._closed_ns)

@@ -48,18 +48,43 @@ def with_final_status(blocks: pl.DataFrame, last_commits: Iterable[str]) -> pl.D
     return blocks.with_columns(status=status.cast(blocks.schema["status"]))
 
 
-def surviving_order(logs: Sequence[Mapping[int, BlockId]]) -> dict[BlockId, int]:
+def with_final_order(
+    blocks: pl.DataFrame, ends: Sequence[tuple[int, Mapping[int, BlockId]]]
+) -> pl.DataFrame:
+    """Return all rows of `blocks` after a fork of a DAG, with their final status and height.
+
+    `ends` has for each honest validator its last height, and by height what it has committed since
+    the fork showed. Until then, all validators had committed the same block at each height.
+    """
+    is_committed = pl.col("committed_ns") >= 0
+    blocks = blocks.sort(~is_committed, "proposed_ns").unique("block", keep="first")
+    latest_first = blocks.filter(is_committed).sort("committed_ns", "block", descending=True)
+    first_commits: dict[int, str] = dict(latest_first.select("height", "block").iter_rows())
+    logs = []
+    for last, since_fork in ends:
+        log = first_commits | {height: block.hex() for height, block in since_fork.items()}
+        logs.append({height: block for height, block in log.items() if height <= last})
+    heights = surviving_order(logs)
+    height = pl.col("block").replace_strict(heights, default=None, return_dtype=pl.Int64)
+    is_undone = is_committed & height.is_null()
+    status = pl.when(is_undone).then(pl.lit("orphaned")).otherwise("status")
+    return blocks.with_columns(
+        height=pl.coalesce(height, "height"), status=status.cast(blocks.schema["status"])
+    )
+
+
+def surviving_order(logs: Sequence[Mapping[int, str]]) -> dict[str, int]:
     """Return the blocks of one history of a forked DAG, each with its height in that history.
 
     `logs` has the block that each honest validator committed at each height. Histories of a DAG
     may share blocks after they part, so parents cannot tell them apart. The rule at each fork is
     that of a chain: more validators, then the longer side, then the higher id.
     """
-    heights: dict[BlockId, int] = {}
+    heights: dict[str, int] = {}
     tips = {node: max(log, default=0) for node, log in enumerate(logs)}
     followers = set(tips)
     for height in sorted({height for log in logs for height in log}):
-        sides: dict[BlockId, list[int]] = {}
+        sides: dict[str, list[int]] = {}
         for node in followers:
             if height in logs[node]:
                 sides.setdefault(logs[node][height], []).append(node)

@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, get_args
 
-from sim.attacks.base import Alarm, Corrupted, Delayed
+from sim.attacks.base import Alarm, Corrupted, Delayed, TwinCommitted
 from sim.engine.events.loop import Loop
 from sim.engine.links.transfers import BURST_BYTES
 from sim.engine.recording.chain_rows import ChainRows
@@ -101,6 +101,7 @@ class Driver(MessageReceiver):
             Delayed: self._hold_back,
             Alarm: self._set_alarm,
             Corrupted: self._taken_over,
+            TwinCommitted: self._twin_committed,
         }
         for kind in get_args(Observation):
             self._actions.setdefault(kind, self._observed)
@@ -281,6 +282,9 @@ class Driver(MessageReceiver):
         # The collector of a certificate has already verified its signatures one by one.
         self.transport.inbound.remember(node, ((effect.qc.id(), 0),))
         self._monitors.observe(node.id, self.queue.now_ns, effect)
+
+    def _twin_committed(self, node: Node, effect: TwinCommitted) -> None:
+        self._chain_rows.twin_committed(node.id, self.queue.now_ns, effect.commit)
 
     def _assembled(self, node: Node, certificate: Certificate) -> None:
         self.transport.inbound.remember(node, ((certificate.signed_bytes(), 0),))

@@ -116,3 +116,47 @@ def test_a_forked_dag_counts_the_blocks_of_one_history(tmp_path):
     assert history.rows() in logs
     assert history.height == max(map(len, logs))
     assert blocks.filter(pl.col("committed_s").is_not_null(), status="orphaned").height > 10
+
+
+@pytest.mark.parametrize("lost_at_s", [2, 5], ids=["open blocks", "written blocks"])
+@pytest.mark.parametrize("protocol", ["mysticeti", "bullshark"])
+def test_a_dag_that_lost_all_disks_counts_only_its_new_history(protocol, lost_at_s, tmp_path):
+    scenario = sim.load_scenario(
+        {
+            "duration": f"{lost_at_s + 1} s",
+            "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+            "protocol": {"kind": protocol},
+            "consensus": {"timer_base": "300 ms", "min_block_interval": "40 ms"},
+            "clients": {"rate": "70 /s"},
+        }
+    )
+    back_s = lost_at_s + 0.2
+    lost = scenario.with_fault(
+        "amnesia_crash", nodes="all", at=f"{lost_at_s} s", until=f"{back_s} s"
+    )
+    run = sim.run(lost, tmp_path)
+
+    history = run.frame("blocks").filter(status="committed").select("height", "block")
+    commits = run.frame("commits").filter(pl.col("time_s") > back_s).select("height", "block")
+    assert set(history.rows()) == set(commits.rows())
+    committed, offered = run.frame().select("transactions_committed", "transactions_offered").row(0)
+    assert 0 < committed <= offered
+
+
+@pytest.mark.parametrize("protocol", ["creto", "hotstuff", "pbft"])
+@pytest.mark.parametrize("sides", [([1], [2, 3]), ([2, 3], [1])], ids=["second", "first"])
+def test_either_copy_of_a_twin_completes_the_quorum_of_a_commit(protocol, sides, tmp_path):
+    scenario = sim.load_scenario(
+        {
+            "duration": "5 s",
+            "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+            "protocol": {"kind": protocol},
+            "consensus": {"timer_base": "200 ms", "timer_backoff": 1},
+        }
+    )
+    split = scenario.with_attack("twins", nodes={"ids": [0]}, sides=[{"ids": ids} for ids in sides])
+    blocks = sim.run(split, tmp_path).frame("blocks")
+
+    early = blocks.filter(pl.col("committed_s") < 4)
+    assert early.height > 5
+    assert early["quorum_committed_s"].null_count() == 0

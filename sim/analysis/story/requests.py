@@ -122,7 +122,7 @@ def group_text(
 
 
 def expired_text(metrics: Metrics) -> str:
-    """Return a clause on the share of messages that expired while their receivers were offline.
+    """Return a clause on the share of messages that expired while they were held.
 
     The share of requests served in time leaves these messages out, so the clause stands beside it.
     It is empty if only few expired.
@@ -130,7 +130,7 @@ def expired_text(metrics: Metrics) -> str:
     expired, offered = (metrics.get(f"messages_{what}") or 0 for what in ("expired", "offered"))
     if not offered or expired * PPM < _TELLING_PPM * offered:
         return ""
-    return f"{share_text(expired * PPM // offered)} of the messages expired for offline agents"
+    return f"{share_text(expired * PPM // offered)} of the messages expired while they were held"
 
 
 def _served(metrics: Metrics, group: str, duration_ns: int) -> str:

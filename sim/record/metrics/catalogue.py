@@ -75,7 +75,8 @@ class RunMetric:
 
 
 _EXPIRED = {
-    "messages": "that were dropped because their receiver stayed offline",
+    "messages": "that were dropped because their receiver stayed offline, or the gateway that held "
+    "them stayed down",
     "lookups": "whose sender went offline before the answer came",
     "registrations": "whose sender went offline before the answer came, or no longer needed it",
 }
@@ -231,7 +232,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         transactions_pending=(
             "transactions pending",
-            "transactions that were neither committed nor given up when the run ended",
+            "transactions that were neither committed by a quorum nor given up when the run ended",
             of_requests("transactions", pending),
         ),
         operations_committed=(
@@ -242,7 +243,8 @@ METRICS: tuple[RunMetric, ...] = (
         **_OUTCOMES["messages"],
         messages_expiring=(
             "held messages that will expire",
-            "held messages that will expire before their receivers come back",
+            "held messages that will expire before their receivers come back, or whose gateway "
+            "is down at the end",
             None,
         ),
         messages_released=(

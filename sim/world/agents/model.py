@@ -841,14 +841,16 @@ class AgentModel:
     def expiring(self) -> int:
         """Return how many stored messages will expire before their receivers come back.
 
-        The count is exact, because each offline agent's return time has already been drawn.
+        Each offline agent's return time has already been drawn. A gateway that is down is taken to
+        stay down, so all its messages count.
         """
         rows = self._stored_rows()
         ttl_ns = self.parameters.store.ttl_ns
         session = self._world.population["session"][rows["target"]]
         is_offline = session & 1 == 0
         returns_too_late = (session >> 1) - rows["stored_ns"] > ttl_ns
-        return int(np.count_nonzero(is_offline & returns_too_late)) if ttl_ns else 0
+        is_stranded = self._world.down[rows["station"]] != 0
+        return int(np.count_nonzero(is_offline & returns_too_late | is_stranded)) if ttl_ns else 0
 
     def lost_writes(self) -> dict[int, int]:
         """Return the acknowledged writes lost since the start, by the node that went down."""

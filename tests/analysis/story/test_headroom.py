@@ -50,5 +50,5 @@ def test_a_used_up_quota_of_the_key_service_is_the_cause_of_a_pause(tmp_path):
 
 def test_messages_that_expired_are_named_beside_the_share_in_time():
     metrics = {"messages_expired": 18, "messages_offered": 100}
-    assert expired_text(metrics) == "18 % of the messages expired for offline agents"
+    assert expired_text(metrics) == "18 % of the messages expired while they were held"
     assert expired_text(metrics | {"messages_offered": 100_000}) == ""

@@ -231,7 +231,7 @@ def test_a_crashed_gateway_keeps_its_stored_messages_until_its_restart() -> None
     for node in (first, *others):
         source.apply(changes.NodeDown(node))
     assert stored_at(4 * SECOND) == before > 10
-    assert source.expiring() == 0
+    assert source.expiring() == before
 
     source.apply(changes.NodeUp(first))
     assert 0 < stored_at(5 * SECOND) < before

@@ -78,7 +78,7 @@ def test_the_fork():
     assert set(book["convictions"]["node"]) == set(book["attackers"]["validator"]) == {0, 1, 2, 3}
     assert book["convictions"]["first_accused_s"].min() > 11
     assert book["undone"]["blocks_undone"].to_list() == [book["rivals"].height] * 3
-    assert book["undone"]["transactions_returned"].sum() == 0
+    assert book["undone"]["transactions_returned"].min() > 5 * book["rivals"]["transactions"].sum()
 
 
 @pytest.mark.slow

@@ -10,10 +10,11 @@ from sim.analysis.formatting import DIGITS, join, plural, rounded, time_text
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.record.metrics.availability import LEFT_BEHIND, Availability, by_region, overall
+from sim.record.metrics.measures import SharedMetricData
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
 from sim.scenario.names import place_texts
-from sim.settings.quantities import AtLeast
+from sim.settings.quantities import AtLeast, range_of
 
 _NAMED_REGIONS = 3
 _MINUTE_S = 60
@@ -58,33 +59,40 @@ def stranded_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
     return f"{since}: {plural(count, 'agent')}{where} {have} no working gateway ({remedy})"
 
 
-def availability_text(run: Run, result: ReplicateResult) -> str:
+def availability_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
     """Return lines on the availability of all agents and of the worst regions.
 
-    The text is empty if all agents were served all the time.
+    The text is empty unless some agents are known to have gone unserved.
     """
     metrics = result.metrics
     if not (minutes := metrics.get("agent_minutes_lost")):
         return ""
+    regions: dict[str, Availability] = {}
+    with suppress(RunError):
+        tables = _tables(run, result)
+        shared = SharedMetricData(tables, metrics.get("halted_since_ns"), scenario.deadline_ns)
+        regions = by_region(tables, prospects=shared.prospects)
     recovery_ns = metrics["agent_recovery_time_ns"]
     outage = f"the longest outage in a region lasted {time_text(recovery_ns)}"
     if not recovery_ns:
         outage = "too few requests failed for that to be an outage"
     if isinstance(recovery_ns, AtLeast):
-        outage = "service had not recovered when the run ended"
+        is_open = any(each.open_since_ns is not None for each in regions.values())
+        recovered = "had not recovered" if is_open or not regions else "may have been failing again"
+        outage = f"service {recovered} when the run ended"
     if cut_off := metrics["agents_cut_off"]:
         outage = f"up to {cut_off:,} were cut off, and {outage}"
     if moves := metrics["agents_failed_over"]:
         outage += f"; {moves:,} failed over to another gateway"
-    regions: dict[str, Availability] = {}
-    with suppress(RunError):
-        regions = by_region(_tables(run, result))
     # The metric is rounded up to whole minutes, so without the tables it is only a bound.
     lost_ns = sum(each.lost_ns for each in regions.values())
-    lost = _agent_time(lost_ns) if regions else f"at most {plural(minutes, 'agent-minute')}"
-    lines = [f"{_percent(metrics['agent_availability_ppm'] or 0)} were served, {lost} lost", outage]
+    share_ppm = metrics["agent_availability_ppm"] or 0
+    lost = f"at most {plural(int(range_of(minutes)[1]), 'agent-minute')}"
+    if regions:
+        lost = ("at least " if isinstance(share_ppm, AtLeast) else "") + _agent_time(lost_ns)
+    lines = [f"{_share_text(share_ppm)} were served, {lost} lost", outage]
     places = place_texts(regions)
-    named = [f"{places[region]} {_percent(each.share_ppm)}" for region, each in regions.items()]
+    named = [f"{places[region]} {_share_text(each.share_ppm)}" for region, each in regions.items()]
     if named:
         more = len(named) - _NAMED_REGIONS
         lines.append(", ".join(named[:_NAMED_REGIONS]) + (f" and {more} more" if more > 0 else ""))
@@ -97,6 +105,12 @@ def _agent_time(lost_ns: int) -> str:
     value, unit = (seconds, "second") if seconds < _MINUTE_S else (seconds / _MINUTE_S, "minute")
     number = rounded(value, DIGITS)
     return f"{number} agent-{unit}{'' if number == '1' else 's'}"
+
+
+def _share_text(share_ppm: int) -> str:
+    """Format an availability, or the range that it lies in."""
+    ends = (_percent(int(min(PPM, end))) for end in range_of(share_ppm))
+    return " to ".join(dict.fromkeys(ends))
 
 
 def _percent(share_ppm: int) -> str:

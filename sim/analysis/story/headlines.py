@@ -118,7 +118,7 @@ class Headlines:
             self._in_time(len(GROUPS)),
             self._blocks,
             ("state sync", "" if metrics.get("rejoin_time_ns") is None else _state_sync(metrics)),
-            ("agents", availability_text(self.run, self.result)),
+            ("agents", availability_text(self.run, self.scenario, self.result)),
             *self._groups(outcomes),
             self._attackers,
             ("victims", "; ".join(targeted_validators(self.scenario, metrics))),

@@ -35,6 +35,8 @@ class ServiceReference:
         self.p = model.p
         self.offered = Counter[int]()
         """The honest requests of each region in this time step."""
+        self.online = self._count_online()
+        """The online agents of each region when this time step began."""
         self.ended: list[EndedRequest] = []
         self.returned_ns: dict[int, int] = {}
         """When each agent last came back online."""
@@ -48,12 +50,18 @@ class ServiceReference:
     def end_step(self) -> None:
         """Write the requests of the time step that ends now, or of the part that has passed."""
         model = self.model
-        regions = model.population.region.tolist()
-        online = Counter(region for agent, region in enumerate(regions) if model.online(agent))
+        online = self._count_online()
         start_ns = _step_start_ns(model.env.now)
-        for region, requests in self.offered.items():
-            model.ledgers.demand.append((start_ns, region, online[region], requests))
+        for region in self.offered | online | self.online:
+            requests = self.offered[region]
+            if requests or online[region] != self.online[region]:
+                model.ledgers.demand.append((start_ns, region, online[region], requests))
         self.offered.clear()
+        self.online = online
+
+    def _count_online(self) -> Counter[int]:
+        regions = self.model.population.region.tolist()
+        return Counter(region for agent, region in enumerate(regions) if self.model.online(agent))
 
     def finish(self, m: Message, reason: int, *, is_wrongly_refused: bool) -> None:
         """Keep an honest request that ends now, unless all went well."""

@@ -17,10 +17,11 @@ from functools import partial
 import polars as pl
 
 from sim.protocol.units import PPM, SECOND_NS
+from sim.record.metrics.in_time import share_between
 from sim.record.metrics.measures import Measure, SharedFigure, SharedMetricData
 from sim.record.metrics.outcomes import Tables, ended_ns, few
-from sim.record.metrics.service import RegionService, recorded_service
-from sim.settings.quantities import AtLeast
+from sim.record.metrics.service import Prospects, RegionService, recorded_service
+from sim.settings.quantities import AtLeast, Between, range_of
 
 LEFT_BEHIND = Fraction(1, 100)
 """A wait counts only if more than this share of the agents at an outage's peak share it. Agents
@@ -33,7 +34,8 @@ class Availability:
     """The service that the agents of one region, or of all regions, got from their gateways."""
 
     share_ppm: int = PPM
-    """The share of the online agents that had service, averaged over the time of the run."""
+    """The share of the online agents that had service, averaged over the time of the run. It is a
+    range, like `minutes_lost`, if the fate of the requests that wait at the end is unknown."""
     minutes_lost: int = 0
     """The time for which agents were cut off, summed over the agents and rounded up."""
     cut_off: int = 0
@@ -41,7 +43,7 @@ class Availability:
     stranded: int = 0
     """The agents that were cut off when the run ended."""
     recovery_ns: int = 0
-    """The longest wait for service; an `AtLeast` if agents still waited when the run ended."""
+    """The longest wait for service; an `AtLeast` if one may go on after the run has ended."""
     open_since_ns: int | None = None
     """When the outage began that lasted until the run ended, or None."""
     lost_ns: int = 0
@@ -56,9 +58,11 @@ def overall(tables: Tables, table: str = "service") -> Availability:
     return _availability(rows, _waits(tables, table), tables)
 
 
-def by_region(tables: Tables, table: str = "service") -> dict[str, Availability]:
+def by_region(
+    tables: Tables, table: str = "service", prospects: Prospects | None = None
+) -> dict[str, Availability]:
     """Return the availability of each region that had an outage, the lowest first."""
-    if table == "service" and (regions := recorded_service(tables)) is not None:
+    if table == "service" and (regions := recorded_service(tables, prospects)) is not None:
         found = [(name, _of_requests([service])) for name, service in regions.items()]
     else:
         found = _counted_by_region(tables, table)
@@ -68,22 +72,39 @@ def by_region(tables: Tables, table: str = "service") -> dict[str, Availability]
 
 def _of_requests(regions: Collection[RegionService]) -> Availability:
     """Summarise the service of some regions. Its numbers of agents are estimates."""
-    lost_ns = sum(float(each.unserved_agents @ each.spans_ns) for each in regions)
-    if not lost_ns:
+    lost_ns = sum(each.lost_ns for each in regions)
+    most_lost_ns = lost_ns + sum(each.doubtful_ns for each in regions)
+    if not most_lost_ns:
         return Availability()
-    online_ns = sum(float(each.online.astype(float) @ each.spans_ns) for each in regions)
+    online_ns = sum(float(each.online_ns.sum()) for each in regions)
+    least_ppm, most_ppm = (_served_ppm(ns, online_ns) for ns in (most_lost_ns, lost_ns))
+    fewest_minutes, most_minutes = (_whole_minutes(ns) for ns in (lost_ns, most_lost_ns))
     outages = [outage for each in regions for outage in each.outages]
     longest_ns = max((outage.end_ns - outage.begin_ns for outage in outages), default=0)
     open_since_ns = min((outage.begin_ns for outage in outages if outage.is_open), default=None)
+    may_go_on = open_since_ns is not None or any(each.may_end_in_outage for each in regions)
     return Availability(
-        share_ppm=min(PPM - 1, round(PPM * (1 - lost_ns / online_ns))),
-        minutes_lost=math.ceil(lost_ns / _MINUTE_NS),
+        share_ppm=share_between(least_ppm, most_ppm),
+        minutes_lost=(
+            most_minutes
+            if fewest_minutes == most_minutes
+            else Between(fewest_minutes, most_minutes)
+        ),
         cut_off=math.ceil(sum(each.unserved_agents.max() for each in regions)),
         stranded=round(sum(each.unserved_agents[-1] for each in regions)),
-        recovery_ns=longest_ns if open_since_ns is None else AtLeast(longest_ns),
+        recovery_ns=AtLeast(longest_ns) if may_go_on else longest_ns,
         open_since_ns=open_since_ns,
         lost_ns=round(lost_ns),
     )
+
+
+def _served_ppm(lost_ns: float, online_ns: float) -> int:
+    """Return the share of the online time that was not lost, which is whole only without a loss."""
+    return min(PPM - 1, round(PPM * (1 - lost_ns / online_ns))) if lost_ns else PPM
+
+
+def _whole_minutes(time_ns: float) -> int:
+    return math.ceil(time_ns / _MINUTE_NS)
 
 
 def _counted_by_region(tables: Tables, table: str) -> list[tuple[str, Availability]]:
@@ -190,7 +211,11 @@ def _of_service(field: str, shared: SharedMetricData) -> int | None:
 def _worst_region_ppm(shared: SharedMetricData) -> int | None:
     if shared.service is None:
         return min((each.share_ppm for each in by_region(shared.tables).values()), default=PPM)
-    return min((_of_requests([each]).share_ppm for each in shared.service.values()), default=None)
+    ranges = [range_of(_of_requests([each]).share_ppm) for each in shared.service.values()]
+    if not ranges:
+        return None
+    least_ppm, most_ppm = (int(min(PPM, *ends)) for ends in zip(*ranges, strict=True))
+    return share_between(least_ppm, most_ppm)
 
 
 MEASURES: dict[str, tuple[str, str, Measure]] = {

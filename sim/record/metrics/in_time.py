@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from enum import Enum, auto
 from functools import cached_property
 from typing import NamedTuple
 
@@ -58,6 +59,17 @@ class _Unserved(NamedTuple):
     """Those that still wait, and whose deadline has not passed."""
 
 
+class Prospect(Enum):
+    """What becomes of the requests of one group that wait at the end, within their deadline."""
+
+    AS_EARLIER = auto()
+    """Nothing suggests that most of them fare worse than earlier requests."""
+    UNKNOWN = auto()
+    """Any number of them may be late."""
+    LATE = auto()
+    """All of them will be late."""
+
+
 class Timeliness(NamedTuple):
     """How many requests of one group were judged, and how many of them are served in time.
 
@@ -70,6 +82,7 @@ class Timeliness(NamedTuple):
     fewer: float = 0
     more: float = 0
     """How many fewer or more may be in time, because the deadline lies inside a bucket."""
+    prospect: Prospect = Prospect.AS_EARLIER
 
 
 @dataclass(frozen=True)
@@ -214,7 +227,9 @@ class Waits:
             # In a queue that is clearly longer than the deadline, the newest will be late too.
             queue_ns = max(requests.backlog_ages_s[-1:], default=0) * SECOND_NS
             is_lost = self.has_halted or queue_ns > _CLEARLY * deadline_ns
-            return Timeliness(judged, sure, sure if is_lost else sure + young)
+            if is_lost:
+                return Timeliness(judged, sure, sure, prospect=Prospect.LATE)
+            return Timeliness(judged, sure, sure + young, prospect=Prospect.UNKNOWN)
         # Without a margin, the oldest request of a healthy run could seem stuck.
         margin_ns = 0 if overdue else quantile_ns(in_time, PPM // 2) or 0
         # Excused messages have waited for their receivers, and so are among the oldest.
@@ -228,14 +243,19 @@ class Waits:
             late *= 1 - count / (left + unmatched)
             left -= count
         estimate = (sure + missed + young) * (1 - late)
-        if unmatched and not overdue:
-            return Timeliness(judged, sure if unmatched > young / 2 else estimate, sure + young)
-        return Timeliness(judged, estimate, estimate)
+        if overdue or not unmatched:
+            return Timeliness(judged, estimate, estimate)
+        if unmatched <= young / 2:
+            return Timeliness(judged, estimate, sure + young)
+        # A run that ends before its first answer has shown no wait to be unusual.
+        prospect = Prospect.UNKNOWN if sure else Prospect.AS_EARLIER
+        return Timeliness(judged, sure, sure + young, prospect=prospect)
 
 
 def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
     """Return the share of these groups' requests that was served in time; None without requests."""
-    judged, least, most, fewer, more = map(sum, zip(*groups, strict=True))
+    counts = ((each.judged, each.least, each.most, each.fewer, each.more) for each in groups)
+    judged, least, most, fewer, more = map(sum, zip(*counts, strict=True))
     if not judged:
         return None
     least_ppm = max(0, round((least - fewer) * PPM / judged))
@@ -243,4 +263,11 @@ def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
     estimate_ppm = round(least * PPM / judged)
     if estimate_ppm == round(most * PPM / judged):
         return estimated(estimate_ppm, least_ppm, most_ppm)
+    return share_between(least_ppm, most_ppm)
+
+
+def share_between(least_ppm: int, most_ppm: int) -> int:
+    """Return a share that the requests which still wait leave open between two ends."""
+    if least_ppm == most_ppm:
+        return least_ppm
     return AtLeast(least_ppm) if most_ppm == PPM else Between(least_ppm, most_ppm)

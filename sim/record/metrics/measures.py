@@ -30,7 +30,7 @@ from sim.record.metrics.outcomes import (
     has_rows,
     honest_tables,
 )
-from sim.record.metrics.service import RegionService, recorded_service
+from sim.record.metrics.service import Prospects, RegionService, recorded_service
 from sim.scenario.sections.checks import DEADLINE_NS, HONEST
 from sim.settings.quantities import AtLeast
 
@@ -81,7 +81,15 @@ class SharedMetricData:
     @cached_property
     def service(self) -> dict[str, RegionService] | None:
         """The service that the agents of each region got; None if the run lacks the outcomes."""
-        return recorded_service(self.tables)
+        return recorded_service(self.tables, self.prospects)
+
+    @cached_property
+    def prospects(self) -> Prospects:
+        """What becomes of the agents' honest requests of each kind that wait at the end."""
+        if self._setbacks is None:
+            return {}
+        of_groups = {kinds: self.honest.timeliness(kinds).prospect for kinds in GROUPS.values()}
+        return {kind: prospect for kinds, prospect in of_groups.items() for kind in kinds}
 
     def latency_ns(self, kinds: tuple[str, ...], ppm: int) -> int | None:
         """Return a latency quantile of the admitted requests of some kinds."""

@@ -6,11 +6,12 @@ The tables `demand` and `setbacks` count them. `sim/docs/model/agents.md` has th
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise, starmap
 from math import comb
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 import numpy as np
 import polars as pl
@@ -18,9 +19,9 @@ from numpy.typing import NDArray
 
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import NotRecorded
+from sim.record.metrics.in_time import Prospect
 from sim.record.metrics.outcomes import Tables, ended_ns, few
 from sim.world.agents.kinds import GRID_NS
-from sim.world.agents.tables import SETBACK_OUTCOMES
 from sim.world.chance import I64
 
 TOLERATED = 0.01
@@ -33,6 +34,9 @@ _SHORTEST_BREAK_NS = SECOND_NS
 """Failures come in bursts with blocks and retries, so a shorter break does not end an outage."""
 _LONGEST_BREAK_NS = 10 * SECOND_NS
 """A break of this length separates two outages even in a region that sends few requests."""
+
+Prospects: TypeAlias = Mapping[str, Prospect]
+"""For each kind of request, what `in_time.py` expects of those that wait at the end."""
 
 
 class ServiceOutage(NamedTuple):
@@ -53,10 +57,15 @@ class RegionService:
     """When the run ended."""
     time_ns: I64
     online: I64
+    online_ns: NDArray[np.float64]
+    """The time that a step stands for, until the next one with requests, summed over the agents
+    that were online in it."""
     requests: I64
     unserved: I64
     undecided: I64
     """The requests that could still be served in time when the run ended."""
+    doubtful: I64
+    """Those of the undecided requests whose fate earlier requests do not predict."""
     failures: pl.DataFrame
     """The rows of `setbacks` for the unserved requests."""
 
@@ -79,8 +88,8 @@ class RegionService:
         return outage._replace(is_stray=not outage.is_open and failed <= TOLERATED * decided)
 
     @cached_property
-    def unserved_agents(self) -> NDArray[np.float64]:
-        """The online agents of each step, times the share of its requests that were not served.
+    def unserved_share(self) -> NDArray[np.float64]:
+        """The share of each step's requests that were not served, without the doubtful ones.
 
         In an outage that lasts until the end, undecided requests fail as often as earlier ones.
         """
@@ -90,18 +99,33 @@ class RegionService:
             last = first + int(np.flatnonzero(self.unserved[first : last + 1])[-1])
             failed, decided = self._counts(first, last)
             expected = failed / decided * self.requests[first:]
-            most = unserved[first:] + self.undecided[first:]
+            most = unserved[first:] + self.undecided[first:] - self.doubtful[first:]
             unserved[first:] = expected.clip(unserved[first:], most)
-        return np.asarray(self.online * unserved / self.requests)
+        return np.asarray(unserved / self.requests)
+
+    @property
+    def unserved_agents(self) -> NDArray[np.float64]:
+        """The online agents of each step that were not served."""
+        return self.online * self.unserved_share
+
+    @property
+    def lost_ns(self) -> float:
+        """The time for which online agents were not served, summed over the agents."""
+        return float(self.unserved_share @ self.online_ns)
+
+    @property
+    def doubtful_ns(self) -> float:
+        """The further time that is lost if all doubtful requests are late."""
+        return float(self.doubtful / self.requests @ self.online_ns)
+
+    @property
+    def may_end_in_outage(self) -> bool:
+        """Whether the doubtful requests are enough to make an outage."""
+        return bool((self.doubtful > TOLERATED * self.requests).any())
 
     def unserved_since(self, from_ns: int) -> tuple[int, int]:
         """Return the unserved and the decided requests among those offered from a time on."""
         return self._counts(int(self.time_ns.searchsorted(from_ns)), len(self.time_ns) - 1)
-
-    @property
-    def spans_ns(self) -> I64:
-        """The time that each step stands for, which lasts until the next one with requests."""
-        return np.diff(self.time_ns, append=self.end_ns)
 
     @cached_property
     def _sums(self) -> I64:
@@ -189,9 +213,12 @@ def _may_be_chance(failed: int, decided: int) -> bool:
     return 1 - fewer > _CHANCE
 
 
-def service_by_region(tables: Tables) -> dict[str, RegionService]:
+def service_by_region(
+    tables: Tables, prospects: Prospects | None = None
+) -> dict[str, RegionService]:
     """Return the service of each region whose agents sent a request that can be judged.
 
+    Without `prospects`, all requests that wait at the end fare like earlier ones.
     Raises NotRecorded for a run of a release that did not record the outcomes by time step.
     """
     demand = few(tables("demand").select("source_region", "time_ns", "online", "requests"))
@@ -201,39 +228,68 @@ def service_by_region(tables: Tables) -> dict[str, RegionService]:
     end_ns = ended_ns(tables) or int(demand["time_ns"].to_numpy().max()) + GRID_NS
     regions = demand.sort("source_region", "time_ns").partition_by("source_region", as_dict=True)
     found = {
-        str(region): _region_service(rows, setbacks.filter(source_region=region), end_ns)
+        str(region): _region_service(
+            rows, setbacks.filter(source_region=region), end_ns, prospects or {}
+        )
         for (region,), rows in regions.items()
     }
     return {region: service for region, service in found.items() if len(service.time_ns)}
 
 
-def recorded_service(tables: Tables) -> dict[str, RegionService] | None:
+def recorded_service(
+    tables: Tables, prospects: Prospects | None = None
+) -> dict[str, RegionService] | None:
     """Return the service of each region, or None for a run of a release that lacks the outcomes."""
     try:
-        return service_by_region(tables)
+        return service_by_region(tables, prospects)
     except NotRecorded:
         return None
 
 
-def _region_service(demand: pl.DataFrame, setbacks: pl.DataFrame, end_ns: int) -> RegionService:
+def _region_service(
+    demand: pl.DataFrame, setbacks: pl.DataFrame, end_ns: int, prospects: Prospects
+) -> RegionService:
     time_ns = demand["time_ns"].to_numpy()
-    counts = {name: np.zeros(len(time_ns), np.int64) for name in SETBACK_OUTCOMES}
-    for (outcome,), rows in setbacks.partition_by("outcome", as_dict=True).items():
-        steps = time_ns.searchsorted(rows["offered_ns"].to_numpy())
-        np.add.at(counts[str(outcome)], steps, rows["count"].to_numpy())
-    unserved = ["failed", "late"]
-    undecided = ["waiting"]
+    steps = time_ns.searchsorted(setbacks["offered_ns"].to_numpy())
+    counts = setbacks["count"].to_numpy()
+
+    def by_step(is_counted: NDArray[np.bool_]) -> I64:
+        sums = np.zeros(len(time_ns), np.int64)
+        np.add.at(sums, steps[is_counted], counts[is_counted])
+        return sums
+
+    def has_outcome(*outcomes: str) -> NDArray[np.bool_]:
+        return setbacks["outcome"].cast(pl.String).is_in(outcomes).to_numpy()
+
+    def has_prospect(prospect: Prospect) -> NDArray[np.bool_]:
+        kinds = [kind for kind, own in prospects.items() if own is prospect]
+        return setbacks["kind"].cast(pl.String).is_in(kinds).to_numpy()
+
     # A failed attempt counts at once, unless retries have proved to help in this region.
-    retries_help = counts["recovered"].sum() >= counts["retrying"].sum()
-    (undecided if retries_help else unserved).append("retrying")
-    requests = demand["requests"].to_numpy() - counts["excused"]
-    judged = requests > 0
+    retries_help = counts[has_outcome("recovered")].sum() >= counts[has_outcome("retrying")].sum()
+    is_under_way = has_outcome("waiting", "retrying")
+    may_be_in_time = is_under_way if retries_help else has_outcome("waiting")
+    is_undecided = may_be_in_time & ~has_prospect(Prospect.LATE)
+    is_unserved = has_outcome("failed", "late") | (is_under_way & ~is_undecided)
+    requests = demand["requests"].to_numpy() - by_step(has_outcome("excused"))
+    judged = np.flatnonzero(requests > 0)
     return RegionService(
         end_ns=end_ns,
         time_ns=time_ns[judged],
         online=demand["online"].to_numpy().clip(min=1)[judged],
+        online_ns=np.add.reduceat(_online_ns(demand, end_ns), judged),
         requests=requests[judged],
-        unserved=np.sum([counts[name] for name in unserved], axis=0)[judged],
-        undecided=np.sum([counts[name] for name in undecided], axis=0)[judged],
-        failures=setbacks.filter(pl.col("outcome").is_in(unserved)),
+        unserved=by_step(is_unserved)[judged],
+        undecided=by_step(is_undecided)[judged],
+        doubtful=by_step(is_undecided & has_prospect(Prospect.UNKNOWN))[judged],
+        failures=setbacks.filter(is_unserved),
     )
+
+
+def _online_ns(demand: pl.DataFrame, end_ns: int) -> NDArray[np.float64]:
+    """Return the time from each row of a region until its next, summed over the online agents."""
+    online = demand["online"].to_numpy().astype(np.float64)
+    spans_ns = np.diff(demand["time_ns"].to_numpy(), append=end_ns)
+    # The sender of a request was online in its step, even if nobody is when the step ends.
+    senders_ns = spans_ns.clip(max=GRID_NS) * (demand["requests"].to_numpy() > 0)
+    return np.asarray(np.maximum(online * spans_ns, senders_ns))

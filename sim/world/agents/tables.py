@@ -77,8 +77,8 @@ to the network, from the time step that starts at `time_ns`. There are rows when
 during an outage or ends it."""
 
 DEMAND = ("time_ns", "source_region", "online", "requests")
-"""The honest requests of each region in the time step that starts at `time_ns`, if it had any, and
-the region's online agents at the end of that step."""
+"""The honest requests of each region in the time step that starts at `time_ns`, and the region's
+online agents at the end of that step. A step without requests has a row only if those changed."""
 SETBACKS = ("second", "kind", "source_region", "offered_ns", "outcome", "until_ns", "count")
 """The requests of `DEMAND` that were not served in time by their first attempt.
 

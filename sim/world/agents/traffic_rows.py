@@ -57,7 +57,7 @@ class TrafficRows:
 
     def __init__(self, state: AgentModelState, judge: SetbackJudge) -> None:
         self._judge = judge
-        self.demand = DemandMeter(len(state.online))
+        self.demand = DemandMeter(state.online)
         self._dht = bool(state.constants[0]["dht"])
         self._query_bytes = int(state.constants[0]["query_bytes"])
         self._answer_bytes = int(state.constants[0]["answer_bytes"])

@@ -8,7 +8,8 @@ import pytest
 
 import sim
 from sim.analysis.timeline import course
-from sim.settings.quantities import AtLeast
+from sim.engine.probe import Probe
+from sim.settings.quantities import AtLeast, range_of
 from tests.engine.agents.test_clients import SECOND, THREE, network, poisson, run
 from tests.engine.clouds.lost_regions import EAST, lost, sections
 from tests.engine.worlds import on_disk
@@ -79,6 +80,67 @@ def test_agents_without_requests_have_no_availability() -> None:
     silent = {"messages": poisson("0.000001 /s")}
     metrics = run(network(4, THREE[:1], "1 s", count=10, workload=silent)).metrics
     assert metrics["agent_availability_ppm"] is metrics["agent_recovery_time_ns"] is None
+
+
+@pytest.mark.parametrize(
+    ("away", "down", "share_ppm"),
+    [(("1 s", "12 s"), ("13 s", "20 s"), 500_000), (("3 s", "14900 ms"), ("1 s", "3 s"), 320_000)],
+)
+def test_offline_agents_count_neither_as_served_nor_as_unserved(
+    away: tuple[str, str], down: tuple[str, str], share_ppm: int
+) -> None:
+    """The agents are online for 4 s or 3.1 s, and their gateways are down for about 2 s of it."""
+    absence = {"kind": "mass_disconnect", "at": away[0], "until": away[1]}
+    crash = {"kind": "crash", "nodes": {"ids": [0, 1, 2, 3]}, "at": down[0], "until": down[1]}
+    agents = {"count": 300, "workload": MESSAGES, "retries": {"limit": 0}, "failover": None}
+    metrics = run(network(4, THREE[:1], "15 s", absence, crash, **agents)).metrics
+    assert metrics["agent_availability_ppm"] == pytest.approx(share_ppm, abs=30_000)
+    assert metrics["agent_minutes_lost"] in (10, 11)
+
+
+def transacting(duration: str, *faults: Any, **agents: Any) -> dict[str, Any]:
+    workload = {"transactions": poisson("1 /s")}
+    expect = [
+        {"metric": "agent_availability", "at_least": "99.9 %"},
+        {"metric": "agent_recovery_time", "at_most": "1 s"},
+        {"metric": "agent_availability", "region": THREE[0], "at_least": "99.9 %"},
+    ]
+    settings = network(4, THREE[:1], duration, *faults, count=300, workload=workload, **agents)
+    return settings | {"expect": expect}
+
+
+def outcomes(done: Probe) -> list[str]:
+    return [line.outcome for line in done.verdict.lines]
+
+
+def test_a_halt_within_the_last_deadline_is_an_outage() -> None:
+    silence = {"kind": "silent", "nodes": {"ids": [0, 1]}, "start": "10 s"}
+    done = run(transacting("14 s") | {"adversaries": [silence]})
+    served_ppm = done.metrics["served_in_time_ppm"]
+    assert served_ppm == pytest.approx(680_000, abs=30_000)
+    assert done.metrics["agent_availability_ppm"] == pytest.approx(served_ppm, abs=10_000)
+    assert done.metrics["agent_recovery_time_ns"] > 4 * SECOND
+    assert outcomes(done)[:2] == ["missed", "missed"]
+    assert "met" not in outcomes(done)
+
+
+SLOW = {"ingress": {"servers": 1, "service": "20 ms"}, "retries": {"limit": 0, "timeout": "30 s"}}
+PAUSE = {"kind": "partition", "groups": [{"ids": [0, 1]}], "at": "10 s", "until": "14500 ms"}
+
+
+@pytest.mark.parametrize("settings", [transacting("8 s", **SLOW), transacting("14 s", PAUSE)])
+def test_growing_waits_leave_the_availability_open(settings: dict[str, Any]) -> None:
+    done = run(settings)
+    least_ppm, most_ppm = range_of(done.metrics["agent_availability_ppm"])
+    assert least_ppm == pytest.approx(done.metrics["served_in_time_ppm"], abs=10_000)
+    assert least_ppm < 750_000 < most_ppm
+    assert done.metrics["worst_region_availability_ppm"] == least_ppm
+    assert set(outcomes(done)) == {"not tested"}
+
+
+@pytest.mark.parametrize("duration", ["500 ms", "3 s"])
+def test_the_requests_that_a_healthy_run_cuts_off_are_no_loss(duration: str) -> None:
+    assert set(outcomes(run(transacting(duration)))) == {"met"}
 
 
 def light_region_lost(**outage: str) -> dict[str, Any]:

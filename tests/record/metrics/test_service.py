@@ -8,10 +8,11 @@ import polars as pl
 import pytest
 
 from sim.record.metrics.availability import by_region, overall
+from sim.record.metrics.in_time import Prospect
 from sim.record.metrics.outcomes import Tables
 from sim.record.metrics.recovery import served_again_ns, user_outages
 from sim.record.metrics.service import ServiceOutage
-from sim.settings.quantities import AtLeast
+from sim.settings.quantities import AtLeast, range_of
 
 STEP, SECOND = 10**8, 10**9
 STEPS = 600
@@ -32,7 +33,9 @@ def run_of(*parts: list[Setback], requests: int = 100, steps: int = STEPS) -> Ta
         "demand": pl.LazyFrame(
             demand, ["source_region", "time_ns", "online", "requests"], orient="row"
         ),
-        "setbacks": pl.LazyFrame([row for part in parts for row in part], names, orient="row"),
+        "setbacks": pl.LazyFrame(
+            [row for part in parts for row in part], names, orient="row"
+        ).with_columns(kind=pl.lit("transaction")),
         "ending": pl.LazyFrame({"time_ns": [STEPS * STEP]}),
     }
     return frames.__getitem__
@@ -127,3 +130,29 @@ def test_a_failed_attempt_counts_at_once_unless_retries_help(
     saved = setbacks(range(saved_from, 580), 20, "recovered")
     tables = run_of(saved, setbacks(range(580, STEPS), 20, "retrying"))
     assert overall(tables).recovery_ns == recovery_ns
+
+
+def test_agents_that_are_offline_lose_no_time() -> None:
+    tables = run_of(setbacks(range(100, 200), 100), steps=200)
+    left = tables("demand").filter(source_region="a", time_ns=0)
+    left = left.with_columns(pl.col("time_ns") + 20 * SECOND, pl.col("online", "requests") * 0)
+    demand = pl.concat([tables("demand"), left])
+    found = by_region(lambda name: demand if name == "demand" else tables(name))["a"]
+    assert (found.share_ppm, found.lost_ns) == (500_000, 1_000 * 10 * SECOND)
+
+
+@pytest.mark.parametrize(
+    ("prospect", "share_ppm", "minutes"),
+    [
+        (Prospect.LATE, (900_000, 900_000), (100, 100)),
+        (Prospect.UNKNOWN, (900_000, 950_000), (50, 100)),
+    ],
+)
+def test_requests_that_wait_at_the_end_follow_their_prospect(
+    prospect: Prospect, share_ppm: tuple[int, int], minutes: tuple[int, int]
+) -> None:
+    tables = run_of(setbacks(range(100, 130), 100), setbacks(range(570, STEPS), 100, "waiting"))
+    found = by_region(tables, prospects={"transaction": prospect})["a"]
+    assert (range_of(found.share_ppm), range_of(found.minutes_lost)) == (share_ppm, minutes)
+    assert range_of(found.recovery_ns) == (3 * SECOND, float("inf"))
+    assert by_region(tables, prospects={"message": prospect}) == by_region(tables)

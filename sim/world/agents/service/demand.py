@@ -1,4 +1,4 @@
-"""Count the honest requests that each region offers in each time step."""
+"""Count the honest requests and the online agents of each region in each time step."""
 
 from __future__ import annotations
 
@@ -14,9 +14,11 @@ from sim.world.chance import I64
 class DemandMeter:
     """Makes the rows of `tables.DEMAND` from the running sums of the current second."""
 
-    def __init__(self, regions: int) -> None:
-        self._regions = regions
-        self._seen = np.zeros(regions, np.int64)
+    def __init__(self, online: I64) -> None:
+        self._regions = len(online)
+        self._online = online.copy()
+        """The online agents of each region before the first of `_steps`."""
+        self._seen = np.zeros(self._regions, np.int64)
         """The part of the running sums that earlier steps have counted."""
         self._steps: list[tuple[int, I64, I64]] = []
         """The start, the online agents and the requests of each step since the last `take`."""
@@ -36,10 +38,12 @@ class DemandMeter:
 
     def take(self) -> I64:
         """Return the rows so far as int64[columns, rows]. Call this when the sums are reset."""
+        if not self._steps:
+            return np.zeros((4, 0), np.int64)
         starts_ns, online, requests = (np.array([s[i] for s in self._steps]) for i in range(3))
+        has_changed = online != np.vstack((self._online, online[:-1]))
+        self._online = online[-1]
         self._steps = []
         self._seen = np.zeros_like(self._seen)
-        if not requests.any():
-            return np.zeros((4, 0), np.int64)
-        step, region = np.nonzero(requests)
+        step, region = np.nonzero((requests != 0) | has_changed)
         return np.stack((starts_ns[step], region, online[step, region], requests[step, region]))

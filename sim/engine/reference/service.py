@@ -37,6 +37,8 @@ class ServiceReference:
         """The honest requests of each region in this time step."""
         self.online = self._count_online()
         """The online agents of each region when this time step began."""
+        self.ended_ns = 0
+        """When the last time step was written. The faults of that instant belong to the next."""
         self.ended: list[EndedRequest] = []
         self.returned_ns: dict[int, int] = {}
         """When each agent last came back online."""
@@ -50,6 +52,9 @@ class ServiceReference:
     def end_step(self) -> None:
         """Write the requests of the time step that ends now, or of the part that has passed."""
         model = self.model
+        if model.env.now == self.ended_ns:
+            return
+        self.ended_ns = model.env.now
         online = self._count_online()
         start_ns = _step_start_ns(model.env.now)
         for region in self.offered | online | self.online:

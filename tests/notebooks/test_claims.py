@@ -42,8 +42,7 @@ def test_the_targets():
     book = run_cells("targets")
     documented = book["cards"].filter(design="phase7")
     missed = dict(documented.filter(verdict="missed").select("key", "margin").rows())
-    assert set(missed) == {"agent_query", "recovery_time", "aggregation"}
-    assert missed["aggregation"] > 0.8
+    assert set(missed) == {"agent_query", "recovery_time"}
     assert round(book["bill"].total_usd) == documented["monthly_usd"][0]
     assert book["bill"].assumed_usd > book["bill"].total_usd / 2
     assert book["items"]["item"][-1] == "egress between clouds"

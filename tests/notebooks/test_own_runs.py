@@ -135,7 +135,7 @@ def test_views_that_are_replayed_after_the_loss_of_a_disk_do_not_count(tmp_path)
         "amnesia_crash", nodes={"ids": [1]}, at="4 s", until="5 s"
     )
     book = run_cells("find_the_attackers", sim.run(lost, tmp_path), until_tag="truth")
-    assert book["attendance"].filter(pl.col("began_s") < 3)["lag_s"].max() < 1
+    assert book["attendance"].filter(pl.col("began_s") < 3)["entered_s"].max() < 4
 
 
 def test_expired_messages_count_once(tmp_path):

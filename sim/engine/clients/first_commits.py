@@ -1,4 +1,4 @@
-"""Tell the first commit of a batch from the later ones, which rival histories make."""
+"""Track which transactions are committed, so that a batch on two branches counts only once."""
 
 from __future__ import annotations
 

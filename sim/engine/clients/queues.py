@@ -121,7 +121,10 @@ class QueuedPayload(ClientPayload):
         """Take a committed batch from the open ones, and forget the oldest that all hold."""
         spreading = self._spreading[ref.gateway]
         spreading[ref.first] = self._open[ref.gateway].pop(ref.first)
-        while spreading and max((oldest := next(iter(spreading.values()))).held_ns) <= now_ns:
+        while spreading:
+            oldest = next(iter(spreading.values()))
+            if max(oldest.held_ns) > now_ns:
+                break
             del spreading[oldest.ref.first]
 
     def _check(self, validator: int, transactions: int, now_ns: int) -> int:

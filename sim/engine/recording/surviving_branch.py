@@ -28,10 +28,9 @@ def with_final_status(blocks: pl.DataFrame, last_commits: Iterable[str]) -> pl.D
     """Return all rows of `blocks` after a fork, with the status that the end of the run gives them.
 
     `last_commits` has the id of the block that each honest validator committed last.
-    A block that a validator without its disk proposed again keeps the row of its first commit.
     """
     is_committed = pl.col("committed_ns") >= 0
-    blocks = blocks.sort(~is_committed, "proposed_ns").unique("block", keep="first")
+    blocks = _one_row_each(blocks)
     children: dict[str, list[str]] = {}
     for block, parent in blocks.select("block", "parent").iter_rows():
         children.setdefault(parent, []).append(block)
@@ -57,7 +56,7 @@ def with_final_order(
     the fork showed. Until then, all validators had committed the same block at each height.
     """
     is_committed = pl.col("committed_ns") >= 0
-    blocks = blocks.sort(~is_committed, "proposed_ns").unique("block", keep="first")
+    blocks = _one_row_each(blocks)
     latest_first = blocks.filter(is_committed).sort("committed_ns", "block", descending=True)
     first_commits: dict[int, str] = dict(latest_first.select("height", "block").iter_rows())
     logs = []
@@ -96,6 +95,12 @@ def surviving_order(logs: Sequence[Mapping[int, str]]) -> dict[str, int]:
         del sides[chosen]
         followers.difference_update(*sides.values())
     return heights
+
+
+def _one_row_each(blocks: pl.DataFrame) -> pl.DataFrame:
+    """Keep the row of the first commit of a block that was proposed again after a lost disk."""
+    is_uncommitted = pl.col("committed_ns") < 0
+    return blocks.sort(is_uncommitted, "proposed_ns").unique("block", keep="first")
 
 
 def _surviving_branch(

@@ -461,7 +461,7 @@ class Driver(MessageReceiver):
             self._answers.append((node, PayloadReady(refs, effect.request_id)))
 
     def _own_history(self, final_tx: FinalTx) -> FinalTx:
-        """Return what a validator says is final, or None while all share one history.
+        """Return a validator's next uncommitted transaction per gateway; None before any fork.
 
         A validator that merely lags is not offered what the others have committed.
         """

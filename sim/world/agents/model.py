@@ -205,6 +205,7 @@ class AgentModel:
         yield bring_near, state, 0
         yield count_connected, state
         yield expire, state, words, 0
+        yield restart, state, 0, words, 0
         yield forget, state, words, words, 0
         yield register_elsewhere, state, words, words, words, words, words, 0
         yield end_searches, state, words, 0

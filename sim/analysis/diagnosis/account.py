@@ -31,6 +31,8 @@ class FailureKind(StrEnum):
     """It proposed late or not at all, shortly after it had been down or cut off."""
     NO_PROPOSAL = "no_proposal"
     LATE = "late"
+    BEHIND = "behind"
+    """It proposed as soon as it could, but had entered the view long after some others."""
     BUSY_LINK = "busy_link"
     BUSY_CPU = "busy_cpu"
     RIVAL_BLOCKS = "rival_blocks"

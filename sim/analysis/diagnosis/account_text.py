@@ -31,6 +31,7 @@ _WORDS = {
     FailureKind.RETURNING: ("had only just returned", "after"),
     FailureKind.NO_PROPOSAL: ("proposed nothing", "during"),
     FailureKind.LATE: ("proposed late", "during"),
+    FailureKind.BEHIND: ("had fallen behind", "during"),
     FailureKind.BUSY_LINK: ("{} held up by a full link", "during"),
     FailureKind.BUSY_CPU: ("{} held up by a busy CPU", "during"),
     FailureKind.RIVAL_BLOCKS: ("proposed rival blocks", "during"),

@@ -23,6 +23,7 @@ from sim.analysis.diagnosis.hindrances import (
     absence,
     attacks_by,
     bad_links,
+    cuts_of,
     faults_on,
     holding_back,
     late_votes,
@@ -171,6 +172,8 @@ class _ViewFailures:
         self._protocol = course.scenario.protocol
         self._consensus = course.scenario.consensus
         self._half_timer_ns = course.recorded.timer_ns // 2
+        self._allowed_ns = self._consensus.min_block_interval_ns + self._half_timer_ns
+        """A leader may take this long to propose, since it has to keep the block interval."""
         overlaps = (pl.col("to_ns") >= self._from_ns) & (pl.col("from_ns") <= self._to_ns)
         rows = course.views.with_row_index("place").filter(overlaps).select(_View._fields)
         self._views = {view.key: view for view in map(_View._make, rows.iter_rows())}
@@ -269,10 +272,10 @@ class _ViewFailures:
     def _without_timely_block(self, view: _View, leader: int) -> Hindrance | None:
         """Return why a leader proposed late or not at all; None if it proposed in time."""
         proposed_ns = self._proposed_ns(view)
-        late_ns = max(self._half_timer_ns, (view.to_ns - view.from_ns) // 2)
+        late_ns = max(self._allowed_ns, (view.to_ns - view.from_ns) // 2)
         if proposed_ns is not None and proposed_ns - view.from_ns < late_ns:
             return None
-        due_ns = view.from_ns + self._consensus.min_block_interval_ns + self._half_timer_ns
+        due_ns = view.from_ns + self._allowed_ns
         if absent := self._absence(leader, view.from_ns, min(due_ns, view.to_ns)):
             return absent
         part = self._at(min(due_ns, view.to_ns - 1))
@@ -285,6 +288,8 @@ class _ViewFailures:
             return found if is_mute else found._replace(failure=FailureKind.NO_PROPOSAL)
         if found := self._return(leader, view.from_ns):
             return found
+        if proposed_ns is not None and self._has_just_entered(view, leader, proposed_ns):
+            return Hindrance(FailureKind.BEHIND, cuts_of(part, leader))
         # A leader paces its blocks by its own clock, and no table records that wait.
         clocks = faults_on(part, leader, FaultEffect.WRONG_CLOCK)
         if proposed_ns is not None:
@@ -298,6 +303,13 @@ class _ViewFailures:
         ):
             return None
         return Hindrance(FailureKind.NO_PROPOSAL, (*clocks, *holding_back(part, leader)))
+
+    def _has_just_entered(self, view: _View, leader: int, proposed_ns: int) -> bool:
+        """Return whether the table `views` shows that a leader proposed soon after its entry."""
+        is_recent = pl.col("time_ns").is_between(proposed_ns - self._allowed_ns, proposed_ns)
+        entries = self._course.recorded.table("views")
+        own = entries.filter(is_recent, node=leader, epoch=view.epoch, view=view.view)
+        return not own.head(1).collect().is_empty()
 
     def _unheard(self, view: _View, leader: int) -> Hindrance | None:
         """Return why a block that was proposed in time did not reach a quorum."""

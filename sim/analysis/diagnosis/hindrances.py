@@ -51,12 +51,16 @@ def absence(part: Situation, node: int) -> Hindrance | None:
             return Hindrance(failure, causes)
     if not part.is_cut_off[node]:
         return None
-    cuts = (
+    return Hindrance(FailureKind.CUT_OFF, cuts_of(part, node))
+
+
+def cuts_of(part: Situation, node: int) -> tuple[Cause, ...]:
+    """Return the entries that drop messages from or to a validator."""
+    return tuple(
         cause
         for cause, effect in part.links.items()
         if not (effect.passes[node].all() and effect.passes[:, node].all())
     )
-    return Hindrance(FailureKind.CUT_OFF, tuple(cuts))
 
 
 def silence(part: Situation, node: int) -> Hindrance | None:

@@ -174,7 +174,9 @@ class Situation:
     @cached_property
     def is_cut_off(self) -> Mask:
         """The running validators that reach no quorum, or else not the best-connected validator."""
-        is_apart = self._reaches < self.quorum - ROUNDING
+        # A peer that still sends is within reach. Its votes may be missing only for others.
+        is_present = ~self.down & ~(self.silent & self._is_mute)
+        is_apart = self._peers @ (self.weights * is_present) < self.quorum - ROUNDING
         if self.lacks_quorum:
             is_apart = ~self._peers[np.argmax(self._reaches)]
         # A validator that relays nothing is in no group of a graph, although its links work.

@@ -79,6 +79,47 @@ def test_leaders_that_reach_few_fail_only_their_own_views(tmp_path: Path) -> Non
     assert set(found) == {(FailureKind.HEARD_BY_FEW, node, "leader") for node in (4, 5)}
 
 
+def all_failures(run: sim.Result) -> set[tuple[FailureKind, int | None]]:
+    pauses = [each for each in run.diagnosis(test=False).incidents if each.account]
+    return {(failure, who) for each in pauses for failure, who, _ in failures(each)}
+
+
+def test_a_leader_that_keeps_a_long_block_interval_is_not_late(tmp_path: Path) -> None:
+    settings = {
+        "duration": "11 s",
+        "validators": {"count": 8, "placement": {"aws:us-east-1": 6, "aws:eu-central-1": 2}},
+        "consensus": {"timer_base": "300 ms", "min_block_interval": "200 ms"},
+        "faults": [
+            {"kind": "partition", "groups": [{"ids": [6, 7]}], "at": "5 s", "until": "20 s"}
+        ],
+    }
+    found = all_failures(sim.run(settings, tmp_path))
+    assert found == {(FailureKind.CUT_OFF, 6), (FailureKind.CUT_OFF, 7)}
+
+
+def split_by_twins(folder: Path, twins: list[int], *sides: list[int]) -> sim.Result:
+    pace = {"timer_base": "300 ms", "timer_backoff": 1, "min_block_interval": "100 ms"}
+    split = {"kind": "twins", "nodes": {"ids": twins}, "sides": [{"ids": ids} for ids in sides]}
+    settings = {
+        "duration": "20 s",
+        "validators": {"count": 7, "placement": ["aws:us-east-1"]},
+        "consensus": pace | {"epoch_blocks": 1000},
+        "adversaries": [split | {"start": "3 s"}],
+    }
+    return sim.run(settings, folder)
+
+
+def test_the_leaders_on_the_slower_side_of_a_fork_are_not_late(tmp_path: Path) -> None:
+    found = all_failures(split_by_twins(tmp_path, [0, 1, 2], [3, 4], [5, 6]))
+    of_honest = {failure for failure, who in found if who in (3, 4, 5, 6)}
+    assert of_honest == {FailureKind.BEHIND}
+
+
+def test_only_the_side_without_a_quorum_is_cut_off(tmp_path: Path) -> None:
+    found = all_failures(split_by_twins(tmp_path, [0, 1], [3, 4, 5], [2, 6]))
+    assert found == {(FailureKind.CUT_OFF, 2), (FailureKind.CUT_OFF, 6)}
+
+
 def test_the_text_and_the_viewer_give_each_view_its_own_reason(tmp_path: Path) -> None:
     late = attack("delay_proposals", nodes={"ids": [5]}, amount="1 s")
     run = run_of(tmp_path, faults=[fault("crash", nodes={"ids": [4]})], adversaries=[late])

@@ -20,7 +20,8 @@ from sim.analysis.story.victims import may_have_unserved_victims
 from sim.faults.effects import FaultEffect
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.fault_effects import RecordedEffects
-from sim.record.metrics.recovery import served_again_ns, user_outages
+from sim.record.metrics.measures import SharedMetricData
+from sim.record.metrics.recovery import possible_outages, served_again_ns, user_outages
 from sim.record.metrics.service import ServiceOutage
 from sim.record.metrics.unfinished import CommitWaits
 from sim.scenario.model import Scenario
@@ -79,7 +80,8 @@ class ThreatTimeline:
             alert may then have another cause. It is empty if one was made, or no alert fired.
         validator_names: `validators`, with the user's name in place of each number that has one.
         recovery_unknown: `victims` if the attack aims at single users who were not all served. No
-            table says when they were served again. It is empty if `recovered_ns` is known.
+            table says when they were served again. `waiting` if the requests that still wait at
+            the end may be late. It is empty if `recovered_ns` is known.
         name: The name that the scenario gives to the fault. It is empty if there is none.
     """
 
@@ -154,19 +156,20 @@ def _timelines(
     rows = {name: table(name).to_dicts() for name in ("alerts", "levels", "epochs", "validators")}
     commits = sorted(table("blocks").filter(status="committed")["committed_ns"])
     waits = CommitWaits.of(commits, table("idle").lazy()).until(end_ns)
-    effects = RecordedEffects(partial(run.table, point=point, replicate=replicate))
+    tables = partial(run.table, point=point, replicate=replicate)
+    effects = RecordedEffects(tables)
     parties = _parties(faults, effects, scenario, end_ns)
     of_offences = {rule.name for rule in scenario.alert_rules() if rule.metric in _OF_OFFENCES}
     median_ns = median(b - a for a, b in pairwise(commits)) if commits[BASELINE_COMMITS:] else 0
     pause_ns = shortest_pause_ns(scenario.consensus.timer_base_ns, median_ns)
     usual_ns = _usual_gap_ns(commits, waits, parties[0].begin_ns)
     stall_ns = pause_ns if usual_ns is None else STALL * usual_ns
-    outages = user_outages(
-        partial(run.table, point=point, replicate=replicate), scenario.deadline_ns
-    )
     names = Names(scenario)
     stored = stored_result(run, point, replicate)
     metrics = {} if stored is None else stored.result.metrics
+    shared = SharedMetricData(tables, metrics.get("halted_since_ns"), scenario.deadline_ns)
+    outages = user_outages(shared)
+    possible = possible_outages(shared)
     starts_ns = [party.begin_ns for party in parties]
     credit = AlertCredit(run, point, replicate, starts_ns, end_ns, budget_s / len(parties))
     for party, evidence in zip(parties, _evidence_of(parties, table("evidence")), strict=True):
@@ -174,8 +177,7 @@ def _timelines(
         until_ns = min((at_ns for at_ns in later if at_ns >= party.end_ns), default=end_ns + 1)
         gaps = usual_ns, *_recovery(waits, party.begin_ns, until_ns, stall_ns)
         own = _timeline(party, evidence, rows, of_offences, until_ns, gaps, credit)
-        # Requests that a later fault holds up were submitted before it, and so begin its outage.
-        its = [e for e in outages if e.end_ns <= until_ns or e.begin_ns < party.end_ns]
+        its = _outages_of(party, outages, until_ns)
         own = _with_users(own, served_again_ns(its, party.begin_ns, until_ns))
         first_ns = _troubled_since_ns(waits, its, party.begin_ns)
         over_ns = end_ns if own.recovered_ns is None else party.begin_ns + own.recovered_ns
@@ -184,6 +186,8 @@ def _timelines(
         has_victims = may_have_unserved_victims(attack, metrics, scenario.deadline_ns)
         if has_victims and own.recovered_ns is not None:
             own = replace(own, recovered_ns=None, recovery_unknown="victims")
+        if _outages_of(party, possible, until_ns) and own.recovered_ns is not None:
+            own = replace(own, recovered_ns=None, recovery_unknown="waiting")
         beside = (
             max(0, each.begin_ns - party.begin_ns)
             for each in parties
@@ -192,6 +196,14 @@ def _timelines(
         named = ", ".join(map(names.short, sorted(party.spans)))
         own = replace(own, shared_ns=min(beside, default=None), validator_names=named)
         yield replace(own, name=_given_name(scenario, party))
+
+
+def _outages_of(party: _Party, outages: list[ServiceOutage], until_ns: int) -> list[ServiceOutage]:
+    """Leave out the outages of the attack or fault that follows a party at `until_ns`.
+
+    The requests that it holds up were submitted before it, so its outage begins before it does.
+    """
+    return [each for each in outages if each.end_ns <= until_ns or each.begin_ns < party.end_ns]
 
 
 def _given_name(scenario: Scenario, party: _Party) -> str:

@@ -49,7 +49,10 @@ _LEGEND = (
     "was none). A dash means never.",
 )
 _SHARED = "*: another attack or fault was under way too, and may have caused it"
-_VICTIMS = "unknown: single victims went unserved, and a run does not record until when"
+_UNKNOWN_RECOVERY = {
+    "victims": "unknown: single victims went unserved, and a run does not record until when",
+    "waiting": "unknown: the requests that still wait at the end may be late; run for longer",
+}
 _OF_THE_NETWORK = ("level_s", "longest_gap_s", "recovered_s")
 _RUN = ("scenario", "point", "replicate")
 _PARTY = ("source", "index", "kind")
@@ -390,8 +393,9 @@ class Timeline(Answer):
             times = (self._time(row, column) for column in _TIMES.values())
             rows.append([*[self._name(row), row["alert"].replace("_", " ")][: len(labels)], *times])
         is_shared = any(cell.endswith("*") for row in rows for cell in row[len(labels) :])
-        has_victims = any(self.data["recovery_unknown"])
-        marks = [_SHARED] * is_shared + [_VICTIMS] * has_victims
+        reasons = set(self.data["recovery_unknown"])
+        marks = [_SHARED] * is_shared
+        marks += [note for reason, note in _UNKNOWN_RECOVERY.items() if reason in reasons]
         notes = (*_LEGEND, *marks, *self._notes_on_alerts())
         table = TextTable([*labels, *_TIMES], rows, len(labels), notes)
         title = f"timeline of {plural(len(rows), 'run')}"

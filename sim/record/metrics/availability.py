@@ -82,7 +82,7 @@ def _of_requests(regions: Collection[RegionService]) -> Availability:
     outages = [outage for each in regions for outage in each.outages]
     longest_ns = max((outage.end_ns - outage.begin_ns for outage in outages), default=0)
     open_since_ns = min((outage.begin_ns for outage in outages if outage.is_open), default=None)
-    may_go_on = open_since_ns is not None or any(each.may_end_in_outage for each in regions)
+    may_go_on = open_since_ns is not None or any(each.possible_outage for each in regions)
     return Availability(
         share_ppm=share_between(least_ppm, most_ppm),
         minutes_lost=(

@@ -843,7 +843,7 @@ METRICS: tuple[RunMetric, ...] = (
             "longest time from the loss of a region with a standby until a block proposed after it "
             "is committed and the clients are served again (RTO); if that never happens, "
             "the time until the run ended",
-            SharedFigure(lambda shared: recovery_time(shared.tables, shared.deadline_ns)),
+            SharedFigure(recovery_time),
         ),
         recovery_point_ns=(
             "recovery point (RPO)",

@@ -98,6 +98,10 @@ class Waits:
     """Whether the waiting requests can never be served."""
     finer: LatencyHistogram | None = None
     """The latencies of `served`, if they are known more finely."""
+    unexcused_ages: Mapping[int, int] | None = None
+    """Upper bounds on the ages and the numbers of the waiting requests that count against the
+    network. None if all count. A message for an offline agent may wait while the service is good.
+    """
 
     @cached_property
     def _latencies(self) -> LatencyHistogram:
@@ -112,8 +116,16 @@ class Waits:
         if self.earlier_ns is None:
             return False
         record_ns = _CLEARLY * self.earlier_ns
-        are_many = requests.older_than(record_ns) * PPM >= _MANY_PPM * requests.count("offered")
+        are_many = self._older_than(record_ns) * PPM >= _MANY_PPM * requests.count("offered")
         return are_many and bucket_edges(max(self.served, default=0))[1] > record_ns
+
+    def _older_than(self, age_ns: float) -> int:
+        """Return how many of the waiting requests that count are older than `age_ns`."""
+        waiting = self.requests.older_than(age_ns)
+        if self.unexcused_ages is None:
+            return waiting
+        unexcused = sum(n for own_ns, n in self.unexcused_ages.items() if own_ns > age_ns)
+        return min(waiting, unexcused)
 
     def latency_ns(self, ppm: int) -> int | None:
         """Return a latency quantile of the admitted requests; unanswered ones count as late."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import TypeAlias
 
@@ -104,7 +104,22 @@ class SharedMetricData:
             return waits.timeliness_by_traffic(BlameSums(*sums.row(0)), self.deadline_ns)
         setbacks = SetbackSums(*self._setbacks.filter(of_kinds).drop("kind").sum().row(0))
         has_failovers = kinds == GROUPS["registrations"]
+        if setbacks.excused:
+            waits = replace(waits, unexcused_ages=self._unexcused_ages(kinds))
         return waits.timeliness(setbacks, self.deadline_ns, has_failovers=has_failovers)
+
+    def _unexcused_ages(self, kinds: tuple[str, ...]) -> dict[int, int]:
+        """Count by age the requests that are not excused, and may still wait at the end.
+
+        `setbacks` does not tell the overdue ones from those that were late in its last second.
+        """
+        rows = self.tables("setbacks").filter(
+            pl.col("second") == pl.max("second"),
+            pl.col("kind").is_in(kinds),
+            pl.col("outcome").is_in(["late", "retrying", "waiting"]),
+        )
+        age_ns = self.outcomes.of(*kinds).end_ns - pl.col("offered_ns")
+        return dict(few(rows.group_by(age_ns=age_ns).agg(pl.sum("count"))).rows())
 
     @cached_property
     def _setbacks(self) -> pl.DataFrame | None:

@@ -119,9 +119,10 @@ class RegionService:
         return float(self.doubtful / self.requests @ self.online_ns)
 
     @property
-    def may_end_in_outage(self) -> bool:
-        """Whether the doubtful requests are enough to make an outage."""
-        return bool((self.doubtful > TOLERATED * self.requests).any())
+    def possible_outage(self) -> ServiceOutage | None:
+        """The outage that the doubtful requests make if they are late; None if they are too few."""
+        times_ns = self.time_ns[self.doubtful > TOLERATED * self.requests]
+        return ServiceOutage(int(times_ns[0]), self.end_ns, is_open=True) if len(times_ns) else None
 
     def unserved_since(self, from_ns: int) -> tuple[int, int]:
         """Return the unserved and the decided requests among those offered from a time on."""

@@ -149,13 +149,8 @@ def test_agents_that_went_offline_before_anybody_failed_over_have_not_recovered(
 def test_offline_agents_do_not_prolong_a_failover_that_works() -> None:
     faults = (region_down(SIX[0], "1 s", "20 s"), disconnect("20 s", share="50 %"))
     found_ns = recovery_ns(*faults, failover={"jitter": "0 s"})
+    assert not isinstance(found_ns, AtLeast)
     assert 4 * SECOND < found_ns < 4.5 * SECOND
-
-
-@pytest.mark.xfail(strict=True, reason="waiting messages for offline agents count as a backlog")
-def test_offline_agents_leave_no_doubt_that_a_failover_has_worked() -> None:
-    faults = (region_down(SIX[0], "1 s", "20 s"), disconnect("20 s", share="50 %"))
-    assert not isinstance(recovery_ns(*faults, failover={"jitter": "0 s"}), AtLeast)
 
 
 def test_the_waits_of_different_agents_do_not_add_up() -> None:

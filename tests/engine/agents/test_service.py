@@ -191,6 +191,32 @@ def test_the_rto_and_the_timeline_wait_for_the_clients(
     assert recovered_ns == pytest.approx(rto_s and rto_ns, abs=SECOND)
 
 
+@pytest.mark.parametrize(("factor", "recovery"), [(1.1, (0, "")), (3, (None, "waiting"))])
+def test_the_timeline_claims_no_recovery_while_the_waits_of_agents_grow(
+    factor: float, recovery: tuple[int | None, str], tmp_path: Any
+) -> None:
+    """The gateways take 500 requests per second, and 300 are offered before the spike."""
+    spike = {"kind": "overload_burst", "at": "7 s", "until": "20 s", "factor": factor}
+    gateways = SLOW | {"ingress": {"servers": 1, "service": "8 ms"}}
+    scenario = sim.load_scenario(transacting("10 s", spike, **gateways))
+    found = course(sim.run(scenario, out=tmp_path, progress=False), budget_s=0)
+    assert (found.recovered_ns, found.recovery_unknown) == recovery
+
+
+@pytest.mark.parametrize(("delay", "recovery"), [("1 ms", (0, "")), ("40 ms", (None, "waiting"))])
+def test_the_timeline_claims_no_recovery_while_the_waits_of_clients_grow(
+    delay: str, recovery: tuple[int | None, str], tmp_path: Any
+) -> None:
+    """Blocks take 200 transactions per second, but only 125 with the longer delay."""
+    slower = {"kind": "link_delay", "from": {"providers": ["aws"]}, "amount": delay, "at": "2 s"}
+    consensus = {"max_block_transactions": 10, "epoch_blocks": 20}
+    done = on_disk(
+        tmp_path, duration="8 s", consensus=consensus, clients={"rate": "160 /s"}, faults=[slower]
+    )
+    found = course(done.run, budget_s=0)
+    assert (found.recovered_ns, found.recovery_unknown) == recovery
+
+
 def test_the_alert_on_rate_limits_does_not_wait_for_the_last_retry() -> None:
     admission = {"rate": "50 /s", "burst": 50}
     settings = network(4, THREE[:1], "4 s", count=60, workload=MESSAGES, admission=admission)

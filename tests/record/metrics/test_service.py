@@ -10,8 +10,8 @@ import pytest
 from sim.record.metrics.availability import by_region, overall
 from sim.record.metrics.in_time import Prospect
 from sim.record.metrics.outcomes import Tables
-from sim.record.metrics.recovery import served_again_ns, user_outages
-from sim.record.metrics.service import ServiceOutage
+from sim.record.metrics.recovery import served_again_ns
+from sim.record.metrics.service import ServiceOutage, service_by_region
 from sim.settings.quantities import AtLeast, range_of
 
 STEP, SECOND = 10**8, 10**9
@@ -41,6 +41,10 @@ def run_of(*parts: list[Setback], requests: int = 100, steps: int = STEPS) -> Ta
     return frames.__getitem__
 
 
+def outages_of(tables: Tables) -> list[ServiceOutage]:
+    return [outage for each in service_by_region(tables).values() for outage in each.outages]
+
+
 def test_half_of_a_region_for_six_seconds() -> None:
     tables = run_of(setbacks(range(100, 160), 50))
     found = overall(tables)
@@ -51,15 +55,13 @@ def test_half_of_a_region_for_six_seconds() -> None:
 def test_an_outage_lasts_until_the_retries_stop_failing() -> None:
     stragglers = setbacks([105], 5, lasted=140)
     tables = run_of(setbacks(range(100, 110), 90, "late", lasted=20), stragglers)
-    assert user_outages(tables, 5 * SECOND) == [
-        ServiceOutage(10 * SECOND, 13 * SECOND, is_open=False)
-    ]
+    assert outages_of(tables) == [ServiceOutage(10 * SECOND, 13 * SECOND, is_open=False)]
 
 
 @pytest.mark.parametrize(("count", "served_s"), [(3, 13), (100, 50.5)])
 def test_stray_failures_long_after_an_outage_do_not_put_off_the_recovery(count, served_s) -> None:
     tables = run_of(setbacks(range(100, 130), 100), setbacks(range(500, 505), count))
-    outages = user_outages(tables, 5 * SECOND)
+    outages = outages_of(tables)
     assert served_again_ns(outages, 10 * SECOND, 60 * SECOND) == served_s * SECOND
     assert served_again_ns(outages, 49 * SECOND, 60 * SECOND) == 50.5 * SECOND
 
@@ -71,7 +73,7 @@ def test_stray_failures_long_after_an_outage_do_not_put_off_the_recovery(count, 
 def test_a_stray_failure_in_the_last_step_opens_no_outage(steps, count, requests, is_open) -> None:
     at_the_end = setbacks(range(STEPS - steps, STEPS), count)
     tables = run_of(setbacks(range(100, 130), requests), at_the_end, requests=requests)
-    served_ns = served_again_ns(user_outages(tables, 5 * SECOND), 10 * SECOND, 60 * SECOND)
+    served_ns = served_again_ns(outages_of(tables), 10 * SECOND, 60 * SECOND)
     assert served_ns == (None if is_open else 13 * SECOND)
     assert isinstance(overall(tables).recovery_ns, AtLeast) == is_open
 
@@ -84,7 +86,7 @@ def test_a_few_failures_stay_an_open_outage_if_no_good_service_came_before() -> 
 def test_separate_outages_do_not_add_up() -> None:
     elsewhere = setbacks(range(130, 150), 100, region="b")
     tables = run_of(setbacks([*range(100, 130), *range(150, 170)], 100), elsewhere)
-    assert len(user_outages(tables, 5 * SECOND)) == 3
+    assert len(outages_of(tables)) == 3
     assert overall(tables).recovery_ns == 3 * SECOND
 
 

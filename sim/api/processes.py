@@ -32,7 +32,6 @@ class Network:
         self._place = place
         self._replicate = world
         self._stores: list[simpy.Store] = []
-        self._transactions = 0
         world.chain_rows.first_commits.append(self._committed)
 
     @property
@@ -52,7 +51,7 @@ class Network:
 
     @property
     def transactions_committed(self) -> int:
-        """The number of transactions in those blocks."""
+        """The number of transactions in those blocks, each counted once."""
         return self._replicate.chain_rows.transactions_committed
 
     @property
@@ -69,11 +68,10 @@ class Network:
         return self._stores[-1]
 
     def _committed(self, block: Block, now_ns: int) -> None:
-        before = self._transactions
-        self._transactions = self.transactions_committed
+        transactions = sum(ref.tx_count for ref in block.payload)
         height = self._replicate.chain_rows.height_of(block)
         for store in self._stores:
-            store.put(Commit(now_ns, height, block.proposer, self._transactions - before))
+            store.put(Commit(now_ns, height, block.proposer, transactions))
 
 
 Process: TypeAlias = Callable[[simpy.Environment, Network], Generator[simpy.Event, Any, Any]]

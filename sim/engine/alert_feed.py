@@ -140,6 +140,8 @@ class AlertFeed:
         rows.on_rows["rejections"].append(self._rejections)
         rows.on_rows["traffic"].append(self._consensus_traffic)
         rows.on_rows["stations"].append(self._validator_stations)
+        self._transactions = 0
+        """The committed transactions that have been counted."""
         chain_rows.first_commits.append(self._committed)
         for name in ("blocks_committed", "transactions_committed", "view_timeouts"):
             self.count(name, 0)
@@ -290,7 +292,9 @@ class AlertFeed:
     def _committed(self, block: Block, now_ns: int) -> None:
         self._block_ns.append(now_ns - self._chain_rows.proposed_ns(block.id))
         self.count("blocks_committed")
-        self.count("transactions_committed", sum(ref.tx_count for ref in block.payload))
+        before = self._transactions
+        self._transactions = self._chain_rows.transactions_committed
+        self.count("transactions_committed", self._transactions - before)
 
     def _certificate(self, row: Mapping[str, Any]) -> None:
         if row["kind"] == "timeout":

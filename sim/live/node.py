@@ -489,7 +489,7 @@ class LiveNode:
         now_ns = self._cluster.now_ns()
         payload = self._cluster.payload
         if not effect.refs:
-            refs = payload.new_refs(self.id, now_ns)
+            refs = payload.new_refs(self.id, now_ns, effect.final_tx)
             self._answers.append(PayloadReady(refs, effect.request_id))
             return
         ready_ns = payload.ready_ns(self.id, effect.refs, now_ns)

@@ -81,7 +81,7 @@ class RequestPayload(NamedTuple):
     """The same for a batch of any gateway. It has the first transaction of each that counts."""
     final_tx: tuple[int, ...] | None = None
     """With a request for transactions to propose: the first of each gateway that is not final for
-    this validator. After a fork, it is offered them even if another history has committed them."""
+    this validator. It is offered them even if other validators have committed them."""
 
 
 class RequestBlocks(NamedTuple):

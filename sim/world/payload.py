@@ -13,7 +13,7 @@ from sim.world.agents.kinds import NEVER
 FinalTx: TypeAlias = tuple[int, ...] | None
 """By gateway, the first transaction that the asking validator's own history has not committed.
 
-It is None while there is only one history. The source then goes by the commits that it knows.
+It is None if the validator does not say. The source then goes by the commits that it knows.
 """
 
 _SHORTEST_LOOK_NS = 1_000_000
@@ -55,9 +55,7 @@ class Payload(Protocol):
         An earlier one means that the batch is ready, or that the source cannot tell.
         """
 
-    def next_batch_ns(
-        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
-    ) -> int:
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         """Return when a validator holds a batch that its history lacks and that it could propose.
 
         Only the transactions of each gateway from `next_tx` on count. A time after `now_ns` is only
@@ -86,9 +84,7 @@ class NoPayload:
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
         return now_ns
 
-    def next_batch_ns(
-        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
-    ) -> int:
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         return int(NEVER)
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:

@@ -59,10 +59,8 @@ class CertifiedAgentPayload:
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
         return self._commits.own_batch_ns(validator, first, now_ns)
 
-    def next_batch_ns(
-        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
-    ) -> int:
-        return self._commits.next_batch_ns(validator, next_tx, now_ns, final_tx)
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        return self._commits.next_batch_ns(validator, next_tx, now_ns)
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         """Ignore batches that a validator returns, as all uncommitted ones are offered again."""

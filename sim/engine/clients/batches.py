@@ -155,15 +155,9 @@ class BatchedPayload(QueuedPayload):
         answered_ns = now_ns if batch is None else self._answered_ns(batch, now_ns)
         return answered_ns if answered_ns < NEVER else now_ns
 
-    def next_batch_ns(
-        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
-    ) -> int:
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         gateways = self._gateways_of(validator)
-        ended = final_tx or self._ended
-        return min(
-            self._usable_ns(validator, each, max(next_tx[each], ended[each]), now_ns)
-            for each in gateways
-        )
+        return min(self._usable_ns(validator, each, next_tx[each], now_ns) for each in gateways)
 
     def _usable_ns(self, validator: int, gateway: int, first: int, now_ns: int) -> int:
         """Return when a validator may be offered a gateway's batch from a transaction on."""

@@ -275,15 +275,11 @@ class ClientPayload:
             return now_ns
         return self._ready_at_gateway_ns(validator, min(first, submitted), now_ns)
 
-    def next_batch_ns(
-        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
-    ) -> int:
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         heard = dict(self._heard(validator, now_ns))
-        ended = final_tx or self._ended
         soonest_ns = int(NEVER)
         for gateway in self._gateways_of(validator):
-            first = max(next_tx[gateway], ended[gateway])
-            ready_ns = self._ready_at_gateway_ns(gateway, first, now_ns)
+            ready_ns = self._ready_at_gateway_ns(gateway, next_tx[gateway], now_ns)
             if ready_ns <= now_ns and gateway in heard:
                 ready_ns += now_ns - heard[gateway]
             elif ready_ns <= now_ns:

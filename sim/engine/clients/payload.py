@@ -161,18 +161,13 @@ class AgentPayload:
         """Return the present, because the agent model does not foresee when a batch closes."""
         return now_ns
 
-    def next_batch_ns(
-        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
-    ) -> int:
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         self._advance(now_ns)
         # Later batches arrive after the time up to which the agent model has run.
         unknown_ns = self._agent_model.now_ns + 1
-        wanted = list(self._lacking(final_tx, 1))
-        ended = final_tx or [each.end for each in self._committed]
+        wanted = list(self._lacking(next_tx, 1))
         wanted += [
-            ref
-            for ref in self._agent_model.uncommitted()
-            if ref.first == max(next_tx[ref.gateway], ended[ref.gateway])
+            ref for ref in self._agent_model.uncommitted() if ref.first == next_tx[ref.gateway]
         ]
         if not wanted:
             return unknown_ns

@@ -16,6 +16,7 @@ from typing import Any
 
 import polars as pl
 
+from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.pauses import PauseRows
@@ -193,7 +194,9 @@ class ChainRows:
         """When the latest idle period ended."""
         self.blocks_committed = 0
         self.transactions_committed = 0
-        """Both counts include commits that a reconciliation later undoes."""
+        """Both counts include commits that a reconciliation later undoes. A transaction counts
+        once, however many blocks hold it."""
+        self._counted = FirstCommits(len(self._regions))
         self._gave_up = (-1, -1)
         """The latest epoch and view in which any validator signed a timeout."""
         self._giving_up = 0
@@ -436,7 +439,10 @@ class ChainRows:
         record.quorum_ns = now_ns
         block = record.block
         self.blocks_committed += 1
-        self.transactions_committed += _transactions(block)
+        for ref in block.payload:
+            is_of_a_gateway = 0 <= ref.gateway < len(self._regions)
+            if is_of_a_gateway and self._counted.add(ref):
+                self.transactions_committed += ref.tx_count
         if block.proposer != NOBODY:
             region = self._regions[block.proposer]
             taken_ns = now_ns - record.proposed_ns

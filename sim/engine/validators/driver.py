@@ -59,7 +59,7 @@ from sim.protocol.validator import Validator
 from sim.protocol.words import FARTHEST, Again, Certificate, Missing, Word, parts
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto.signing import Signatures
-from sim.world.payload import FinalTx, Payload
+from sim.world.payload import Payload
 
 
 class Driver(MessageReceiver):
@@ -457,15 +457,8 @@ class Driver(MessageReceiver):
         elif effect.own_from is not None or effect.any_from is not None:
             self._await_batch(node, effect)
         else:
-            refs = self.payload.new_refs(node.id, now, self._own_history(effect.final_tx))
+            refs = self.payload.new_refs(node.id, now, effect.final_tx)
             self._answers.append((node, PayloadReady(refs, effect.request_id)))
-
-    def _own_history(self, final_tx: FinalTx) -> FinalTx:
-        """Return a validator's next uncommitted transaction per gateway; None before any fork.
-
-        A validator that merely lags is not offered what the others have committed.
-        """
-        return None if self._monitors.context.conflict_ns is None else final_tx
 
     def _await_payload(self, node: Node, effect: RequestPayload, since_ns: int) -> None:
         now = self.queue.now_ns
@@ -485,8 +478,7 @@ class Driver(MessageReceiver):
         now = self.queue.now_ns
         request_id = effect.request_id
         if effect.any_from is not None:
-            final_tx = self._own_history(effect.any_from)
-            ready_ns = self.payload.next_batch_ns(node.id, effect.any_from, now, final_tx)
+            ready_ns = self.payload.next_batch_ns(node.id, effect.any_from, now)
         else:
             ready_ns = self.payload.own_batch_ns(node.id, effect.own_from or 0, now)
         if ready_ns > now:

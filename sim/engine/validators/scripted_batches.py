@@ -40,9 +40,7 @@ class ScriptedBatches(NoPayload):
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         return max([now_ns, *(self._held_ns(validator, ref) for ref in refs)])
 
-    def next_batch_ns(
-        self, validator: int, next_tx: tuple[int, ...], now_ns: int, final_tx: FinalTx = None
-    ) -> int:
+    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         wanted = [ref for ref in self.entered_ns if ref.first == next_tx[ref.gateway]]
         return min((self._held_ns(validator, ref) for ref in wanted), default=int(NEVER))
 

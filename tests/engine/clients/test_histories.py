@@ -3,7 +3,8 @@
 import polars as pl
 import pytest
 
-from tests.engine.worlds import AGENTS, ran
+from sim.engine.probe import Probe
+from tests.engine.worlds import AGENTS, SECOND, ran, scenario
 
 BATCHES = {"size": "50 kB", "age": "50 ms"}
 LOADS = {
@@ -25,8 +26,9 @@ TWINS = {
 }
 
 
-def forked(folder, protocol, load, **more):
-    sections = {"protocol": {"kind": protocol}, "consensus": PACE, "quorum": None, "expect": None}
+def forked(folder, protocol, load, options=None, **more):
+    stated = {"kind": protocol} | (options or {})
+    sections = {"protocol": stated, "consensus": PACE, "quorum": None, "expect": None}
     return ran(folder, **sections, **LOADS[load], **more)
 
 
@@ -53,7 +55,7 @@ def test_a_chain_that_lost_all_disks_commits_everything_again(tmp_path, case):
 
 @pytest.mark.parametrize("load", ["plain", "filling", "mempool", "batches", "agents"])
 def test_both_sides_of_a_fork_commit_the_transactions_of_their_gateways(tmp_path, load):
-    """Each side hears five of seven gateways during four of five seconds."""
+    """The honest leaders of each side hear five of seven gateways during four of five seconds."""
     result = forked(tmp_path, "pbft", load, validators={"count": 7}, adversaries=[TWINS])
     offered = transactions(result, "offered")
     blocks = result.frame("blocks").filter(pl.col("committed_ns") >= 0)
@@ -61,3 +63,26 @@ def test_both_sides_of_a_fork_commit_the_transactions_of_their_gateways(tmp_path
         assert 0.4 * offered < blocks.filter(status=status)["transactions"].sum() <= offered
     assert transactions(result, "delivered") <= offered
     assert monitors(result) <= {"agreement", "certificate_uniqueness"}
+
+
+@pytest.mark.parametrize("load", ["plain", "mempool", "batches", "agents"])
+def test_a_chain_without_empty_blocks_starts_again_after_it_lost_all_disks(tmp_path, load):
+    result = forked(tmp_path, "pbft", load, {"empty_blocks": False}, faults=[ALL_DISKS_LOST])
+    offered = transactions(result, "offered")
+    assert 0.8 * offered < result.metric("transactions_committed") <= offered
+
+
+def test_the_first_block_of_a_new_history_holds_what_the_lost_one_had_committed(tmp_path):
+    result = forked(tmp_path, "creto", "plain", faults=[ALL_DISKS_LOST])
+    first = result.frame("blocks").filter(status="committed", height=1).row(0, named=True)
+    assert first["proposed_ns"] > SECOND
+    assert first["transactions"] == pytest.approx(70 * first["proposed_ns"] / SECOND, abs=25)
+
+
+def test_the_running_count_has_each_transaction_once(tmp_path):
+    stated = scenario(
+        tmp_path, consensus=PACE, expect=None, faults=[ALL_DISKS_LOST], **LOADS["plain"]
+    )
+    done = Probe(stated).run()
+    assert 300 < done.metrics["transactions_served"] <= 350
+    assert done.world.chain_rows.transactions_committed == done.metrics["transactions_served"]

@@ -71,8 +71,9 @@ class DoubledValidators(ValidatorAttack):
     First copies talk to first copies and second copies to second copies. The two copies of one
     validator never talk to each other. A message between attackers is attributed to a copy by
     looking it up among those that second copies sent. Two equal messages may thus be swapped, which
-    is harmless. Payload that is offered to one copy is not offered to the other. A validator that a
-    rollout may still turn into an attacker receives the messages of both copies.
+    is harmless. A batch of agents' transactions that one copy has taken is offered to the other
+    only once it is committed. A validator that a rollout may still turn into an attacker receives
+    the messages of both copies.
 
     This holds across all entries of one kind in a coalition. An attacker that runs no second copy,
     because its entry has another kind or another time, is on one side like an honest validator.
@@ -210,6 +211,7 @@ class Twins(DoubledValidators):
     timeouts. The attackers' weight counts on both sides. Two conflicting commits require attackers
     with 2q - 1 of the weight, where q is the quorum share, and they are all convicted once the
     sides meet. With less weight, at most one side makes progress and the other catches up later.
+    The attackers propose the transactions of both sides, so the split does not censor anybody.
 
     Several entries of one coalition split the network together. An entry that states nothing about
     the sides takes those of an entry that acts at the same time.

@@ -96,6 +96,20 @@ def test_a_validator_that_misses_proposals_is_no_selective_sender(trouble, tmp_p
     assert book["lapses"].filter(validator=20)["most_lapses"].item() == 0
 
 
+@pytest.mark.parametrize(("seed", "at"), [(6, "5548 ms"), (10, "6096 ms")])
+def test_connections_that_return_late_after_a_partition_accuse_nobody(seed, at, tmp_path):
+    regions = ["aws:us-east-1", "aws:us-east-2", "aws:us-west-2"]
+    network = {"seed": seed, "duration": "30 s", "validators": {"count": 36, "placement": regions}}
+    scenario = (
+        sim.load_scenario(SMALL | network)
+        .set({"consensus.epoch_blocks": 50})
+        .with_fault("partition", groups=[{"ids": list(range(17))}], at=at, until="13 s")
+    )
+    book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
+    assert book["absences"]["len"].max() >= book["LEAST_LAPSES"]
+    assert book["accused"] == set()
+
+
 def test_a_delay_below_the_block_interval_is_told_from_slow_clocks_and_disks(tmp_path):
     slow_blocks = {"timer_base": "2 s", "min_block_interval": "1 s"}
     scenario = (

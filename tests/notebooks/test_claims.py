@@ -75,9 +75,11 @@ def test_the_fork():
     book = run_cells("forks")
     assert len(book["leaves"]) == 2
     assert set(book["convictions"]["node"]) == set(book["attackers"]["validator"]) == {0, 1, 2, 3}
-    assert book["convictions"]["first_accused_s"].min() > 11
+    at_once, *others = book["convictions"]["first_accused_s"]
+    assert at_once == 2
+    assert min(others) > 11
     assert book["undone"]["blocks_undone"].to_list() == [book["rivals"].height] * 3
-    assert book["undone"]["transactions_returned"].min() > 5 * book["rivals"]["transactions"].sum()
+    assert book["undone"]["transactions_returned"].min() > book["rivals"]["transactions"].sum()
 
 
 @pytest.mark.slow

@@ -386,3 +386,18 @@ def test_a_fork_that_was_only_seen_is_not_said_to_be_committed(tmp_path):
     assert run_cells("forks", run)["conflicts"].is_empty()
     fork = run.diagnosis(test=False).incidents[0]
     assert fork.what == "an honest validator saw two conflicting final chains"
+
+
+def test_the_full_queue_of_one_region_is_not_averaged_away(tmp_path):
+    regions = ["aws:us-east-1", "aws:eu-central-1"]
+    agents = {
+        "count": 200,
+        "placement": dict.fromkeys(regions, "50 %"),
+        "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}},
+        "ingress": {"servers": 1, "service": "10 ms", "queue": 300},
+        "failover": None,
+    }
+    validators = {"count": 7, "placement": {regions[0]: 6, regions[1]: 1}}
+    run = sim.run(CALM | {"duration": "9 s", "validators": validators, "agents": agents}, tmp_path)
+    wait_s = run_cells("retry_storm", run)["last_second"]["wait_s"].item()
+    assert wait_s == pytest.approx(300 * 0.01, abs=0.1)

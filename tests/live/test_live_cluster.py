@@ -342,7 +342,7 @@ class Late(NoPayload):
     def __init__(self) -> None:
         self.asked: dict[int, None] = {}
 
-    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
+    def new_refs(self, validator, now_ns, final_tx=None) -> tuple[PayloadRef, ...]:
         if validator in self.asked:
             return ()
         self.asked[validator] = None

@@ -107,6 +107,15 @@ class AlertFeed:
         self._behind = scenario.consensus.epoch_blocks * chain_rows.blocks_per_round
         self._has_ledger = scenario.protocol.kind == "creto"
         self._timed_out = Recent(_VIEWS_KEPT)
+        self._transactions = 0
+        """The committed transactions that have been counted."""
+        chain_rows.first_commits.append(self._committed)
+        for name in ("blocks_committed", "transactions_committed", "view_timeouts"):
+            self.count(name, 0)
+        self._subscribe(rows)
+
+    def _subscribe(self, rows: RowStream) -> None:
+        """Listen to the tables from which the metrics of alerts come."""
         for table, on_row in {
             "certificates": self._certificate,
             "forks": self._fork,
@@ -140,11 +149,6 @@ class AlertFeed:
         rows.on_rows["rejections"].append(self._rejections)
         rows.on_rows["traffic"].append(self._consensus_traffic)
         rows.on_rows["stations"].append(self._validator_stations)
-        self._transactions = 0
-        """The committed transactions that have been counted."""
-        chain_rows.first_commits.append(self._committed)
-        for name in ("blocks_committed", "transactions_committed", "view_timeouts"):
-            self.count(name, 0)
 
     # -- sums and gauges ---------------------------------------------------------------------
 

@@ -133,7 +133,12 @@ class Situation:
     @cached_property
     def groups(self) -> list[Mask]:
         """The groups of running validators that have paths to one another, the heaviest first."""
-        return self._groups_of(~self.down & ~(self.silent & self._is_mute))
+        return self._groups_of(self._is_present)
+
+    @cached_property
+    def _is_present(self) -> Mask:
+        """The running validators that still send, even if their votes are missing for some."""
+        return ~self.down & ~(self.silent & self._is_mute)
 
     @cached_property
     def _is_apart(self) -> Mask:
@@ -174,9 +179,7 @@ class Situation:
     @cached_property
     def is_cut_off(self) -> Mask:
         """The running validators that reach no quorum, or else not the best-connected validator."""
-        # A peer that still sends is within reach. Its votes may be missing only for others.
-        is_present = ~self.down & ~(self.silent & self._is_mute)
-        is_apart = self._peers @ (self.weights * is_present) < self.quorum - ROUNDING
+        is_apart = self._peers @ (self.weights * self._is_present) < self.quorum - ROUNDING
         if self.lacks_quorum:
             is_apart = ~self._peers[np.argmax(self._reaches)]
         # A validator that relays nothing is in no group of a graph, although its links work.

@@ -26,6 +26,8 @@ SMALL = {
     "validators": {"count": 30},
     "consensus": {"timer_base": "1 s", "min_block_interval": "100 ms"},
 }
+REGIONS = ["aws:us-east-1", "aws:us-east-2", "aws:us-west-2"]
+WEST = {"regions": REGIONS[2:]}
 WITHHOLDING = {
     "kind": "withhold",
     "nodes": {"ids": [1, 2, 3, 4, 5, 6]},
@@ -98,8 +100,7 @@ def test_a_validator_that_misses_proposals_is_no_selective_sender(trouble, tmp_p
 
 @pytest.mark.parametrize(("seed", "at"), [(6, "5548 ms"), (10, "6096 ms")])
 def test_connections_that_return_late_after_a_partition_accuse_nobody(seed, at, tmp_path):
-    regions = ["aws:us-east-1", "aws:us-east-2", "aws:us-west-2"]
-    network = {"seed": seed, "duration": "30 s", "validators": {"count": 36, "placement": regions}}
+    network = {"seed": seed, "duration": "30 s", "validators": {"count": 36, "placement": REGIONS}}
     scenario = (
         sim.load_scenario(SMALL | network)
         .set({"consensus.epoch_blocks": 50})
@@ -108,6 +109,46 @@ def test_connections_that_return_late_after_a_partition_accuse_nobody(seed, at, 
     book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
     assert book["absences"]["len"].max() >= book["LEAST_LAPSES"]
     assert book["accused"] == set()
+
+
+def placed(*counts):
+    validators = {"count": sum(counts), "placement": dict(zip(REGIONS, counts, strict=True))}
+    return sim.load_scenario(SMALL | {"validators": validators}, {"consensus.epoch_blocks": 50})
+
+
+def slow_and_withheld(scenario, out):
+    """Hunt with a slow link from validator 3 to the west, and with an attack on the west."""
+    slow = {"kind": "link_delay", "at": "0 s", "from": {"ids": [3]}, "to": WEST, "amount": "400 ms"}
+    attack = {"nodes": {"ids": [3]}, "what": ["votes", "proposals"], "victims": WEST}
+    both = scenario.set(faults=[slow]), scenario.with_attack("withhold", **attack)
+    return [run_cells(HUNT, sim.run(each, out), until_tag="truth") for each in both]
+
+
+def test_a_slow_link_is_told_from_withholding_if_the_quorum_waits_for_it(tmp_path):
+    slow, withheld = slow_and_withheld(placed(12, 12, 12), tmp_path)
+    assert (slow["accused"], slow["unwell"]) == (set(), {3})
+    assert withheld["accused"] == {3}
+
+
+def test_a_slow_link_for_which_nobody_waits_looks_like_withholding(tmp_path):
+    """In both runs, the west learns of that validator's views only when they are over."""
+    for book in slow_and_withheld(placed(14, 14, 8), tmp_path):
+        own_views = book["attendance"].join(book["leaders"].filter(leader=3), "number")
+        west = own_views.filter(pl.col("validator") >= 28, reason="certificate")
+        assert west.height >= 16
+        assert (west["entered_s"] > west["certified_s"]).all()
+        assert set(west["vote"]) <= {"missing", "unknown"}
+        assert book["accused"] == {3}
+
+
+def test_under_short_views_only_the_crashed_validators_of_a_distant_region_are_unwell(tmp_path):
+    scenario = (
+        placed(26, 1, 9)
+        .set({"duration": "12 s", "consensus.min_block_interval": "10 ms"})
+        .with_fault("crash", nodes={"ids": [2, 30]}, at="6 s", until="10 s")
+    )
+    book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
+    assert (book["accused"], book["unwell"]) == (set(), {2, 30})
 
 
 def test_a_delay_below_the_block_interval_is_told_from_slow_clocks_and_disks(tmp_path):

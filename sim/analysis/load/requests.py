@@ -123,15 +123,21 @@ class LostRequests:
 
 
 def _to_online_agents(account: MachineAccount, messages: RequestCounts, failed: I64) -> I64:
-    """Return the failed messages per second, without those whose receivers were offline."""
+    """Return the failed messages per second, without those whose receivers were offline.
+
+    Those count only if they overflow the egress, as the held messages of returning agents can.
+    """
     try:
-        rows = few(account.tables("setbacks").filter(kind="message", outcome="failed"))
+        rows = few(account.tables("setbacks").filter(kind="message"))
     except NotRecorded:
         # Earlier releases did not record those apart, so their expected number is taken off.
         expected = out_of_reach(account.scenario, "messages") * messages.offered
         return np.asarray((failed - np.ceil(expected)).clip(min=0), np.int64)
     unexcused = np.zeros_like(failed)
-    _add_by_second(unexcused, rows, "count")
+    _add_by_second(unexcused, rows.filter(outcome="failed"), "count")
+    on_return = np.zeros_like(failed)
+    _add_by_second(on_return, rows.filter(outcome="missed_on_return"), "count")
+    unexcused += on_return.clip(max=messages.dropped.get("egress_full", 0))
     unexcused -= messages.dropped.get("sender_offline", 0)
     return np.asarray(unexcused.clip(min=0, max=failed))
 

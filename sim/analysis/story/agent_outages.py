@@ -7,13 +7,11 @@ from contextlib import suppress
 from functools import partial
 
 from sim.analysis.formatting import DIGITS, join, plural, rounded, time_text
-from sim.analysis.story.requests import of_honest_users
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.record.metrics.availability import LEFT_BEHIND, Availability, by_region, overall
-from sim.record.metrics.measures import SharedMetricData, total
-from sim.record.metrics.outcomes import Tables, has_rows
-from sim.record.metrics.service import TOLERATED
+from sim.record.metrics.measures import SharedMetricData
+from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
 from sim.scenario.names import place_texts
 from sim.settings.quantities import AtLeast, range_of
@@ -99,23 +97,6 @@ def availability_text(run: Run, scenario: Scenario, result: ReplicateResult) -> 
         more = len(named) - _NAMED_REGIONS
         lines.append(", ".join(named[:_NAMED_REGIONS]) + (f" and {more} more" if more > 0 else ""))
     return "\n".join(lines)
-
-
-def excused_failures_text(run: Run, result: ReplicateResult) -> str:
-    """Say how many failed messages the shares served in time leave out; empty if those are few."""
-    metrics = of_honest_users(result.metrics)
-    failed = metrics.get("messages_failed") or 0
-    tables = _tables(run, result)
-    excused = 0
-    with suppress(RunError):
-        if failed and has_rows(tables, "demand"):
-            # These include refusals, so the difference is a lower bound.
-            judged = total("setbacks", "count", kind="message", outcome="failed")(tables) or 0
-            excused = failed - judged
-    if excused <= TOLERATED * (metrics.get("messages_offered") or 0):
-        return ""
-    messages = plural(excused, "failed message")
-    return f"this leaves out at least {messages} for agents that had been offline"
 
 
 def _agent_time(lost_ns: int) -> str:

@@ -14,7 +14,7 @@ from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.service import honest_outcomes
 from sim.analysis.diagnosis.wording import UNKNOWN
 from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
-from sim.analysis.story.agent_outages import availability_text, excused_failures_text
+from sim.analysis.story.agent_outages import availability_text
 from sim.analysis.story.incidents import told_in_turn
 from sim.analysis.story.requests import (
     Metrics,
@@ -170,8 +170,6 @@ class Headlines:
         text = in_time_text(self.result.metrics, self.scenario.deadline_ns, most)
         if self.confirms_on_rival_branch:
             text += f", {ON_ANY_BRANCH}"
-        if text and (excused := excused_failures_text(self.run, self.result)):
-            text += f"; {excused}"
         return "in time", text
 
     @property

@@ -121,6 +121,7 @@ def agent_parameters(
         admission=agents.admission,
         capabilities=agents.capabilities,
         deadline_ns=scenario.deadline_ns,
+        duration_ns=scenario.duration_ns,
         flow_bits_per_s=network.flow_limit_bits_per_s,
         most_bits_per_s=_most_bits_per_s(network, hardware),
         metered=network.lanes == "shared",

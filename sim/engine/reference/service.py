@@ -22,6 +22,11 @@ class EndedRequest(NamedTuple):
     reason: int
     is_wrongly_refused: bool
 
+    @property
+    def is_agents_own(self) -> bool:
+        """Whether it was dropped for a reason that shows no failure of the network."""
+        return self.reason in kinds.AGENTS_OWN_REASONS and not self.is_wrongly_refused
+
 
 def _step_start_ns(time_ns: int) -> int:
     return (time_ns - 1) // GRID_NS * GRID_NS
@@ -93,20 +98,37 @@ class ServiceReference:
         m = request.last_attempt
         if request.reason == kinds.SENDER_OFFLINE:
             return tables.FAILED
-        is_own = request.reason in kinds.AGENTS_OWN_REASONS and not request.is_wrongly_refused
-        if is_own or m.refuge >= 0 or self._receiver_was_away(m):
+        if m.kind == kinds.MESSAGE and self._back_ns(m.target) >= m.created_ns:
+            return self._outcome_after_absence(request)
+        if request.is_agents_own or m.refuge >= 0:
             return tables.EXCUSED
         if request.reason != kinds.DELIVERED:
             return tables.FAILED
         is_late = request.ended_ns - m.created_ns > self.p.deadline_ns
         return tables.LATE if is_late else tables.RECOVERED
 
-    def _receiver_was_away(self, m: Message) -> bool:
-        """Return whether a message's receiver has been offline since the step of its creation."""
-        if m.kind != kinds.MESSAGE:
-            return False
-        has_returned = self.returned_ns.get(m.target, 0) > _step_start_ns(m.created_ns)
-        return has_returned or not self.model.online(m.target)
+    def _outcome_after_absence(self, request: EndedRequest) -> int:
+        m = request.last_attempt
+        store = self.p.store
+        back_ns = self._back_ns(m.target)
+        release_ns = back_ns + store.release_delay_ns
+        if request.reason == kinds.DELIVERED:
+            if request.ended_ns - m.created_ns <= self.p.deadline_ns:
+                return tables.EXCUSED
+            is_overdue = request.ended_ns - release_ns > self.p.deadline_ns
+            return tables.MISSED_ON_RETURN if is_overdue else tables.SERVED_ON_RETURN
+        if request.is_agents_own and request.reason != kinds.EXPIRED:
+            return tables.EXCUSED
+        would_expire = 0 < store.ttl_ns < back_ns - m.created_ns
+        if would_expire or release_ns >= self.p.duration_ns:
+            return tables.EXCUSED
+        return tables.MISSED_ON_RETURN
+
+    def _back_ns(self, agent: int) -> int:
+        """Return the end of the step of an online agent's last return, or else its next return."""
+        if self.model.online(agent):
+            return _step_start_ns(self.returned_ns.get(agent, 0)) + GRID_NS
+        return int(self.model.population.session[agent]) >> 1
 
     def _lasted_ns(self, request: EndedRequest) -> int:
         """Return for how long after its creation a request is known to have met a failure."""

@@ -48,6 +48,18 @@ class SetbackSums(NamedTuple):
     late: int = 0
     retrying: int = 0
     waiting: int = 0
+    served_on_return: int = 0
+    missed_on_return: int = 0
+
+    @property
+    def on_return(self) -> int:
+        """The messages whose deadlines ran from the return of their receivers."""
+        return self.served_on_return + self.missed_on_return
+
+    @property
+    def set_apart(self) -> int:
+        """The requests that are not judged by their latencies."""
+        return self.excused + self.on_return
 
 
 class _Unserved(NamedTuple):
@@ -111,13 +123,25 @@ class Waits:
     def is_falling_behind(self) -> bool:
         """Whether waits grow at the end, so that the served requests do not predict the others."""
         requests = self.requests
-        if self.has_halted or (requests.behind_since_ns is not None and not requests.stuck):
+        if self.has_halted or self._has_growing_queue:
             return True
         if self.earlier_ns is None:
             return False
         record_ns = _CLEARLY * self.earlier_ns
         are_many = self._older_than(record_ns) * PPM >= _MANY_PPM * requests.count("offered")
         return are_many and bucket_edges(max(self.served, default=0))[1] > record_ns
+
+    @property
+    def _has_growing_queue(self) -> bool:
+        """Whether the backlog grows with requests that count, and these are served in order."""
+        requests = self.requests
+        if requests.behind_since_ns is None:
+            return False
+        if self.unexcused_ages is not None:
+            offered_per_s = requests.count("offered") * SECOND_NS / requests.end_ns
+            if sum(self.unexcused_ages.values()) <= offered_per_s:
+                return False
+        return not any(self._older_than(age_ns - 1) for age_ns in requests.stuck)
 
     def _older_than(self, age_ns: float) -> int:
         """Return how many of the waiting requests that count are older than `age_ns`."""
@@ -168,10 +192,10 @@ class Waits:
         """
         requests = self.requests
         dropped = {why: int(counts.sum()) for why, counts in requests.dropped.items()}
-        # Each dropped request is failed or excused. `record.step` may cut some off a period.
+        # Each dropped request is failed or set apart. `record.step` may cut some off a period.
         failed = min(setbacks.failed, sum(dropped.values()))
-        excused_drops = sum(dropped.values()) - failed
-        excused = setbacks.excused - excused_drops
+        other_drops = sum(dropped.values()) - failed
+        apart = setbacks.set_apart - other_drops
         lost = failed - dropped.get(_ABANDONED, 0)
         listed_young = setbacks.retrying + setbacks.waiting
         not_young = max(0, sum(requests.recorded_ages.values()) - listed_young)
@@ -179,12 +203,17 @@ class Waits:
 
         def judged(within: int) -> Timeliness:
             slow = sum(self.served.values()) - within + not_young
-            excused_slow = min(excused, max(0, slow - setbacks.late))
-            failovers = min(within, excused - excused_slow) if has_failovers else 0
-            unserved = _Unserved(slow - excused_slow, lost, young)
+            slow_apart = min(apart, max(0, slow - setbacks.late))
+            failovers = min(within, apart - slow_apart) if has_failovers else 0
+            unserved = _Unserved(slow - slow_apart, lost, young)
             return self._timeliness(unserved, deadline_ns, within - failovers, failovers)
 
-        return self._with_error(judged, deadline_ns)
+        by_latency = self._with_error(judged, deadline_ns)
+        return by_latency._replace(
+            judged=by_latency.judged + setbacks.on_return,
+            least=by_latency.least + setbacks.served_on_return,
+            most=by_latency.most + setbacks.served_on_return,
+        )
 
     def timeliness_by_traffic(self, blame: BlameSums, deadline_ns: int) -> Timeliness:
         """Judge requests that `setbacks` does not cover: of clients, or of earlier releases."""

@@ -63,6 +63,7 @@ class SharedMetricData:
         self._latencies = sums.collect(engine="streaming").rows()
         self._halted_since_ns = halted_since_ns
         self._waits: dict[tuple[str, ...], Waits] = {}
+        self._timeliness: dict[tuple[str, ...], Timeliness] = {}
         self.blocks = unfinished.block_times(tables)
         has_halted = halted_since_ns is not None
         self.stalled_since_ns = None if has_halted else unfinished.stalled_since_ns(tables)
@@ -97,6 +98,11 @@ class SharedMetricData:
 
     def timeliness(self, kinds: tuple[str, ...]) -> Timeliness:
         """Return how many requests of some kinds were served by the deadline."""
+        if kinds not in self._timeliness:
+            self._timeliness[kinds] = self._judged(kinds)
+        return self._timeliness[kinds]
+
+    def _judged(self, kinds: tuple[str, ...]) -> Timeliness:
         waits = self._waits_of(kinds)
         of_kinds = pl.col("kind").is_in(kinds)
         if self._setbacks is None:
@@ -104,7 +110,7 @@ class SharedMetricData:
             return waits.timeliness_by_traffic(BlameSums(*sums.row(0)), self.deadline_ns)
         setbacks = SetbackSums(*self._setbacks.filter(of_kinds).drop("kind").sum().row(0))
         has_failovers = kinds == GROUPS["registrations"]
-        if setbacks.excused:
+        if setbacks.set_apart:
             waits = replace(waits, unexcused_ages=self._unexcused_ages(kinds))
         return waits.timeliness(setbacks, self.deadline_ns, has_failovers=has_failovers)
 

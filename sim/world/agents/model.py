@@ -64,7 +64,7 @@ from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import UNSURE, affine, draw_population
 from sim.world.agents.room import fitted, slice_adds, with_shared, with_step
 from sim.world.agents.service.fine_latencies import FineCounts, SingleLatencies, fine_latencies
-from sim.world.agents.service.setbacks import SetbackJudge
+from sim.world.agents.service.setbacks import Requests, SetbackJudge, stored_requests
 from sim.world.agents.service.victims import (
     VictimOutcomes,
     VictimRequests,
@@ -807,19 +807,23 @@ class AgentModel:
 
     def last_setbacks(self) -> dict[str, I64]:
         """Return the columns of `tables.SETBACKS` for the requests that the run leaves open."""
-        rows, of_flood = self._waiting_rows()
-        waiting = self._judge.unfinished(self._world, rows[~of_flood], self._now_ns)
-        stored = self._stored_rows()
-        honest = stored[~is_flooded(self._world, stored["ident"])]
-        excused = self._judge.still_stored(self._world, honest, self._now_ns)
-        return dict(zip(SETBACKS, np.hstack((waiting, excused)), strict=True))
+        unfinished = self._unfinished()
+        columns = [self._judge.unfinished(self._world, each, self._now_ns) for each in unfinished]
+        return dict(zip(SETBACKS, np.hstack(columns), strict=True))
 
     def victim_outcomes(self) -> list[VictimOutcomes]:
         """Return how the requests to the victims have fared, for each attack that names any."""
         if not self._victims:
             return []
+        unfinished = self._unfinished()
+        return [each.outcomes(self._world, unfinished, self._now_ns) for each in self._victims]
+
+    def _unfinished(self) -> list[Requests]:
+        """Return the honest requests that wait, and the honest messages that are stored."""
         rows, of_flood = self._waiting_rows()
-        return [each.outcomes(self._world, rows[~of_flood], self._now_ns) for each in self._victims]
+        stored = self._stored_rows()
+        honest = stored[~is_flooded(self._world, stored["ident"])]
+        return [rows[~of_flood], stored_requests(self._world, honest)]
 
     def _waiting_rows(self) -> tuple[Any, Any]:
         """Return the row of each waiting request, and whether it belongs to a flood."""

@@ -293,6 +293,8 @@ class AgentParameters:
     """Share of messages whose exact times are kept as rows."""
     deadline_ns: int = NEVER
     """The age beyond which a request is not served in time."""
+    duration_ns: int = NEVER
+    """The planned end of the run. Messages for agents that return only later are not judged."""
     flow_bits_per_s: int = 10**12
     """The limit of one flow between two nodes, unless the network has one for their regions."""
     most_bits_per_s: int = 0

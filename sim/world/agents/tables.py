@@ -85,8 +85,20 @@ SETBACKS = ("second", "kind", "source_region", "offered_ns", "outcome", "until_n
 `offered_ns` is the start of the time step in which they were offered. `until_ns` is the end of the
 last time step in which they are known to have met the failure.
 """
-SETBACK_OUTCOMES = ("failed", "late", "recovered", "excused", "retrying", "waiting")
-FAILED, LATE, RECOVERED, EXCUSED, RETRYING, WAITING = range(len(SETBACK_OUTCOMES))
+SETBACK_OUTCOMES = (
+    *("failed", "late", "recovered", "excused", "retrying", "waiting"),
+    *("served_on_return", "missed_on_return"),
+)
+(
+    FAILED,
+    LATE,
+    RECOVERED,
+    EXCUSED,
+    RETRYING,
+    WAITING,
+    SERVED_ON_RETURN,
+    MISSED_ON_RETURN,
+) = range(len(SETBACK_OUTCOMES))
 
 DUPLICATES = ("second", "kind", "source_region", "count")
 """The attempts that were completed after another attempt of the same request."""

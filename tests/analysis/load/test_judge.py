@@ -64,6 +64,21 @@ def test_messages_to_the_offline_agents_of_a_lost_region_are_no_failures():
         assert not after.judgement.findings
 
 
+@pytest.mark.parametrize(("queue", "reasons"), [(1, ["failures"]), (1000, [])])
+def test_held_messages_that_keep_overflowing_the_egress_are_not_carried(queue, reasons):
+    scales = {"on_scale": "3 s", "off_scale": "3 s"}
+    changes = {
+        "duration": "20 s",
+        "agents.count": 200,
+        "agents.sessions": {"kind": "weibull", "on_shape": 1, "off_shape": 1} | scales,
+        "agents.workload.messages": poisson(4),
+        "agents.egress": {"servers": 4, "queue": queue},
+        "agents.retries.limit": 0,
+    }
+    judgement = judge_load(RunLimits(account_of(changes)))
+    assert [each.reason for each in judgement.findings] == reasons
+
+
 def test_failures_from_cached_addresses_may_fade_even_without_retries():
     account = account_of(LOSS | {"duration": "25 s", "agents.retries.limit": 0})
     after = after_loss(account, SECOND, ())

@@ -38,16 +38,6 @@ def lines(done: Ran) -> dict[str, str]:
     return dict(headlines(done.run, asked, done.outcome.results[0]))
 
 
-@pytest.mark.parametrize(("queue", "overflows"), [(2, True), (1000, False)])
-def test_held_messages_that_fail_are_named_beside_the_share(queue, overflows, tmp_path) -> None:
-    away = {"kind": "mass_disconnect", "share": "50 %", "at": "100 ms", "until": "4 s"}
-    agents = AGENTS | {"egress": {"queue": queue}, "retries": {"limit": 0}}
-    done = on_disk(tmp_path, agents=agents, faults=[away])
-    failed = done.metrics()["messages_failed"]
-    assert (failed > 0) == overflows
-    assert (f"leaves out at least {failed} failed messages" in lines(done)["in time"]) == overflows
-
-
 def test_a_halted_chain_is_reported_with_its_cause(tmp_path: Path) -> None:
     fault = {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "3 s"}
     found = lines(on_disk(tmp_path, duration="20 s", agents=AGENTS, faults=[fault]))

@@ -217,6 +217,21 @@ def test_the_timeline_claims_no_recovery_while_the_waits_of_clients_grow(
     assert (found.recovered_ns, found.recovery_unknown) == recovery
 
 
+@pytest.mark.parametrize(("delay", "is_bound"), [("1 ms", False), ("500 ms", True)])
+def test_the_rto_is_a_lower_bound_while_waits_grow(
+    delay: str, is_bound: bool, tmp_path: Any
+) -> None:
+    """The run is shorter than the deadline, so no transaction is known to be late."""
+    everyone = {"ids": list(range(10))}
+    slower = {"kind": "link_delay", "from": everyone, "amount": delay, "at": "15 s"}
+    settings = sections() | {"duration": "40 s", "request_deadline": "60 s"}
+    settings |= {"clients": {"rate": "20 /s"}, "faults": [lost(at="2 s"), slower]}
+    settings["consensus"]["max_block_transactions"] = 15
+    found_ns = on_disk(tmp_path, **settings).metrics()["recovery_time_ns"]
+    assert found_ns < 15 * SECOND
+    assert isinstance(found_ns, AtLeast) == is_bound
+
+
 def test_the_alert_on_rate_limits_does_not_wait_for_the_last_retry() -> None:
     admission = {"rate": "50 /s", "burst": 50}
     settings = network(4, THREE[:1], "4 s", count=60, workload=MESSAGES, admission=admission)

@@ -118,6 +118,26 @@ def test_setbacks_say_which_of_the_slow_and_the_dropped_requests_count() -> None
     assert found[:3] == pytest.approx((500 + 200 + 40, 500, 500))
 
 
+def test_messages_for_agents_that_return_count_both_ways() -> None:
+    """Of 400 such messages, 250 were served in time, 50 were late and 100 were dropped."""
+    setbacks = SetbackSums(served_on_return=250, missed_on_return=150)
+    found = judged_by_setbacks({FAST: 600, SLOW: 300}, setbacks, egress_full=100)
+    assert found[:3] == pytest.approx((1_000, 850, 850))
+
+
+@pytest.mark.parametrize(
+    ("stuck", "unexcused_ages", "is_behind"),
+    [(0, None, True), (0, {0: 10}, False), (50, None, False), (50, {SECOND_NS: 350}, True)],
+    ids=["a queue", "an excused queue", "stuck requests", "a queue beside excused ones"],
+)
+def test_only_requests_that_count_make_or_hide_a_growing_queue(stuck, unexcused_ages, is_behind):
+    entered = dict.fromkeys(OUTCOMES, np.zeros(20, np.int64)) | {"waiting": np.full(20, 20)}
+    ages = {SECOND_NS: 400 - stuck} | ({15 * SECOND_NS: stuck} if stuck else {})
+    requests = RequestCounts(20 * SECOND_NS, np.full(20, 100), entered, {}, 0, ages)
+    waits = Waits(requests, {FAST: 1_600}, unexcused_ages=unexcused_ages)
+    assert waits.is_falling_behind == is_behind
+
+
 def test_a_failover_is_left_out_whether_it_is_quick_slow_or_dropped() -> None:
     """There are 300 quick, 100 slow and 50 dropped failovers."""
     setbacks = SetbackSums(excused=450, failed=20, late=30)

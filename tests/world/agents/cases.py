@@ -58,6 +58,7 @@ def basic(**changed: Any) -> p.AgentParameters:
     values: dict[str, Any] = {
         "placement": (24, 16),
         "deadline_ns": 250 * MS,
+        "duration_ns": 2000 * MS,
         "node_region": (0, 0, 1, 1, 1),
         "gateways": (0, 1, 2, 3),
         "traffic": (

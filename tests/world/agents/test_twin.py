@@ -81,6 +81,7 @@ MUST_OCCUR = (
     *("slow_gateway", "stalled_gateway", "lying_gateway", "move_declined", "failed_back"),
     "withdrawn",
     *("setback_failed", "setback_late", "setback_recovered", "setback_excused"),
+    *("setback_served_on_return", "setback_missed_on_return"),
     "place_used_again",
     "in_a_thread",
 )

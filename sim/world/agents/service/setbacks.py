@@ -14,15 +14,12 @@ from sim.protocol.units import SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.parameters import AgentParameters
-from sim.world.agents.state import AgentModelState, TrafficCounts, retry_waits
+from sim.world.agents.state import SETBACK_ROW, AgentModelState, TrafficCounts, retry_waits
 from sim.world.chance import I64
 
+Mask: TypeAlias = NDArray[np.bool_]
 Requests: TypeAlias = NDArray[Any]
 """Rows of SETBACK_ROW or of MESSAGE_ROW, which share the fields that describe a request."""
-_STORED_REQUEST = np.dtype(
-    [("kind", np.uint8), ("source_region", np.uint8), ("created_ns", np.int64)]
-)
-"""The fields of a request that its row in `setbacks` needs."""
 
 
 class SetbackJudge:
@@ -30,6 +27,8 @@ class SetbackJudge:
 
     def __init__(self, parameters: AgentParameters) -> None:
         self._deadline_ns = parameters.deadline_ns
+        self._duration_ns = parameters.duration_ns
+        self._store = parameters.store
         self._sent_after_ns = np.cumsum([0, *retry_waits(parameters)[:-1]])
         """For each attempt, the least time from the creation of its request to its sending."""
 
@@ -50,15 +49,42 @@ class SetbackJudge:
         reason = requests["reason"]
         is_served = reason == kinds.DELIVERED
         is_late = requests["ended_ns"] - requests["created_ns"] > self._deadline_ns
-        is_own = np.isin(reason, list(kinds.AGENTS_OWN_REASONS))
-        is_own &= requests["is_wrongly_refused"] == 0
-        # Agents that go offline together must not hide the failures that they had before.
-        has_left = reason == kinds.SENDER_OFFLINE
-        return np.select(
-            [has_left, is_own | _is_excused(state, requests), ~is_served, is_late],
-            [tables.FAILED, tables.EXCUSED, tables.FAILED, tables.LATE],
+        outcomes = np.select(
+            [_is_agents_own(requests) | _is_failover(requests), ~is_served, is_late],
+            [tables.EXCUSED, tables.FAILED, tables.LATE],
             tables.RECOVERED,
         )
+        away, back_ns = _absences(state, requests)
+        outcomes[away] = self._after_absence(requests[away], back_ns)
+        # Agents that go offline together must not hide the failures that they had before.
+        outcomes[reason == kinds.SENDER_OFFLINE] = tables.FAILED
+        return outcomes
+
+    def _after_absence(self, messages: Requests, back_ns: I64) -> I64:
+        """Return the outcomes of ended messages whose receivers have been offline."""
+        is_served = messages["reason"] == kinds.DELIVERED
+        is_prompt = messages["ended_ns"] - messages["created_ns"] <= self._deadline_ns
+        is_overdue = self._is_overdue(back_ns, messages["ended_ns"])
+        of_served = np.select(
+            [is_prompt, is_overdue],
+            [tables.EXCUSED, tables.MISSED_ON_RETURN],
+            tables.SERVED_ON_RETURN,
+        )
+        # If a message expires although its receiver was back in time, its gateway was down.
+        is_lost = ~_is_agents_own(messages) | (messages["reason"] == kinds.EXPIRED)
+        is_missed = is_lost & self._is_deliverable(messages, back_ns)
+        of_dropped = np.where(is_missed, tables.MISSED_ON_RETURN, tables.EXCUSED)
+        return np.where(is_served, of_served, of_dropped)
+
+    def _is_deliverable(self, messages: Requests, back_ns: I64) -> Mask:
+        """Return which messages a faultless network would release before the run ends."""
+        outlasts_absence = back_ns - messages["created_ns"] <= (self._store.ttl_ns or kinds.NEVER)
+        is_in_run = back_ns + self._store.release_delay_ns < self._duration_ns
+        return np.asarray(outlasts_absence & is_in_run)
+
+    def _is_overdue(self, back_ns: I64, at_ns: I64 | int) -> Mask:
+        """Return for which returns the deadline has passed. It runs from the release."""
+        return at_ns - back_ns - self._store.release_delay_ns > self._deadline_ns
 
     def unfinished(self, state: AgentModelState, requests: Requests, now_ns: int) -> I64:
         """Judge the honest requests that are still under way when the run ends."""
@@ -66,40 +92,59 @@ class SetbackJudge:
         lasted_ns = self._last_sent_ns(requests["attempt"].astype(np.int64))
         return _summed(second, requests, self.of_waiting(state, requests, now_ns), lasted_ns)
 
-    def still_stored(self, state: AgentModelState, stored: NDArray[Any], now_ns: int) -> I64:
-        """Excuse the honest messages, given as rows of STORED_ROW, whose receivers were offline."""
-        requests = np.zeros(len(stored), _STORED_REQUEST)
-        requests["kind"] = kinds.MESSAGE
-        requests["source_region"] = np.asarray(state.contacts)["region"][stored["source"]]
-        step_ns = (stored["ident"] >> kinds.ID_INDEX_BITS) * GRID_NS
-        requests["created_ns"] = step_ns + stored["in_cell_ns"]
-        outcomes = np.full(len(stored), tables.EXCUSED)
-        return _summed((now_ns - 1) // SECOND_NS, requests, outcomes, np.zeros_like(outcomes))
-
     def of_waiting(self, state: AgentModelState, requests: Requests, now_ns: int) -> I64:
         """Return the outcome of each request that is still under way."""
         is_late = now_ns - requests["created_ns"] > self._deadline_ns
-        return np.select(
-            [_is_excused(state, requests), is_late, requests["attempt"] > 0],
+        outcomes = np.select(
+            [_is_failover(requests), is_late, requests["attempt"] > 0],
             [tables.EXCUSED, tables.LATE, tables.RETRYING],
             tables.WAITING,
         )
+        away, back_ns = _absences(state, requests)
+        is_missed = self._is_overdue(back_ns, now_ns)
+        is_missed &= self._is_deliverable(requests[away], back_ns)
+        outcomes[away] = np.where(is_missed, tables.MISSED_ON_RETURN, tables.EXCUSED)
+        return outcomes
 
     def _last_sent_ns(self, attempts: I64) -> I64:
         """Return how long after their creation requests sent the last of so many attempts."""
         return np.asarray(self._sent_after_ns.take(attempts - 1, mode="clip"))
 
 
-def _is_excused(state: AgentModelState, requests: Requests) -> NDArray[np.bool_]:
-    """Return which requests are failovers, or messages whose receivers have been offline."""
-    is_excused: NDArray[np.bool_] = requests["kind"] == kinds.REGISTRATION
-    is_excused &= requests["ident"] & kinds.FAILOVER_ID_BIT != 0
+def stored_requests(state: AgentModelState, stored: NDArray[Any]) -> Requests:
+    """Return the messages in some rows of STORED_ROW as requests that are still under way."""
+    requests = np.zeros(len(stored), SETBACK_ROW)
+    requests["kind"] = kinds.MESSAGE
+    requests["target"] = stored["target"]
+    requests["source_region"] = np.asarray(state.contacts)["region"][stored["source"]]
+    step_ns = (stored["ident"] >> kinds.ID_INDEX_BITS) * GRID_NS
+    requests["created_ns"] = step_ns + stored["in_cell_ns"]
+    return requests
+
+
+def _is_failover(requests: Requests) -> Mask:
+    has_mark = requests["ident"] & kinds.FAILOVER_ID_BIT != 0
+    return np.asarray((requests["kind"] == kinds.REGISTRATION) & has_mark)
+
+
+def _is_agents_own(requests: Requests) -> Mask:
+    """Return which requests were dropped for a reason that shows no failure of the network."""
+    has_own_reason = np.isin(requests["reason"], list(kinds.AGENTS_OWN_REASONS))
+    return np.asarray(has_own_reason & (requests["is_wrongly_refused"] == 0))
+
+
+def _absences(state: AgentModelState, requests: Requests) -> tuple[I64, I64]:
+    """Return the places of the messages whose receivers have been offline, and when each is back.
+
+    That is the last return of a receiver that is online, and the next one of any other.
+    """
     messages = np.flatnonzero(requests["kind"] == kinds.MESSAGE)
     receivers = requests["target"][messages]
-    is_offline = np.asarray(state.population)["session"][receivers] & 1 == 0
+    next_change_ns, is_online = np.divmod(np.asarray(state.population)["session"][receivers], 2)
     returned_ns = state.returned_step[receivers].astype(np.int64) * GRID_NS
-    is_excused[messages] = is_offline | (returned_ns >= requests["created_ns"][messages])
-    return is_excused
+    back_ns = np.where(is_online, returned_ns, next_change_ns)
+    was_away = back_ns >= requests["created_ns"][messages]
+    return messages[was_away], back_ns[was_away]
 
 
 def _summed(second: int, requests: Requests, outcome: I64, lasted_ns: I64) -> I64:

@@ -23,6 +23,7 @@ from sim.world.chance import I64, Chance, mix_array
 _IDENT = tables.SAMPLES.index("message")
 _KIND = tables.SAMPLES.index("kind")
 _TARGET = tables.SAMPLES.index("destination")
+_MISSED = (tables.FAILED, tables.LATE, tables.MISSED_ON_RETURN)
 
 
 class VictimOutcomes(NamedTuple):
@@ -85,16 +86,19 @@ class VictimRequests:
         honest = np.count_nonzero(~is_flooded(state, idents))
         setbacks = self._addressed(np.asarray(counts.setbacks)[: counts.noted.item()])
         outcomes = self._judge.of_ended(state, setbacks)
-        missed = _number_of(outcomes, tables.FAILED, tables.LATE)
+        missed = _number_of(outcomes, *_MISSED)
         self._missed += missed
         self._in_time += int(honest) - missed - _number_of(outcomes, tables.EXCUSED)
 
-    def outcomes(self, state: AgentModelState, waiting: Requests, now_ns: int) -> VictimOutcomes:
-        """Return the outcomes of a run that ends now, given the honest requests that wait."""
-        outcomes = self._judge.of_waiting(state, self._addressed(waiting), now_ns)
+    def outcomes(
+        self, state: AgentModelState, unfinished: list[Requests], now_ns: int
+    ) -> VictimOutcomes:
+        """Return the outcomes of a run that ends now, given the honest requests still open."""
+        addressed = map(self._addressed, unfinished)
+        outcomes = np.hstack([self._judge.of_waiting(state, each, now_ns) for each in addressed])
         return VictimOutcomes(
             in_time=self._in_time,
-            missed=self._missed + _number_of(outcomes, tables.LATE),
+            missed=self._missed + _number_of(outcomes, *_MISSED),
             undecided=_number_of(outcomes, tables.RETRYING, tables.WAITING),
         )
 

@@ -77,7 +77,6 @@ def agent_parameters(
     network = scenario.network
     hardware = hardware_of(network, scenario.validators)
     straight, spread, relay = _lanes(network, agents, hardware)
-    allowed = None if agents.failover is None else agents.failover.regions
     certificates = certificate_costs(scenario, costs)
     return model.AgentParameters(
         placement=_agents_by_region(agents, tables),
@@ -116,7 +115,7 @@ def agent_parameters(
         store=agents.store,
         sessions=None if isinstance(agents.sessions, AlwaysOn) else agents.sessions,
         failover=agents.failover,
-        failover_regions=None if allowed is None else tuple(map(tables.index, allowed)),
+        failover_regions=_failover_regions(agents, tables),
         registration_bytes=registration_bytes(agents),
         admission=agents.admission,
         capabilities=agents.capabilities,
@@ -137,6 +136,12 @@ def _working_servers(scenario: Scenario, nodes: int) -> tuple[tuple[str, model.P
         (station, _shared(tuple(servers.at(station, "agents", node) for node in range(nodes))))
         for station in GATEWAY_STATIONS
     )
+
+
+def _failover_regions(agents: Agents, tables: NetworkTables) -> tuple[int, ...] | None:
+    if agents.failover is None or agents.failover.regions is None:
+        return None
+    return tuple(map(tables.index, agents.failover.regions))
 
 
 def _agents_by_region(agents: Agents, tables: NetworkTables) -> tuple[int, ...]:

@@ -100,13 +100,16 @@ class _LoadJudge:
         self._closed = closed_loop_kinds(account.scenario)
         self._findings: list[LoadFinding] = []
         self._doubts: list[LoadFinding] = []
+        agents = account.scenario.agents
+        delay_ns = 0 if agents is None else agents.store.release_delay_ns
+        outcomes = partial(Outcomes, end_ns=account.ended_ns, release_delay_ns=delay_ns)
         try:
             self._is_flooded = has_attack_traffic(account.tables)
-            self._outcomes = Outcomes(account.tables, honest=True, end_ns=account.ended_ns)
+            self._outcomes = outcomes(account.tables, honest=True)
         except NotRecorded:
             # Earlier releases did not record the attackers' requests apart.
             self._is_flooded = True
-            self._outcomes = Outcomes(account.tables, end_ns=account.ended_ns)
+            self._outcomes = outcomes(account.tables)
 
     def judgement(self, checks: Sequence[Check]) -> LoadJudgement:
         """Look at the requests, the resources and the expectations."""

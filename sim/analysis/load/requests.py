@@ -69,7 +69,7 @@ class LostRequests:
         self._failed = {
             reason: counts
             for reason, counts in requests.dropped.items()
-            if outcome_of(reason) == "failed" and reason != "sender_offline"
+            if outcome_of(reason) == "failed"
         }
         self._failed["unknown_target"] = _wrongly_refused(account, group, requests)
         failed = sum(self._failed.values(), np.zeros_like(requests.offered))
@@ -138,8 +138,7 @@ def _to_online_agents(account: MachineAccount, messages: RequestCounts, failed: 
     on_return = np.zeros_like(failed)
     _add_by_second(on_return, rows.filter(outcome="missed_on_return"), "count")
     unexcused += on_return.clip(max=messages.dropped.get("egress_full", 0))
-    unexcused -= messages.dropped.get("sender_offline", 0)
-    return np.asarray(unexcused.clip(min=0, max=failed))
+    return np.asarray(unexcused.clip(max=failed))
 
 
 def _wrongly_refused(account: MachineAccount, group: str, requests: RequestCounts) -> I64:

@@ -96,8 +96,6 @@ class ServiceReference:
 
     def _outcome(self, request: EndedRequest) -> int:
         m = request.last_attempt
-        if request.reason == kinds.SENDER_OFFLINE:
-            return tables.FAILED
         if m.kind == kinds.MESSAGE and self._back_ns(m.target) >= m.created_ns:
             return self._outcome_after_absence(request)
         if request.is_agents_own or m.refuge >= 0:
@@ -114,9 +112,14 @@ class ServiceReference:
         release_ns = back_ns + store.release_delay_ns
         if request.reason == kinds.DELIVERED:
             if request.ended_ns - m.created_ns <= self.p.deadline_ns:
-                return tables.EXCUSED
+                return tables.RECOVERED
             is_overdue = request.ended_ns - release_ns > self.p.deadline_ns
             return tables.MISSED_ON_RETURN if is_overdue else tables.SERVED_ON_RETURN
+        if request.ended_ns < back_ns:
+            if request.reason == kinds.SENDER_OFFLINE:
+                return tables.FAILED
+            if len(self.model.stored.get(m.target, ())) >= store.messages_per_agent:
+                return tables.EXCUSED
         if request.is_agents_own and request.reason != kinds.EXPIRED:
             return tables.EXCUSED
         would_expire = 0 < store.ttl_ns < back_ns - m.created_ns

@@ -17,12 +17,10 @@ from sim.record.metrics.histogram import LatencyHistogram, bucket_edges, quantil
 from sim.record.metrics.outcomes import RequestCounts
 from sim.settings.quantities import Approximate, AtLeast, Between, estimated, range_of
 
-_ABANDONED = "sender_offline"
-"""The reason of a request whose sender left before a retry. `setbacks` lists it as failed."""
 _USERS_OWN = frozenset(
     (
         *("not_registered", "unknown_target"),
-        *(_ABANDONED, "requester_offline", "store_full", "expired", "withdrawn"),
+        *("requester_offline", "store_full", "expired", "withdrawn"),
     )
 )
 """The reasons for which a request is dropped because an agent is unregistered or offline, or no
@@ -191,12 +189,11 @@ class Waits:
         stand in for as many young ones, or else quick failures would weigh too little.
         """
         requests = self.requests
-        dropped = {why: int(counts.sum()) for why, counts in requests.dropped.items()}
+        dropped = sum(int(counts.sum()) for counts in requests.dropped.values())
         # Each dropped request is failed or set apart. `record.step` may cut some off a period.
-        failed = min(setbacks.failed, sum(dropped.values()))
-        other_drops = sum(dropped.values()) - failed
+        failed = min(setbacks.failed, dropped)
+        other_drops = dropped - failed
         apart = setbacks.set_apart - other_drops
-        lost = failed - dropped.get(_ABANDONED, 0)
         listed_young = setbacks.retrying + setbacks.waiting
         not_young = max(0, sum(requests.recorded_ages.values()) - listed_young)
         young = min(listed_young, max(0, requests.count("waiting") - not_young))
@@ -205,7 +202,7 @@ class Waits:
             slow = sum(self.served.values()) - within + not_young
             slow_apart = min(apart, max(0, slow - setbacks.late))
             failovers = min(within, apart - slow_apart) if has_failovers else 0
-            unserved = _Unserved(slow - slow_apart, lost, young)
+            unserved = _Unserved(slow - slow_apart, failed, young)
             return self._timeliness(unserved, deadline_ns, within - failovers, failovers)
 
         by_latency = self._with_error(judged, deadline_ns)

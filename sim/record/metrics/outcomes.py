@@ -308,10 +308,14 @@ class Outcomes:
     """All requests of one replicate, from one grouped query over its traffic.
 
     With `honest`, the requests that attacks sent are left out; see `honest_tables`. A caller that
-    knows when the run ended gives `end_ns`, and needs no table `ending` then.
+    knows when the run ended gives `end_ns`, and needs no table `ending` then. With
+    `release_delay_ns`, released messages count as held for the whole seconds of that delay.
     """
 
-    def __init__(self, tables: Tables, *, honest: bool = False, end_ns: int = 0) -> None:
+    def __init__(
+        self, tables: Tables, *, honest: bool = False, end_ns: int = 0, release_delay_ns: int = 0
+    ) -> None:
+        self._release_delay_s = release_delay_ns // SECOND_NS
         tables = honest_tables(tables) if honest else tables
         keys = ("kind", "outcome", "reason")
         sums = flows(tables).group_by("second", *keys).agg(pl.col("messages").sum())
@@ -342,7 +346,8 @@ class Outcomes:
                 sums[key][rows["second"].to_numpy()] += rows["messages"].to_numpy()
         entered = dict.fromkeys(OUTCOMES, none)
         entered["served"] = events["delivered"]
-        entered["held"] = events["stored"] - events["released"] - dropped.get("expired", none)
+        sent_on = np.pad(events["released"], (self._release_delay_s, 0))[: self._seconds]
+        entered["held"] = events["stored"] - sent_on - dropped.get("expired", none)
         for reason, counts in dropped.items():
             entered[outcome_of(reason)] = entered[outcome_of(reason)] + counts
         entered["waiting"] = events["offered"] - sum(entered.values())

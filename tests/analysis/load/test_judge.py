@@ -20,6 +20,13 @@ from tests.analysis.load.networks import REGIONS, four_regions, poisson
 SECOND = 10**9
 LOSS = {"faults": [{"kind": "region_outage", "regions": REGIONS[:1], "at": "1 s"}]}
 ONE_COPY = {"agents.directory": {"replicas": 1}}
+BRIEF = {"on_shape": 1, "off_shape": 1, "on_scale": "3 s", "off_scale": "3 s"}
+CHURN = {
+    "duration": "20 s",
+    "agents.count": 200,
+    "agents.sessions": {"kind": "weibull"} | BRIEF,
+    "agents.workload.messages": poisson(4),
+}
 
 
 def account_of(changes):
@@ -66,17 +73,14 @@ def test_messages_to_the_offline_agents_of_a_lost_region_are_no_failures():
 
 @pytest.mark.parametrize(("queue", "reasons"), [(1, ["failures"]), (1000, [])])
 def test_held_messages_that_keep_overflowing_the_egress_are_not_carried(queue, reasons):
-    scales = {"on_scale": "3 s", "off_scale": "3 s"}
-    changes = {
-        "duration": "20 s",
-        "agents.count": 200,
-        "agents.sessions": {"kind": "weibull", "on_shape": 1, "off_shape": 1} | scales,
-        "agents.workload.messages": poisson(4),
-        "agents.egress": {"servers": 4, "queue": queue},
-        "agents.retries.limit": 0,
-    }
+    changes = CHURN | {"agents.egress": {"servers": 4, "queue": queue}, "agents.retries.limit": 0}
     judgement = judge_load(RunLimits(account_of(changes)))
     assert [each.reason for each in judgement.findings] == reasons
+
+
+def test_messages_that_wait_out_their_release_delay_are_no_backlog():
+    account = account_of(CHURN | {"agents.store.release_delay": "12 s"})
+    assert judge_load(RunLimits(account)).state == "carried"
 
 
 def test_failures_from_cached_addresses_may_fade_even_without_retries():

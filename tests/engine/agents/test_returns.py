@@ -60,3 +60,15 @@ def test_a_gateway_that_is_down_has_one_deadline_from_the_return(restart, ttl, s
     """Before the crash, 750 messages are delivered, and as many are stored."""
     share = share_of(AWAY, CRASH | {"at": "5 s", "until": restart}, store={"ttl": ttl})
     assert share == pytest.approx(served / 4200, abs=0.02)
+
+
+def test_a_lost_message_for_which_the_store_has_no_room_is_left_out():
+    crash = CRASH | {"at": "1 s", "until": "4 s"}
+    share = share_of(AWAY, crash, store={"messages_per_agent": 0})
+    assert share == pytest.approx(1 - 450 / 3300, abs=0.02)
+
+
+def test_a_failure_counts_although_its_sender_leaves_before_the_retry():
+    leave = {"kind": "mass_disconnect", "at": "4 s", "until": "20 s"}
+    share = share_of(CRASH | {"at": "3 s"}, leave, retries={"limit": 1, "timeout": "2 s"})
+    assert share == pytest.approx(3 / 4, abs=0.03)

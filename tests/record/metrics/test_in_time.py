@@ -115,7 +115,7 @@ def test_setbacks_say_which_of_the_slow_and_the_dropped_requests_count() -> None
     """Of 300 slow and 200 dropped messages, 100 and 150 were for offline agents."""
     setbacks = SetbackSums(excused=250, failed=50, late=200)
     found = judged_by_setbacks({FAST: 500, SLOW: 300}, setbacks, link_loss=190, sender_offline=10)
-    assert found[:3] == pytest.approx((500 + 200 + 40, 500, 500))
+    assert found[:3] == pytest.approx((500 + 200 + 50, 500, 500))
 
 
 def test_messages_for_agents_that_return_count_both_ways() -> None:

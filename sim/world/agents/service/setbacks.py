@@ -55,25 +55,30 @@ class SetbackJudge:
             tables.RECOVERED,
         )
         away, back_ns = _absences(state, requests)
-        outcomes[away] = self._after_absence(requests[away], back_ns)
-        # Agents that go offline together must not hide the failures that they had before.
-        outcomes[reason == kinds.SENDER_OFFLINE] = tables.FAILED
+        outcomes[away] = self._after_absence(state, requests[away], back_ns)
         return outcomes
 
-    def _after_absence(self, messages: Requests, back_ns: I64) -> I64:
+    def _after_absence(self, state: AgentModelState, messages: Requests, back_ns: I64) -> I64:
         """Return the outcomes of ended messages whose receivers have been offline."""
         is_served = messages["reason"] == kinds.DELIVERED
         is_prompt = messages["ended_ns"] - messages["created_ns"] <= self._deadline_ns
         is_overdue = self._is_overdue(back_ns, messages["ended_ns"])
         of_served = np.select(
             [is_prompt, is_overdue],
-            [tables.EXCUSED, tables.MISSED_ON_RETURN],
+            [tables.RECOVERED, tables.MISSED_ON_RETURN],
             tables.SERVED_ON_RETURN,
         )
         # If a message expires although its receiver was back in time, its gateway was down.
         is_lost = ~_is_agents_own(messages) | (messages["reason"] == kinds.EXPIRED)
-        is_missed = is_lost & self._is_deliverable(messages, back_ns)
-        of_dropped = np.where(is_missed, tables.MISSED_ON_RETURN, tables.EXCUSED)
+        is_before_return = messages["ended_ns"] < back_ns
+        stored = np.asarray(state.population)["stored"][messages["target"]]
+        lacks_room = is_before_return & (stored >= self._store.messages_per_agent)
+        is_missed = is_lost & ~lacks_room & self._is_deliverable(messages, back_ns)
+        # Agents that go offline together must not hide the failures that they had before.
+        have_both_left = is_before_return & (messages["reason"] == kinds.SENDER_OFFLINE)
+        of_dropped = np.select(
+            [have_both_left, is_missed], [tables.FAILED, tables.MISSED_ON_RETURN], tables.EXCUSED
+        )
         return np.where(is_served, of_served, of_dropped)
 
     def _is_deliverable(self, messages: Requests, back_ns: I64) -> Mask:

@@ -58,6 +58,18 @@ def test_tables_that_both_keep_have_equal_rows_in_the_stretch(
     assert again.state == "complete"
 
 
+def test_a_replay_may_end_while_agents_are_cut_off(tmp_path: Path) -> None:
+    """The rows of the time step that begins as the replay ends belong only to the whole run."""
+    agents = {
+        "count": 200,
+        "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "1 /s"}}},
+    }
+    down = {"kind": "crash", "nodes": {"ids": [0, 1, 2]}, "at": "2 s"}
+    done = on_disk(tmp_path, duration="3 s", agents=agents, faults=[down])
+    assert 2 * SECOND in done.frame("availability")["time_ns"]
+    assert compare_replay(done.run, replayed(done.run, SECOND, 2 * SECOND)).different == ()
+
+
 def test_the_comparison_sees_a_run_of_other_chance(busy: Ran, tmp_path: Path) -> None:
     other = on_disk(tmp_path, **{**BLOCKS, "seed": 2})
     again = replayed(busy.run, SECOND, 2 * SECOND)

@@ -130,6 +130,13 @@ def test_a_slow_link_is_told_from_withholding_if_the_quorum_waits_for_it(tmp_pat
     assert withheld["accused"] == {3}
 
 
+def test_a_link_that_turns_slow_late_in_the_run_accuses_nobody(tmp_path):
+    link = {"from": {"ids": [3]}, "to": WEST, "amount": "600 ms"}
+    scenario = placed(12, 12, 12).set(duration="40 s").with_fault("link_delay", at="25 s", **link)
+    book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
+    assert (book["accused"], book["unwell"]) == (set(), {3})
+
+
 def test_a_slow_link_for_which_nobody_waits_looks_like_withholding(tmp_path):
     """In both runs, the west learns of that validator's views only when they are over."""
     for book in slow_and_withheld(placed(14, 14, 8), tmp_path):

@@ -115,12 +115,9 @@ class ServiceReference:
                 return tables.RECOVERED
             is_overdue = request.ended_ns - release_ns > self.p.deadline_ns
             return tables.MISSED_ON_RETURN if is_overdue else tables.SERVED_ON_RETURN
-        if request.ended_ns < back_ns:
-            if request.reason == kinds.SENDER_OFFLINE:
-                return tables.FAILED
-            if len(self.model.stored.get(m.target, ())) >= store.messages_per_agent:
-                return tables.EXCUSED
-        if request.is_agents_own and request.reason != kinds.EXPIRED:
+        if request.ended_ns < back_ns and request.reason == kinds.SENDER_OFFLINE:
+            return tables.FAILED
+        if request.is_agents_own and request.reason not in kinds.STORE_REASONS:
             return tables.EXCUSED
         would_expire = 0 < store.ttl_ns < back_ns - m.created_ns
         if would_expire or release_ns >= self.p.duration_ns:

@@ -28,7 +28,7 @@ longer needs it."""
 _CLEARLY = 1.2
 """A time is clearly longer than another if it is this many times as long."""
 _MANY_PPM = 5_000
-"""Waits grow at the end if this share of all requests has waited longer than any before."""
+"""From this share of all requests on, unusual waits at the end leave the result open."""
 
 
 class BlameSums(NamedTuple):
@@ -48,16 +48,12 @@ class SetbackSums(NamedTuple):
     waiting: int = 0
     served_on_return: int = 0
     missed_on_return: int = 0
-
-    @property
-    def on_return(self) -> int:
-        """The messages whose deadlines ran from the return of their receivers."""
-        return self.served_on_return + self.missed_on_return
+    waiting_on_return: int = 0
 
     @property
     def set_apart(self) -> int:
         """The requests that are not judged by their latencies."""
-        return self.excused + self.on_return
+        return self.excused + self.served_on_return + self.missed_on_return + self.waiting_on_return
 
 
 class _Unserved(NamedTuple):
@@ -120,13 +116,12 @@ class Waits:
     @cached_property
     def is_falling_behind(self) -> bool:
         """Whether waits grow at the end, so that the served requests do not predict the others."""
-        requests = self.requests
         if self.has_halted or self._has_growing_queue:
             return True
         if self.earlier_ns is None:
             return False
         record_ns = _CLEARLY * self.earlier_ns
-        are_many = self._older_than(record_ns) * PPM >= _MANY_PPM * requests.count("offered")
+        are_many = self._are_many(self._older_than(record_ns))
         return are_many and bucket_edges(max(self.served, default=0))[1] > record_ns
 
     @property
@@ -205,12 +200,21 @@ class Waits:
             unserved = _Unserved(slow - slow_apart, failed, young)
             return self._timeliness(unserved, deadline_ns, within - failovers, failovers)
 
-        by_latency = self._with_error(judged, deadline_ns)
-        return by_latency._replace(
-            judged=by_latency.judged + setbacks.on_return,
-            least=by_latency.least + setbacks.served_on_return,
-            most=by_latency.most + setbacks.served_on_return,
+        return self._with_returns(self._with_error(judged, deadline_ns), setbacks)
+
+    def _with_returns(self, others: Timeliness, setbacks: SetbackSums) -> Timeliness:
+        """Add the messages whose deadlines ran from the return of their receivers."""
+        served = setbacks.served_on_return
+        # A healthy network also has a few of them under way.
+        unknown = setbacks.waiting_on_return if self._are_many(setbacks.waiting_on_return) else 0
+        return others._replace(
+            judged=others.judged + served + setbacks.missed_on_return + unknown,
+            least=others.least + served,
+            most=others.most + served + unknown,
         )
+
+    def _are_many(self, count: int) -> bool:
+        return count * PPM >= _MANY_PPM * self.requests.count("offered")
 
     def timeliness_by_traffic(self, blame: BlameSums, deadline_ns: int) -> Timeliness:
         """Judge requests that `setbacks` does not cover: of clients, or of earlier releases."""
@@ -257,13 +261,15 @@ class Waits:
         """
         requests = self.requests
         in_time = self._fastest(sure + failovers) if sure else {}
-        overdue = requests.older_than(deadline_ns)
+        overdue = self._older_than(deadline_ns)
         missed = unserved.late
         young = unserved.young
         judged = sure + sum(unserved)
         if self.is_falling_behind:
             # In a queue that is clearly longer than the deadline, the newest will be late too.
             queue_ns = max(requests.backlog_ages_s[-1:], default=0) * SECOND_NS
+            if self.unexcused_ages is not None:
+                queue_ns = min(queue_ns, max(self.unexcused_ages, default=0))
             is_lost = self.has_halted or queue_ns > _CLEARLY * deadline_ns
             if is_lost:
                 return Timeliness(judged, sure, sure, prospect=Prospect.LATE)

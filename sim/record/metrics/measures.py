@@ -27,12 +27,14 @@ from sim.record.metrics.outcomes import (
     RequestCounts,
     Tables,
     few,
+    flows,
     has_rows,
     honest_tables,
 )
 from sim.record.metrics.service import Prospects, RegionService, recorded_service
 from sim.scenario.sections.checks import DEADLINE_NS, HONEST
 from sim.settings.quantities import AtLeast
+from sim.world.agents.kinds import GRID_NS
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +52,10 @@ class TableFigure:
         return None if value is None else int(value)
 
 
+def _last_quarter_s(requests: RequestCounts) -> int:
+    return requests.end_ns * 3 // 4 // SECOND_NS
+
+
 class SharedMetricData:
     """The data from which many metrics of a replicate are derived, so that it is read only once."""
 
@@ -63,7 +69,7 @@ class SharedMetricData:
         self._latencies = sums.collect(engine="streaming").rows()
         self._halted_since_ns = halted_since_ns
         self._waits: dict[tuple[str, ...], Waits] = {}
-        self._timeliness: dict[tuple[str, ...], Timeliness] = {}
+        self._judged_waits: dict[tuple[str, ...], Waits] = {}
         self.blocks = unfinished.block_times(tables)
         has_halted = halted_since_ns is not None
         self.stalled_since_ns = None if has_halted else unfinished.stalled_since_ns(tables)
@@ -94,25 +100,48 @@ class SharedMetricData:
 
     def latency_ns(self, kinds: tuple[str, ...], ppm: int) -> int | None:
         """Return a latency quantile of the admitted requests of some kinds."""
-        return self._waits_of(kinds).latency_ns(ppm)
+        # Held messages must not hide that the waits of the others grow.
+        judged = self._judged_waits_of(kinds)
+        return (judged if judged.is_falling_behind else self._waits_of(kinds)).latency_ns(ppm)
 
     def timeliness(self, kinds: tuple[str, ...]) -> Timeliness:
         """Return how many requests of some kinds were served by the deadline."""
-        if kinds not in self._timeliness:
-            self._timeliness[kinds] = self._judged(kinds)
-        return self._timeliness[kinds]
-
-    def _judged(self, kinds: tuple[str, ...]) -> Timeliness:
-        waits = self._waits_of(kinds)
-        of_kinds = pl.col("kind").is_in(kinds)
-        if self._setbacks is None:
-            sums = self._blame.filter(of_kinds).select(BlameSums._fields).sum()
+        waits = self._judged_waits_of(kinds)
+        if (setbacks := self._setbacks_of(kinds)) is None:
+            sums = self._blame.filter(pl.col("kind").is_in(kinds)).select(BlameSums._fields).sum()
             return waits.timeliness_by_traffic(BlameSums(*sums.row(0)), self.deadline_ns)
-        setbacks = SetbackSums(*self._setbacks.filter(of_kinds).drop("kind").sum().row(0))
         has_failovers = kinds == GROUPS["registrations"]
-        if setbacks.set_apart:
-            waits = replace(waits, unexcused_ages=self._unexcused_ages(kinds))
         return waits.timeliness(setbacks, self.deadline_ns, has_failovers=has_failovers)
+
+    def _setbacks_of(self, kinds: tuple[str, ...]) -> SetbackSums | None:
+        if self._setbacks is None:
+            return None
+        rows = self._setbacks.filter(pl.col("kind").is_in(kinds))
+        return SetbackSums(*rows.drop("kind").sum().row(0))
+
+    def _judged_waits_of(self, kinds: tuple[str, ...]) -> Waits:
+        """Return the waits, whose trend rests only on requests that count against the network."""
+        if kinds not in self._judged_waits:
+            waits = self._waits_of(kinds)
+            setbacks = self._setbacks_of(kinds)
+            if setbacks is not None and waits.requests.released:
+                waits = replace(waits, earlier_ns=self._earlier_unheld_ns(waits.requests))
+            if setbacks is not None and setbacks.set_apart:
+                waits = replace(waits, unexcused_ages=self._unexcused_ages(kinds))
+            self._judged_waits[kinds] = waits
+        return self._judged_waits[kinds]
+
+    def _earlier_unheld_ns(self, messages: RequestCounts) -> int | None:
+        """Return `Waits.earlier_ns` without the held messages, which are taken to be the slowest.
+
+        It is at least one time step, since `_unexcused_ages` is no finer.
+        """
+        is_earlier = (pl.col("kind") == "message") & (pl.col("second") < _last_quarter_s(messages))
+        released = few(flows(self.tables).filter(is_earlier, outcome="released").select("messages"))
+        served = self.tables("latency").filter(is_earlier).group_by("bucket").agg(pl.sum("count"))
+        slowest_first = few(served).sort("bucket", descending=True)
+        unheld = slowest_first.filter(pl.col("count").cum_sum() > released["messages"].sum())
+        return max(GRID_NS, bucket_edges(unheld["bucket"][0])[1]) if unheld.height else None
 
     def _unexcused_ages(self, kinds: tuple[str, ...]) -> dict[int, int]:
         """Count by age the requests that are not excused, and may still wait at the end.
@@ -149,7 +178,7 @@ class SharedMetricData:
             for kind, bucket, count, first_second in self._latencies:
                 if kind in kinds:
                     served[bucket] += count
-                    if first_second < requests.end_ns * 3 // 4 // SECOND_NS:
+                    if first_second < _last_quarter_s(requests):
                         earlier.append(bucket_edges(bucket)[1])
             has_halted = self._halted_since_ns is not None and kinds == GROUPS["transactions"]
             coarse = LatencyHistogram.of_buckets(served)

@@ -273,7 +273,9 @@ def _region_service(
     is_undecided = may_be_in_time & ~has_prospect(Prospect.LATE)
     is_unserved = has_outcome("failed", "late") | (is_under_way & ~is_undecided)
     # When a message for an offline agent was offered does not tell when the service was down.
-    is_left_out = has_outcome("excused", "served_on_return", "missed_on_return")
+    is_left_out = has_outcome(
+        "excused", "served_on_return", "missed_on_return", "waiting_on_return"
+    )
     requests = demand["requests"].to_numpy() - by_step(is_left_out)
     judged = np.flatnonzero(requests > 0)
     return RegionService(

@@ -94,6 +94,8 @@ FINAL_REASONS = frozenset(
 AGENTS_OWN_REASONS = FINAL_REASONS - {FALSE_ANSWER, SENDER_OFFLINE}
 """The reasons that do not show a failure of the network. A sender that is offline when its retry is
 due has had a failed attempt before."""
+STORE_REASONS = (STORE_FULL, EXPIRED)
+"""These count against the network after all if the receiver is back within the store's `ttl`."""
 
 STATIONS = (
     *("ingress", "shard", "uplink", "downlink", "egress"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from sim.settings.quantities import AtLeast, range_of
 from tests.engine.agents.test_clients import THREE, network, poisson, run
 
 AWAY = {"kind": "mass_disconnect", "share": "50 %", "at": "10 ms", "until": "6 s"}
@@ -26,9 +27,7 @@ def share_of(*faults, **agents):
     return metrics_of(*faults, **agents)["served_in_time_ppm"] / 1e6
 
 
-@pytest.mark.parametrize(
-    "store", [{}, {"release_delay": "2 s"}, {"ttl": "2 s"}, {"messages_per_agent": 1}]
-)
+@pytest.mark.parametrize("store", [{}, {"release_delay": "2 s"}, {"ttl": "2 s"}])
 def test_an_absence_alone_costs_nothing(store):
     assert share_of(AWAY, store=store) == 1
 
@@ -62,13 +61,30 @@ def test_a_gateway_that_is_down_has_one_deadline_from_the_return(restart, ttl, s
     assert share == pytest.approx(served / 4200, abs=0.02)
 
 
-def test_a_lost_message_for_which_the_store_has_no_room_is_left_out():
-    crash = CRASH | {"at": "1 s", "until": "4 s"}
-    share = share_of(AWAY, crash, store={"messages_per_agent": 0})
-    assert share == pytest.approx(1 - 450 / 3300, abs=0.02)
+@pytest.mark.parametrize(("back", "share"), [("6 s", 1 - 900 / 4200), ("20 s", 1)])
+def test_a_full_store_counts_if_its_agent_returns(back, share):
+    found = share_of(AWAY | {"until": back}, store={"messages_per_agent": 0})
+    assert found == pytest.approx(share, abs=0.02)
 
 
 def test_a_failure_counts_although_its_sender_leaves_before_the_retry():
     leave = {"kind": "mass_disconnect", "at": "4 s", "until": "20 s"}
     share = share_of(CRASH | {"at": "3 s"}, leave, retries={"limit": 1, "timeout": "2 s"})
     assert share == pytest.approx(3 / 4, abs=0.03)
+
+
+def test_a_run_that_ends_while_held_messages_queue_gives_a_range():
+    """Of 1,425 held messages, the gateways send 400 before the end. About 3,150 are offered."""
+    metrics = metrics_of(AWAY | {"until": "9500 ms"}, egress={"servers": 1, "service": "4 ms"})
+    least_ppm, most_ppm = range_of(metrics["served_in_time_ppm"])
+    assert 550_000 < least_ppm < 700_000
+    assert most_ppm >= 990_000
+
+
+def test_the_latencies_of_held_messages_do_not_hide_a_late_spike():
+    """The gateways take 1,000 messages per second, and get 4,800 for the last 0.8 s."""
+    spike = {"kind": "overload_burst", "at": "9200 ms", "factor": 8}
+    metrics = metrics_of(AWAY | {"share": "2 %"}, spike, ingress={"servers": 1, "service": "4 ms"})
+    assert metrics["served_in_time_ppm"] / 1e6 == pytest.approx(1 - 3040 / 9300, abs=0.03)
+    assert isinstance(metrics["served_in_time_ppm"], AtLeast)
+    assert isinstance(metrics["delivery_latency_p99_ns"], AtLeast)

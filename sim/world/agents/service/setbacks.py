@@ -55,10 +55,10 @@ class SetbackJudge:
             tables.RECOVERED,
         )
         away, back_ns = _absences(state, requests)
-        outcomes[away] = self._after_absence(state, requests[away], back_ns)
+        outcomes[away] = self._after_absence(requests[away], back_ns)
         return outcomes
 
-    def _after_absence(self, state: AgentModelState, messages: Requests, back_ns: I64) -> I64:
+    def _after_absence(self, messages: Requests, back_ns: I64) -> I64:
         """Return the outcomes of ended messages whose receivers have been offline."""
         is_served = messages["reason"] == kinds.DELIVERED
         is_prompt = messages["ended_ns"] - messages["created_ns"] <= self._deadline_ns
@@ -68,13 +68,10 @@ class SetbackJudge:
             [tables.RECOVERED, tables.MISSED_ON_RETURN],
             tables.SERVED_ON_RETURN,
         )
-        # If a message expires although its receiver was back in time, its gateway was down.
-        is_lost = ~_is_agents_own(messages) | (messages["reason"] == kinds.EXPIRED)
-        is_before_return = messages["ended_ns"] < back_ns
-        stored = np.asarray(state.population)["stored"][messages["target"]]
-        lacks_room = is_before_return & (stored >= self._store.messages_per_agent)
-        is_missed = is_lost & ~lacks_room & self._is_deliverable(messages, back_ns)
+        is_lost = ~_is_agents_own(messages) | np.isin(messages["reason"], kinds.STORE_REASONS)
+        is_missed = is_lost & self._is_deliverable(messages, back_ns)
         # Agents that go offline together must not hide the failures that they had before.
+        is_before_return = messages["ended_ns"] < back_ns
         have_both_left = is_before_return & (messages["reason"] == kinds.SENDER_OFFLINE)
         of_dropped = np.select(
             [have_both_left, is_missed], [tables.FAILED, tables.MISSED_ON_RETURN], tables.EXCUSED
@@ -106,9 +103,13 @@ class SetbackJudge:
             tables.WAITING,
         )
         away, back_ns = _absences(state, requests)
-        is_missed = self._is_overdue(back_ns, now_ns)
-        is_missed &= self._is_deliverable(requests[away], back_ns)
-        outcomes[away] = np.where(is_missed, tables.MISSED_ON_RETURN, tables.EXCUSED)
+        is_due = back_ns + self._store.release_delay_ns < now_ns
+        is_due &= self._is_deliverable(requests[away], back_ns)
+        outcomes[away] = np.select(
+            [~is_due, self._is_overdue(back_ns, now_ns)],
+            [tables.EXCUSED, tables.MISSED_ON_RETURN],
+            tables.WAITING_ON_RETURN,
+        )
         return outcomes
 
     def _last_sent_ns(self, attempts: I64) -> I64:

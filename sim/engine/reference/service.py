@@ -45,8 +45,20 @@ class ServiceReference:
         self.ended_ns = 0
         """When the last time step was written. The faults of that instant belong to the next."""
         self.ended: list[EndedRequest] = []
-        self.returned_ns: dict[int, int] = {}
-        """When each agent last came back online."""
+        self._returned_ns: dict[int, int] = {}
+        """When each agent last came back online, rounded up to the time step."""
+        self._stayed_ns: dict[int, int] = {}
+        """The same for the last ended session that outlasted the deadline of its held messages."""
+
+    def note_return(self, agent: int) -> None:
+        """Note that an agent comes online now."""
+        self._returned_ns[agent] = _step_start_ns(self.model.env.now) + GRID_NS
+
+    def note_departure(self, agent: int) -> None:
+        """Note that an agent goes offline now."""
+        returned_ns = self._returned_ns.get(agent, 0)
+        if self.model.env.now - returned_ns - self.p.store.release_delay_ns > self.p.deadline_ns:
+            self._stayed_ns[agent] = returned_ns
 
     def offer(self, m: Message) -> None:
         """Count a new request."""
@@ -96,7 +108,7 @@ class ServiceReference:
 
     def _outcome(self, request: EndedRequest) -> int:
         m = request.last_attempt
-        if m.kind == kinds.MESSAGE and self._back_ns(m.target) >= m.created_ns:
+        if m.kind == kinds.MESSAGE and self._back_ns(m) >= m.created_ns:
             return self._outcome_after_absence(request)
         if request.is_agents_own or m.refuge >= 0:
             return tables.EXCUSED
@@ -108,7 +120,7 @@ class ServiceReference:
     def _outcome_after_absence(self, request: EndedRequest) -> int:
         m = request.last_attempt
         store = self.p.store
-        back_ns = self._back_ns(m.target)
+        back_ns = self._back_ns(m)
         release_ns = back_ns + store.release_delay_ns
         if request.reason == kinds.DELIVERED:
             if request.ended_ns - m.created_ns <= self.p.deadline_ns:
@@ -124,11 +136,13 @@ class ServiceReference:
             return tables.EXCUSED
         return tables.MISSED_ON_RETURN
 
-    def _back_ns(self, agent: int) -> int:
-        """Return the end of the step of an online agent's last return, or else its next return."""
-        if self.model.online(agent):
-            return _step_start_ns(self.returned_ns.get(agent, 0)) + GRID_NS
-        return int(self.model.population.session[agent]) >> 1
+    def _back_ns(self, m: Message) -> int:
+        """Return the return of its receiver by which a message is judged."""
+        if (stayed_ns := self._stayed_ns.get(m.target, 0)) >= m.created_ns:
+            return stayed_ns
+        if self.model.online(m.target):
+            return self._returned_ns.get(m.target, 0)
+        return int(self.model.population.session[m.target]) >> 1
 
     def _lasted_ns(self, request: EndedRequest) -> int:
         """Return for how long after its creation a request is known to have met a failure."""

@@ -55,11 +55,13 @@ class SessionsReference:
             self.watch(agent)
         if online:
             self._returned(agent)
+        else:
+            self.model.service.note_departure(agent)
 
     def _returned(self, agent: int) -> None:
         """Release what is stored for an agent that came back, and renew its lease."""
         now = self.env.now
-        self.model.service.returned_ns[agent] = now
+        self.model.service.note_return(agent)
         self.release(agent)
         sessions = self.p.sessions
         if sessions and sessions.renew_within_ns:
@@ -100,6 +102,7 @@ class SessionsReference:
             if inside and struck and self.model.online(agent):
                 spread = mix(key, agent, now + 1) % change.spread_ns if change.spread_ns else 0
                 self.population.session[agent] = (change.back_ns + spread) << 1
+                self.model.service.note_departure(agent)
                 self.version[agent] += 1
                 self.watch(agent)
                 if change.register_bytes:

@@ -625,6 +625,7 @@ class AgentModel:
         region = self._world.contacts["region"]
         online -= np.bincount(region[struck], minlength=len(online))
         population["session"][struck] = back[struck] << 1
+        self._judge.note_departures(self._world, struck, now_ns)
         self._world.contacts["marks"][struck] |= UNSURE
         self._horizon_ns = now_ns
         if self._dht is not None:

@@ -88,3 +88,12 @@ def test_the_latencies_of_held_messages_do_not_hide_a_late_spike():
     assert metrics["served_in_time_ppm"] / 1e6 == pytest.approx(1 - 3040 / 9300, abs=0.03)
     assert isinstance(metrics["served_in_time_ppm"], AtLeast)
     assert isinstance(metrics["delivery_latency_p99_ns"], AtLeast)
+
+
+@pytest.mark.parametrize(("leave", "served"), [("6500 ms", 2100), ("7500 ms", 1350)])
+def test_a_second_absence_renews_only_a_deadline_that_has_not_passed(leave, served):
+    """750 messages are delivered before the crash, 750 are held, and 600 are sent after it."""
+    again = {"kind": "mass_disconnect", "at": leave, "until": "9 s"}
+    metrics = metrics_of(AWAY, CRASH | {"at": "5 s", "until": "8 s"}, again)
+    in_time = metrics["served_in_time_ppm"] / 1e6 * metrics["messages_offered"]
+    assert in_time == pytest.approx(served, rel=0.1)

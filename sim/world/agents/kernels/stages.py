@@ -97,6 +97,17 @@ def session_pass(model: Any, t0: int, t1: int) -> None:
             schedule(model.sessions, state.SOON if soon else state.LATER, until, index, 0, 0)
         if online:
             returned(model, index, t, number + 1)
+        else:
+            left(model, index, t)
+
+
+@inner
+def left(model: Any, index: int, t: int) -> None:
+    """Note a session that ends at `t`, if it has outlasted the deadline of its held messages."""
+    constants = model.constants[0]
+    step = int(model.returned_step[index])
+    if t - step * GRID_NS - constants.release_delay_ns > constants.deadline_ns:
+        model.stayed_step[index] = step
 
 
 @inner

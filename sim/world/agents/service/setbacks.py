@@ -44,6 +44,12 @@ class SetbackJudge:
         lasted_ns = np.where(failed > 0, self._last_sent_ns(failed), self._deadline_ns)
         return _summed(second, requests, self.of_ended(state, requests), lasted_ns)
 
+    def note_departures(self, state: AgentModelState, is_leaving: Mask, now_ns: int) -> None:
+        """Do for a mass disconnect what the kernel `left` does at the end of one session."""
+        returned_ns = state.returned_step.astype(np.int64) * GRID_NS
+        has_stayed = is_leaving & self._is_overdue(returned_ns, now_ns)
+        state.stayed_step[has_stayed] = state.returned_step[has_stayed]
+
     def of_ended(self, state: AgentModelState, requests: Requests) -> I64:
         """Return the outcome of each setback, as its index in `tables.SETBACK_OUTCOMES`."""
         reason = requests["reason"]
@@ -142,14 +148,19 @@ def _is_agents_own(requests: Requests) -> Mask:
 def _absences(state: AgentModelState, requests: Requests) -> tuple[I64, I64]:
     """Return the places of the messages whose receivers have been offline, and when each is back.
 
-    That is the last return of a receiver that is online, and the next one of any other.
+    That is the last return of a receiver that is online, and the next one of any other. But a
+    message that has missed its deadline in an earlier session keeps the return of that session.
     """
     messages = np.flatnonzero(requests["kind"] == kinds.MESSAGE)
     receivers = requests["target"][messages]
     next_change_ns, is_online = np.divmod(np.asarray(state.population)["session"][receivers], 2)
     returned_ns = state.returned_step[receivers].astype(np.int64) * GRID_NS
-    back_ns = np.where(is_online, returned_ns, next_change_ns)
-    was_away = back_ns >= requests["created_ns"][messages]
+    stayed_ns = state.stayed_step[receivers].astype(np.int64) * GRID_NS
+    created_ns = requests["created_ns"][messages]
+    back_ns = np.select(
+        [stayed_ns >= created_ns, is_online == 1], [stayed_ns, returned_ns], next_change_ns
+    )
+    was_away = back_ns >= created_ns
     return messages[was_away], back_ns[was_away]
 
 

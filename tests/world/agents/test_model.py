@@ -370,8 +370,8 @@ def test_faults_on_what_is_not_there_are_refused() -> None:
 
 
 def test_an_agent_costs_less_than_a_hundred_bytes() -> None:
-    last_return_bytes = 4
-    an_agent = AGENT_ROW.itemsize + CONTACT_ROW.itemsize + last_return_bytes
+    two_returns_bytes = 8
+    an_agent = AGENT_ROW.itemsize + CONTACT_ROW.itemsize + two_returns_bytes
     assert an_agent < 100
     small, large = (
         AgentModel(bench_parameters(n), bench_network(), Chance(1, 0)).memory_bytes()

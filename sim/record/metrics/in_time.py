@@ -20,7 +20,7 @@ from sim.settings.quantities import Approximate, AtLeast, Between, estimated, ra
 _USERS_OWN = frozenset(
     (
         *("not_registered", "unknown_target"),
-        *("requester_offline", "store_full", "expired", "withdrawn"),
+        *("sender_offline", "requester_offline", "store_full", "expired", "withdrawn"),
     )
 )
 """The reasons for which a request is dropped because an agent is unregistered or offline, or no

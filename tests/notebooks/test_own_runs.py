@@ -401,3 +401,14 @@ def test_the_full_queue_of_one_region_is_not_averaged_away(tmp_path):
     run = sim.run(CALM | {"duration": "9 s", "validators": validators, "agents": agents}, tmp_path)
     wait_s = run_cells("retry_storm", run)["last_second"]["wait_s"].item()
     assert wait_s == pytest.approx(300 * 0.01, abs=0.1)
+
+
+def test_held_messages_that_overflow_a_queue_count_as_dropped(tmp_path):
+    agents = AGENTS | {"egress": {"queue": 2}, "retries": {"limit": 0}}
+    network = sim.load_scenario(CALM | {"agents": agents, "request_deadline": "1 s"})
+    away = network.with_fault("mass_disconnect", share="50 %", at="0 s", until="4 s")
+    run = sim.run(away, tmp_path)
+    failed = run.frame()["messages_failed"].item()
+    assert failed > 0
+    summary = run_cells("retry_storm", run)["summary"]
+    assert summary.select("late_or_failed", "dropped").row(0) == (failed, failed)

@@ -48,7 +48,8 @@ class ServiceReference:
         self._returned_ns: dict[int, int] = {}
         """When each agent last came back online, rounded up to the time step."""
         self._stayed_ns: dict[int, int] = {}
-        """The same for the last ended session that outlasted the deadline of its held messages."""
+        """For each agent, the start of its last finished session that was longer than the release
+        delay plus the deadline."""
 
     def note_return(self, agent: int) -> None:
         """Note that an agent comes online now."""

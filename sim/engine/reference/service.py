@@ -138,7 +138,7 @@ class ServiceReference:
         return tables.MISSED_ON_RETURN
 
     def _back_ns(self, m: Message) -> int:
-        """Return the return of its receiver by which a message is judged."""
+        """Return the time at which the receiver of a message counts as being back."""
         if (stayed_ns := self._stayed_ns.get(m.target, 0)) >= m.created_ns:
             return stayed_ns
         if self.model.online(m.target):

@@ -47,6 +47,7 @@ from sim.world.agents.kernels.faults import (
     crash,
     end_searches,
     forget,
+    note_departures,
     register_elsewhere,
     restart,
 )
@@ -206,6 +207,7 @@ class AgentModel:
         yield count_connected, state
         yield expire, state, words, 0
         yield restart, state, 0, words, 0
+        yield note_departures, state, words, 0
         yield forget, state, words, words, 0
         yield register_elsewhere, state, words, words, words, words, words, 0
         yield end_searches, state, words, 0
@@ -616,8 +618,8 @@ class AgentModel:
         if change.spread_ns:
             later = mix_array(key, index, now_ns + 1) % np.uint64(change.spread_ns)
             back += later.astype(np.int64)
+        gone = np.flatnonzero(struck)
         if change.register_bytes:
-            gone = np.flatnonzero(struck)
             self._make_room(len(gone), 0)
             forget(self._world, gone, back[gone] + GRID_NS, change.register_bytes)
             population = self._world.population
@@ -625,7 +627,7 @@ class AgentModel:
         region = self._world.contacts["region"]
         online -= np.bincount(region[struck], minlength=len(online))
         population["session"][struck] = back[struck] << 1
-        self._judge.note_departures(self._world, struck, now_ns)
+        note_departures(self._world, gone, now_ns)
         self._world.contacts["marks"][struck] |= UNSURE
         self._horizon_ns = now_ns
         if self._dht is not None:

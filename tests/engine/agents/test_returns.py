@@ -97,3 +97,14 @@ def test_a_second_absence_renews_only_a_deadline_that_has_not_passed(leave, serv
     metrics = metrics_of(AWAY, CRASH | {"at": "5 s", "until": "8 s"}, again)
     in_time = metrics["served_in_time_ppm"] / 1e6 * metrics["messages_offered"]
     assert in_time == pytest.approx(served, rel=0.1)
+
+
+def test_held_messages_that_queue_at_the_end_leave_the_share_of_victims_open():
+    """Every agent is a victim of a harmless attack, so the victims fare as all agents do."""
+    spam = {"kind": "agent_spam", "what": "lookups", "agents": {"ids": [1]}, "rate": "1 /s"}
+    agents = AGENTS | {"egress": {"servers": 1, "service": "4 ms"}}
+    settings = network(4, THREE[:1], "10 s", AWAY | {"until": "9500 ms"}, **agents)
+    metrics = run(settings | {"adversaries": [spam | {"to": {"share": "100 %"}}]}).metrics
+    assert metrics["victim_requests"] == metrics["messages_offered"]
+    assert isinstance(metrics["victim_served_in_time_ppm"], AtLeast)
+    assert 550_000 < metrics["victim_served_in_time_ppm"] < 700_000

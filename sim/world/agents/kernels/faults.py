@@ -11,6 +11,7 @@ from sim.world.agents.kernels.outcomes import let_go
 from sim.world.agents.kernels.replicas import crash_records
 from sim.world.agents.kernels.requests import attach, doubt_lease, new_message, share
 from sim.world.agents.kernels.resolve import crash_resolve, fail
+from sim.world.agents.kernels.stages import left
 from sim.world.agents.kernels.stations import empty_station
 from sim.world.agents.kernels.transit import lose_batch
 from sim.world.agents.kinds import (
@@ -70,6 +71,13 @@ def restart(model: Any, node: int, receivers: Any, now_ns: int) -> None:
     for receiver in receivers:
         release(model, receiver, now_ns)
     settle_pass(model, now_ns - 1, now_ns)
+
+
+@compiled
+def note_departures(model: Any, agents: Any, now_ns: int) -> None:
+    """Note that a mass disconnect ends the sessions of some agents."""
+    for i in range(len(agents)):
+        left(model, agents[i], now_ns)
 
 
 @compiled

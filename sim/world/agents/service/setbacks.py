@@ -44,12 +44,6 @@ class SetbackJudge:
         lasted_ns = np.where(failed > 0, self._last_sent_ns(failed), self._deadline_ns)
         return _summed(second, requests, self.of_ended(state, requests), lasted_ns)
 
-    def note_departures(self, state: AgentModelState, is_leaving: Mask, now_ns: int) -> None:
-        """Do for a mass disconnect what the kernel `left` does at the end of one session."""
-        returned_ns = state.returned_step.astype(np.int64) * GRID_NS
-        has_stayed = is_leaving & self._is_overdue(returned_ns, now_ns)
-        state.stayed_step[has_stayed] = state.returned_step[has_stayed]
-
     def of_ended(self, state: AgentModelState, requests: Requests) -> I64:
         """Return the outcome of each setback, as its index in `tables.SETBACK_OUTCOMES`."""
         reason = requests["reason"]

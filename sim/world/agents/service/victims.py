@@ -24,6 +24,7 @@ _IDENT = tables.SAMPLES.index("message")
 _KIND = tables.SAMPLES.index("kind")
 _TARGET = tables.SAMPLES.index("destination")
 _MISSED = (tables.FAILED, tables.LATE, tables.MISSED_ON_RETURN)
+_UNDECIDED = (tables.RETRYING, tables.WAITING, tables.WAITING_ON_RETURN)
 
 
 class VictimOutcomes(NamedTuple):
@@ -99,7 +100,7 @@ class VictimRequests:
         return VictimOutcomes(
             in_time=self._in_time,
             missed=self._missed + _number_of(outcomes, *_MISSED),
-            undecided=_number_of(outcomes, tables.RETRYING, tables.WAITING),
+            undecided=_number_of(outcomes, *_UNDECIDED),
         )
 
     def _addressed(self, requests: Requests) -> Requests:

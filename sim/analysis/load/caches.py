@@ -1,4 +1,4 @@
-"""Decide whether a run may only suffer from caches that start empty, or that a move outdates."""
+"""Decide whether a run may only suffer from caches that start empty."""
 
 from __future__ import annotations
 
@@ -12,12 +12,10 @@ from sim.analysis.load.bursts import last_third
 from sim.analysis.load.service_levels import is_service_level
 from sim.analysis.load.trend import CALM
 from sim.analysis.utilisation import ClassLoad
-from sim.attacks.on_agents import AgentAttack
 from sim.engine.judging.machine_use import MachineAccount
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded
-from sim.record.metrics.availability import LEFT_BEHIND
-from sim.record.metrics.outcomes import Outcomes, few
+from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.sections.checks import Check, MetricCheck, traits_of
 
 _DIRECTORY = "shard"
@@ -31,8 +29,6 @@ _FIRST_S = 2
 """The caches are still nearly empty in so many seconds at the start."""
 _FEWER_QUERIES = 0.95
 """Caches matter if they bring the queries per request below this share of those at the start."""
-_MOVES = ("failed_over", "failed_back", "re_homed")
-"""The events of the registry in which an agent takes another gateway."""
 
 
 def is_busy_directory(load: ClassLoad) -> bool:
@@ -49,32 +45,6 @@ def are_cold(account: MachineAccount, at_ns: int) -> bool:
     slots = gateways * agents.directory.cache_slots
     is_used = _cached_queries(account, account.ended_ns) > 0
     return is_used and _cached_queries(account, at_ns) < _ANSWERS_PER_SLOT * slots
-
-
-def may_be_stale(account: MachineAccount, second: int) -> bool:
-    """Return whether caches may hold the old gateways of moved agents, and nobody falsifies any."""
-    scenario = account.scenario
-    attacks = (each for each in scenario.adversaries if isinstance(each, AgentAttack))
-    if scenario.agents is None or any(each.strikes != "agents" for each in attacks):
-        return False
-    directory = scenario.agents.directory
-    if not directory.cache_slots or not directory.cache_ttl_ns:
-        return False
-    moved = max(last_move_s(account, event) for event in _MOVES)
-    return moved > 0 and second * SECOND_NS < moved * SECOND_NS + directory.cache_ttl_ns
-
-
-def last_move_s(account: MachineAccount, event: str) -> int:
-    """Return the second by which nearly all of the run's moves of one kind were made, or else 0.
-
-    With `re_home`, an agent moves only when it sends something, which can take minutes.
-    """
-    rows = account.tables("registry").filter(pl.col("event").cast(pl.String) == event)
-    moves = few(rows.group_by("second").agg(pl.sum("count")).sort("second"))
-    if moves.is_empty():
-        return 0
-    so_far = moves["count"].cum_sum().to_numpy()
-    return int(moves["second"][int(so_far.searchsorted(float(1 - LEFT_BEHIND) * so_far[-1]))])
 
 
 def cached_levels(checks: Sequence[Check]) -> tuple[Check, ...]:

@@ -12,10 +12,10 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.analysis.load.caches import last_move_s
 from sim.analysis.load.judge import LEAST_MARGIN, LONG_S, judge_load
 from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.analysis.load.requests import FEW_LOST
+from sim.analysis.load.stale import last_move_s
 from sim.analysis.load.trend import FEW_WAITING
 from sim.engine.judging.machine_use import MachineAccount
 from sim.protocol.units import SECOND_NS

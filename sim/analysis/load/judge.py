@@ -12,10 +12,11 @@ from functools import cached_property, partial
 
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.bursts import last_third, other_bursts, overspent, refilling
-from sim.analysis.load.caches import are_cold, is_busy_directory, may_be_stale, warming_levels
+from sim.analysis.load.caches import are_cold, is_busy_directory, warming_levels
 from sim.analysis.load.judgement import CACHE_TTL, LoadFinding, LoadJudgement, worst_of
 from sim.analysis.load.requests import LostRequests, out_of_reach
 from sim.analysis.load.service_levels import missed_levels
+from sim.analysis.load.stale import stale_reasons
 from sim.analysis.load.trend import CALM, FEW_WAITING, GROWTH, QUEUE_GROWTH, ROOMY, growth
 from sim.analysis.results import results_of
 from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
@@ -156,7 +157,8 @@ class _LoadJudge:
         if not lost.are_many(late, self._seconds):
             return
         finding = lost.finding(late, self._seconds)
-        if lost.are_outdated(late, self._seconds) and may_be_stale(self._account, late):
+        stale = stale_reasons(self._account, self._outcomes, late)
+        if lost.are_few_without(stale, late, self._seconds):
             self._doubts.append(replace(finding, reason="stale", setting=CACHE_TTL))
             return
         reaches_the_end = lost.share(self._first + 5 * length // 6, self._seconds) > 0

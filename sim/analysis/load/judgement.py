@@ -78,8 +78,8 @@ class LoadFinding:
                 return f"the service had not settled after {length}"
             case "stale":
                 return (
-                    f"{part} still fails while caches keep the old gateways of agents that moved, "
-                    f"which should pass after `{CACHE_TTL}`"
+                    f"{part} still fails while caches keep old answers about agents that moved or "
+                    f"registered, which should pass after `{CACHE_TTL}`"
                 )
             case "short":
                 return f"a run of {length} is too short to tell whether a backlog grows"

@@ -36,8 +36,6 @@ _REMEDIES = {
     "unknown_target": "agents.directory.replicas",
 }
 """The keys that bear most on a failure, by the recorded reason."""
-_OUTDATED = ("false_answer", "moved")
-"""The recorded reasons for which a request fails if a cache names an agent's old gateway."""
 
 
 def unreachable_share(scenario: Scenario, lost: str) -> float:
@@ -86,12 +84,10 @@ class LostRequests:
         """Return whether more are lost between two seconds than a carried load may lose."""
         return self._is_many(self.counts[first:end].sum(), first, end)
 
-    def are_outdated(self, first: int, end: int) -> bool:
-        """Return whether few would be lost between two seconds without outdated addresses."""
-        outdated = sum(
-            self._failed[why][first:end].sum() for why in _OUTDATED if why in self._failed
-        )
-        return not self._is_many(self.counts[first:end].sum() - outdated, first, end)
+    def are_few_without(self, reasons: set[str], first: int, end: int) -> bool:
+        """Return whether few are lost between two seconds, apart from those with some reasons."""
+        apart = sum(self._failed[why][first:end].sum() for why in reasons & self._failed.keys())
+        return not self._is_many(self.counts[first:end].sum() - apart, first, end)
 
     def _is_many(self, lost: int, first: int, end: int) -> bool:
         return bool(lost > max(FEW_LOST, LOST * self._requests.offered[first:end].sum()))

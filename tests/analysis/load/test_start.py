@@ -211,3 +211,32 @@ def test_old_gateways_in_the_caches_are_no_overload(ttl, reason):
         # The same failures count once the caches must have forgotten the moves.
         forgetful = four_regions(changes | {"agents.directory.cache_ttl": "1 s"})
         assert judge_load(RunLimits(MachineAccount(forgetful, tables), 12)).reason == "failures"
+
+
+FORGOTTEN = {
+    "kind": "mass_disconnect",
+    "share": "50 %",
+    "at": "10 ms",
+    "until": "3 s",
+    "register": True,
+}
+REGISTER_AGAIN = {"faults": [FORGOTTEN]}
+NEWCOMERS = {"agents.directory.registered": "50 %", "agents.workload.registrations": poisson(0.3)}
+
+
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        (REGISTER_AGAIN, "stale"),
+        (REGISTER_AGAIN | {"agents.workload": {"lookups": {"by_id": poisson(1)}}}, "stale"),
+        (NEWCOMERS, "stale"),
+        (REGISTER_AGAIN | {"agents.directory.cache_ttl": "1 s"}, None),
+        (REGISTER_AGAIN | {LIMITS: {"rate": "1 /s", "burst": 1}}, "failures"),
+        ({"faults": [FORGOTTEN, {"kind": "shard_loss", "shards": [0], "at": "4 s"}]}, "failures"),
+    ],
+    ids=["messages", "lookups", "newcomers", "expired", "locked_out", "records_lost"],
+)
+def test_cached_denials_of_agents_that_have_registered_are_no_overload(changes, reason):
+    judgement = judge_load(limits_of({"duration": "15 s"} | changes))
+    assert judgement.reason == reason
+    assert (judgement.state == "overloaded") == (reason == "failures")

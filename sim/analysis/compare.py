@@ -180,7 +180,7 @@ class Comparison(Displayed):
         if intervals < len(rows):
             yield "a single pair has no interval: run both with more replicates"
         if any(row.possible for row in rows):
-            yield "x to y: a histogram tells the difference of this pair only within these limits"
+            yield "x to y: the data tells the difference of this pair only within these limits"
         if self.equal:
             yield f"{_are(self.equal, 'metric')} equal in every pair and not shown"
         if self.unpaired:

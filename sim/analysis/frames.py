@@ -166,7 +166,7 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     first if attacks sent requests. Metrics are null where there was nothing to measure, and in
     replicates that are not complete. The column `lower_bounds` names the metrics of a row whose
     true value may be larger, because the run ended during a wait. The column `estimates` names
-    those that come from a histogram, each with the range that holds its true value.
+    those that are not known exactly, each with the range that holds its true value.
     """
     results = results_of(run)
     names = [metric_of(name).name for name in metrics]

@@ -21,7 +21,12 @@ from sim.faults.effects import FaultEffect
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.metrics.measures import SharedMetricData
-from sim.record.metrics.recovery import possible_outages, served_again_ns, user_outages
+from sim.record.metrics.recovery import (
+    observed_outages,
+    possible_outages,
+    served_again_ns,
+    user_outages,
+)
 from sim.record.metrics.service import ServiceOutage
 from sim.record.metrics.unfinished import CommitWaits
 from sim.scenario.model import Scenario
@@ -81,7 +86,8 @@ class ThreatTimeline:
         validator_names: `validators`, with the user's name in place of each number that has one.
         recovery_unknown: `victims` if the attack aims at single users who were not all served. No
             table says when they were served again. `waiting` if the requests that still wait at
-            the end may be late. It is empty if `recovered_ns` is known.
+            the end may be late. `offline` if service may have come back while the agents were
+            offline. It is empty if `recovered_ns` is known.
         name: The name that the scenario gives to the fault. It is empty if there is none.
     """
 
@@ -169,6 +175,7 @@ def _timelines(
     metrics = {} if stored is None else stored.result.metrics
     shared = SharedMetricData(tables, metrics.get("halted_since_ns"), scenario.deadline_ns)
     outages = user_outages(shared)
+    observed = observed_outages(shared)
     possible = possible_outages(shared)
     starts_ns = [party.begin_ns for party in parties]
     credit = AlertCredit(run, point, replicate, starts_ns, end_ns, budget_s / len(parties))
@@ -178,7 +185,7 @@ def _timelines(
         gaps = usual_ns, *_recovery(waits, party.begin_ns, until_ns, stall_ns)
         own = _timeline(party, evidence, rows, of_offences, until_ns, gaps, credit)
         its = _outages_of(party, outages, until_ns)
-        own = _with_users(own, served_again_ns(its, party.begin_ns, until_ns))
+        own = _with_users(own, its, _outages_of(party, observed, until_ns), until_ns)
         first_ns = _troubled_since_ns(waits, its, party.begin_ns)
         over_ns = end_ns if own.recovered_ns is None else party.begin_ns + own.recovered_ns
         last_ns = max(until_ns, over_ns)
@@ -220,7 +227,21 @@ def _troubled_since_ns(waits: Waits, outages: Sequence[ServiceOutage], attack_ns
     return min(begun, default=attack_ns)
 
 
-def _with_users(timeline: ThreatTimeline, served_ns: int | None) -> ThreatTimeline:
+def _with_users(
+    timeline: ThreatTimeline,
+    outages: list[ServiceOutage],
+    observed: list[ServiceOutage],
+    until_ns: int,
+) -> ThreatTimeline:
+    """Add the users' recovery, which is unknown if it may have come while they were offline."""
+    earliest = _put_off(timeline, served_again_ns(observed, timeline.attack_ns, until_ns))
+    latest = _put_off(timeline, served_again_ns(outages, timeline.attack_ns, until_ns))
+    if earliest == latest:
+        return latest
+    return replace(timeline, recovered_ns=None, recovery_unknown="offline")
+
+
+def _put_off(timeline: ThreatTimeline, served_ns: int | None) -> ThreatTimeline:
     """Put off the recovery until the users are served again; None says that they never are."""
     if timeline.recovered_ns is None or served_ns is None:
         return replace(timeline, recovered_ns=None)

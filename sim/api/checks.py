@@ -52,6 +52,7 @@ _SHARED = "*: another attack or fault was under way too, and may have caused it"
 _UNKNOWN_RECOVERY = {
     "victims": "unknown: single victims went unserved, and a run does not record until when",
     "waiting": "unknown: the requests that still wait at the end may be late; run for longer",
+    "offline": "unknown: service may have come back while the agents were offline",
 }
 _OF_THE_NETWORK = ("level_s", "longest_gap_s", "recovered_s")
 _RUN = ("scenario", "point", "replicate")

@@ -516,8 +516,8 @@ def timeline(*results: ResultLike) -> pl.DataFrame:
     `recovered_s` (the chain committed and the users were served again) are about the whole network,
     so from `shared_s` on another attack or fault may have caused them. `usual_gap_s` and
     `longest_gap_s` are the longest times between two commits before any attack, and after this one.
-    If an attack's own victims went unserved, or requests that still wait may be late, `recovered_s`
-    is null and `recovery_unknown` says why.
+    If an attack's own victims went unserved, requests that still wait may be late, or the agents
+    went offline during an outage, `recovered_s` is null and `recovery_unknown` says why.
 
     `alerted_s` is the first alert that a control run without the row's attack or fault does not
     fire, and `other_alerts` names the earlier ones that it fires too. A missed expectation is no

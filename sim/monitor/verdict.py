@@ -423,7 +423,7 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     high = at_most is not None and value > at_most
     if complete and isinstance(value, Approximate) and is_too_close(check, value):
         least, most = (_text(check, end, digits=6) for end in (value.least, value.most))
-        found = f"between {least} and {most}, and the histogram cannot tell more exactly"
+        found = f"between {least} and {most}, and the recorded data cannot tell more exactly"
         return VerdictLine(words, NOT_TESTED, found)
     if isinstance(value, Between):
         found = f"between {figure} and {_text(check, value.most, digits=6)}"

@@ -78,7 +78,7 @@ def availability_text(run: Run, scenario: Scenario, result: ReplicateResult) -> 
         outage = "too few requests failed for that to be an outage"
     if isinstance(recovery_ns, AtLeast):
         is_open = any(each.open_since_ns is not None for each in regions.values())
-        recovered = "had not recovered" if is_open or not regions else "may have been failing again"
+        recovered = "had not recovered" if is_open or not regions else "may have been failing"
         outage = f"service {recovered} when the run ended"
     if cut_off := metrics["agents_cut_off"]:
         outage = f"up to {cut_off:,} were cut off, and {outage}"

@@ -146,7 +146,7 @@ def mean_notes(
     if any(row.replicates > 1 for row in rows):
         notes.append(f"mean ± half of the {percent(confidence)} confidence interval (Student's t)")
     if any(mean and mean.n == 1 and mean.reach > 0 for _, _, mean in cells):
-        notes.append("± after a single run: the error of the histogram that the value comes from")
+        notes.append("± after a single run: the recorded data cannot tell the value more exactly")
     if any(mean and mean.width == 0 for _, _, mean in cells):
         notes.append(f"{SAME}: every replicate gave this value")
     if any(row.missing for row in rows):

@@ -21,7 +21,7 @@ from sim.record.metrics.in_time import share_between
 from sim.record.metrics.measures import Measure, SharedFigure, SharedMetricData
 from sim.record.metrics.outcomes import Tables, ended_ns, few
 from sim.record.metrics.service import Prospects, RegionService, recorded_service
-from sim.settings.quantities import AtLeast, Between, range_of
+from sim.settings.quantities import AtLeast, Between, estimated, range_of
 
 LEFT_BEHIND = Fraction(1, 100)
 """A wait counts only if more than this share of the agents at an outage's peak share it. Agents
@@ -43,7 +43,8 @@ class Availability:
     stranded: int = 0
     """The agents that were cut off when the run ended."""
     recovery_ns: int = 0
-    """The longest wait for service; an `AtLeast` if one may go on after the run has ended."""
+    """The longest wait for service. It is an `AtLeast` if one may go on after the run has ended,
+    and an `Approximate` if service may have come back while the agents were offline."""
     open_since_ns: int | None = None
     """When the outage began that lasted until the run ended, or None."""
     lost_ns: int = 0
@@ -79,10 +80,8 @@ def _of_requests(regions: Collection[RegionService]) -> Availability:
     online_ns = sum(float(each.online_ns.sum()) for each in regions)
     least_ppm, most_ppm = (_served_ppm(ns, online_ns) for ns in (most_lost_ns, lost_ns))
     fewest_minutes, most_minutes = (_whole_minutes(ns) for ns in (lost_ns, most_lost_ns))
-    outages = [outage for each in regions for outage in each.outages]
-    longest_ns = max((outage.end_ns - outage.begin_ns for outage in outages), default=0)
-    open_since_ns = min((outage.begin_ns for outage in outages if outage.is_open), default=None)
-    may_go_on = open_since_ns is not None or any(each.possible_outage for each in regions)
+    observed = [outage for each in regions for outage in each.observed_outages]
+    open_since_ns = min((outage.begin_ns for outage in observed if outage.is_open), default=None)
     return Availability(
         share_ppm=share_between(least_ppm, most_ppm),
         minutes_lost=(
@@ -92,10 +91,21 @@ def _of_requests(regions: Collection[RegionService]) -> Availability:
         ),
         cut_off=math.ceil(sum(each.unserved_agents.max() for each in regions)),
         stranded=round(sum(each.unserved_agents[-1] for each in regions)),
-        recovery_ns=AtLeast(longest_ns) if may_go_on else longest_ns,
+        recovery_ns=_longest_outage_ns(regions),
         open_since_ns=open_since_ns,
         lost_ns=round(lost_ns),
     )
+
+
+def _longest_outage_ns(regions: Collection[RegionService]) -> int:
+    """Return the length of the longest outage, with the range that the requests leave it."""
+    outages = [outage for each in regions for outage in each.outages]
+    observed = [outage for each in regions for outage in each.observed_outages]
+    least_ns = max((outage.end_ns - outage.begin_ns for outage in observed), default=0)
+    most_ns = max((outage.end_ns - outage.begin_ns for outage in outages), default=0)
+    if any(outage.is_open for outage in outages) or any(each.possible_outage for each in regions):
+        return AtLeast(least_ns)
+    return estimated(most_ns, least_ns, most_ns)
 
 
 def _served_ppm(lost_ns: float, online_ns: float) -> int:
@@ -248,7 +258,7 @@ MEASURES: dict[str, tuple[str, str, Measure]] = {
     "agent_recovery_time_ns": (
         "time for agents to be served again",
         "longest time for which more than 1 % of a region's requests were not served; if that "
-        "never ended, the time until the run did",
+        "was not seen to end, a lower bound",
         SharedFigure(partial(_of_service, "recovery_ns")),
     ),
 }

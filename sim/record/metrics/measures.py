@@ -2,8 +2,8 @@
 
 A measure returns an integer, or None if there was nothing to measure: without a submitted
 transaction there is no commit latency. An `AtLeast` is a lower bound, because what it measures was
-still in progress when the run ended. An `Approximate` comes from a histogram, and has the range in
-which the true value lies. `catalogue` says which metric has which measure.
+still in progress when the run ended. An `Approximate` is an estimate, such as one from a
+histogram, with the range of the true value. `catalogue` says which metric has which measure.
 """
 
 from __future__ import annotations

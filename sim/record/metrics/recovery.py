@@ -10,7 +10,7 @@ from sim.record.metrics.latencies import timeliness_by_second
 from sim.record.metrics.measures import SharedMetricData
 from sim.record.metrics.outcomes import GROUPS, RequestCounts, Tables, ended_ns, few
 from sim.record.metrics.service import TOLERATED, ServiceOutage
-from sim.settings.quantities import AtLeast
+from sim.settings.quantities import AtLeast, estimated
 
 
 def user_outages(shared: SharedMetricData) -> list[ServiceOutage]:
@@ -24,6 +24,13 @@ def user_outages(shared: SharedMetricData) -> list[ServiceOutage]:
     if _prospect_of_clients(shared) is Prospect.LATE:
         unserved = transactions.count("waiting")
     return _served_late(shared.tables, shared.deadline_ns) + _left_waiting(transactions, unserved)
+
+
+def observed_outages(shared: SharedMetricData) -> list[ServiceOutage]:
+    """Return the users' outages without the times in which they were offline. Clients never are."""
+    if regions := shared.service:
+        return [outage for service in regions.values() for outage in service.observed_outages]
+    return user_outages(shared)
 
 
 def possible_outages(shared: SharedMetricData) -> list[ServiceOutage]:
@@ -87,7 +94,8 @@ def recovery_time(shared: SharedMetricData) -> int | None:
         return None
     outages = user_outages(shared)
     possible = possible_outages(shared)
-    longest_ns = 0
+    observed = observed_outages(shared)
+    least_ns = most_ns = 0
     is_open = False
     for step, back_ns, taken_ns in steps.select("step", "time_ns", "value_ns").rows():
         lost_ns = back_ns - taken_ns
@@ -96,6 +104,9 @@ def recovery_time(shared: SharedMetricData) -> int | None:
         served_ns = served_again_ns(outages, lost_ns, until_ns)
         is_doubtful = served_again_ns(possible, lost_ns, until_ns) is None
         is_open |= step == "not_back" or served_ns is None or is_doubtful
-        end_ns = ended_ns(tables) if served_ns is None else served_ns
-        longest_ns = max(longest_ns, taken_ns, (end_ns or back_ns) - lost_ns)
-    return AtLeast(longest_ns) if is_open else longest_ns
+        earliest_ns = served_again_ns(observed, lost_ns, until_ns)
+        if earliest_ns is None:
+            earliest_ns = ended_ns(tables) or back_ns
+        least_ns = max(least_ns, taken_ns, earliest_ns - lost_ns)
+        most_ns = max(most_ns, least_ns, (served_ns or back_ns) - lost_ns)
+    return AtLeast(least_ns) if is_open else estimated(most_ns, least_ns, most_ns)

@@ -6,7 +6,7 @@ The tables `demand` and `setbacks` count them. `sim/docs/model/agents.md` has th
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise, starmap
@@ -34,6 +34,8 @@ _SHORTEST_BREAK_NS = SECOND_NS
 """Failures come in bursts with blocks and retries, so a shorter break does not end an outage."""
 _LONGEST_BREAK_NS = 10 * SECOND_NS
 """A break of this length separates two outages even in a region that sends few requests."""
+_FEW_ONLINE = 0.1
+"""A region counts as offline while at most this share of its peak of agents is online."""
 
 Prospects: TypeAlias = Mapping[str, Prospect]
 """For each kind of request, what `in_time.py` expects of those that wait at the end."""
@@ -60,6 +62,8 @@ class RegionService:
     online_ns: NDArray[np.float64]
     """The time that a step stands for, until the next one with requests, summed over the agents
     that were online in it."""
+    offline_ns: I64
+    """The time for which the region was offline between a step and the next one with requests."""
     requests: I64
     unserved: I64
     undecided: I64
@@ -80,6 +84,26 @@ class RegionService:
             else:
                 found.append(outage)
         return found[:1] + list(starmap(self._judged_after, pairwise(found)))
+
+    @cached_property
+    def observed_outages(self) -> list[ServiceOutage]:
+        """The outages without the times in which the region was offline and sent no request.
+
+        Service may have been back then, so the true outages lie between these and `outages`.
+        """
+        return [part for outage in self.outages for part in self._observed_parts(outage)]
+
+    def _observed_parts(self, outage: ServiceOutage) -> Iterator[ServiceOutage]:
+        first, after = self.time_ns.searchsorted([outage.begin_ns, outage.end_ns]).tolist()
+        is_last_before_absence = self.offline_ns[first:after] >= _SHORTEST_BREAK_NS
+        begin_ns = outage.begin_ns
+        for step in first + np.flatnonzero(is_last_before_absence):
+            left_ns = int(self.time_ns[step]) + GRID_NS
+            yield outage._replace(begin_ns=begin_ns, end_ns=left_ns, is_open=False)
+            if step + 1 == after:
+                return
+            begin_ns = int(self.time_ns[step + 1])
+        yield outage._replace(begin_ns=begin_ns)
 
     def _judged_after(self, earlier: ServiceOutage, outage: ServiceOutage) -> ServiceOutage:
         """Return an outage, marked as stray if few requests have failed since an earlier one."""
@@ -283,6 +307,7 @@ def _region_service(
         time_ns=time_ns[judged],
         online=demand["online"].to_numpy().clip(min=1)[judged],
         online_ns=np.add.reduceat(_online_ns(demand, end_ns), judged),
+        offline_ns=np.add.reduceat(_offline_ns(demand, end_ns), judged),
         requests=requests[judged],
         unserved=by_step(is_unserved)[judged],
         undecided=by_step(is_undecided)[judged],
@@ -298,3 +323,10 @@ def _online_ns(demand: pl.DataFrame, end_ns: int) -> NDArray[np.float64]:
     # The sender of a request was online in its step, even if nobody is when the step ends.
     senders_ns = spans_ns.clip(max=GRID_NS) * (demand["requests"].to_numpy() > 0)
     return np.asarray(np.maximum(online * spans_ns, senders_ns))
+
+
+def _offline_ns(demand: pl.DataFrame, end_ns: int) -> I64:
+    """Return the time from each row of a region until its next, or 0 if it was not offline."""
+    online = demand["online"].to_numpy()
+    spans_ns = np.diff(demand["time_ns"].to_numpy(), append=end_ns)
+    return np.where(online <= _FEW_ONLINE * online.max(), spans_ns, 0)

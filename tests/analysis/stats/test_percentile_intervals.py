@@ -287,6 +287,6 @@ def test_single_runs_show_the_error_of_a_regional_percentile(
     table = rough.to_markdown([name])
     shown, reach = map(float, re.search(r"([\d.]+) ± ([\d.]+)", table).groups())
     assert shown - reach <= true_ms <= shown + reach < 1.07 * true_ms
-    assert "the error of the histogram" in table
+    assert "± after a single run" in table
     assert "±" not in exact.to_markdown([name])
     assert f"{name}_s" in sim.compare(exact, rough).frame()["metric"]

@@ -11,7 +11,7 @@ import sim
 from sim.engine.probe import Probe
 from sim.scenario.loading.load import from_values
 from sim.settings.errors import ScenarioErrors
-from sim.settings.quantities import AtLeast
+from sim.settings.quantities import AtLeast, range_of
 
 SECOND = 10**9
 THREE = ["aws:eu-north-1", "aws:eu-south-1", "aws:eu-west-3"]
@@ -134,16 +134,17 @@ def disconnect(until: str, **more: Any) -> dict[str, Any]:
     return {"kind": "mass_disconnect", "region": SIX[0], "at": "2 s", "until": until} | more
 
 
-@pytest.mark.parametrize(("back", "served_s"), [("5 s", 7), ("9 s", 9)])
-def test_going_offline_is_no_recovery(back: str, served_s: int) -> None:
+@pytest.mark.parametrize(("back", "ends_s"), [("5 s", (2, 6)), ("9 s", (1, 8))])
+def test_going_offline_leaves_the_recovery_a_range(back: str, ends_s: tuple[int, int]) -> None:
     faults = (region_down(SIX[0], "1 s", "7 s"), disconnect(back))
-    assert recovery_ns(*faults) == pytest.approx((served_s - 1) * SECOND, abs=0.3 * SECOND)
+    found_s = [end_ns / SECOND for end_ns in range_of(recovery_ns(*faults))]
+    assert found_s == pytest.approx(ends_s, abs=0.3)
 
 
 def test_agents_that_went_offline_before_anybody_failed_over_have_not_recovered() -> None:
     found_ns = recovery_ns(region_down(SIX[0], "1 s", "20 s"), disconnect("20 s"), failover={})
     assert isinstance(found_ns, AtLeast)
-    assert found_ns == pytest.approx(9 * SECOND, abs=0.3 * SECOND)
+    assert found_ns == pytest.approx(SECOND, abs=0.3 * SECOND)
 
 
 def test_offline_agents_do_not_prolong_a_failover_that_works() -> None:

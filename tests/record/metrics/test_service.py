@@ -158,3 +158,28 @@ def test_requests_that_wait_at_the_end_follow_their_prospect(
     assert (range_of(found.share_ppm), range_of(found.minutes_lost)) == (share_ppm, minutes)
     assert range_of(found.recovery_ns) == (3 * SECOND, float("inf"))
     assert by_region(tables, prospects={"message": prospect}) == by_region(tables)
+
+
+@pytest.mark.parametrize(
+    ("online", "back_s", "fails_again", "ends_s"),
+    [
+        (0, 30, False, (2, 20)),
+        (50, 30, False, (2, 20)),
+        (1_000, 30, False, (20, 20)),
+        (0, 30, True, (3, 23)),
+        (0, 60, False, (2, float("inf"))),
+    ],
+    ids=["offline", "nearly_all_offline", "online_and_silent", "fails_again", "never_back"],
+)
+def test_service_may_come_back_while_the_agents_are_offline(online, back_s, fails_again, ends_s):
+    """Requests fail from 10 s on, and none is sent from 12 s until the agents are back."""
+    later = setbacks(range(300, 330), 100) if fails_again else []
+    tables = run_of(setbacks(range(100, 120), 100), later)
+    is_silent = pl.col("time_ns").is_between(12 * SECOND, back_s * SECOND, closed="left")
+    demand = tables("demand").with_columns(
+        online=pl.when(is_silent).then(online).otherwise("online"),
+        requests=pl.when(is_silent).then(0).otherwise("requests"),
+    )
+    found = overall(lambda name: demand if name == "demand" else tables(name))
+    assert range_of(found.recovery_ns) == tuple(end_s * SECOND for end_s in ends_s)
+    assert found.open_since_ns is None

@@ -235,3 +235,26 @@ def test_only_unserved_victims_leave_the_recovery_unknown(
     attack: object, metrics: dict[str, int], expected: bool
 ) -> None:
     assert may_have_unserved_victims(attack, metrics, 5 * SECOND) == expected
+
+
+@pytest.mark.parametrize(
+    ("back", "unknown"), [("4 s", ""), ("9 s", "offline"), ("20 s", "offline")]
+)
+def test_a_recovery_while_the_agents_are_offline_has_no_time(tmp_path, back, unknown):
+    messages = {"arrivals": {"kind": "poisson", "rate": "2 /s"}}
+    agents = {"count": 100, "placement": ["aws:us-east-1"], "workload": {"messages": messages}}
+    network = {
+        "duration": "12 s",
+        "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+        "consensus": {"min_block_interval": "250 ms", "timer_base": "500 ms"},
+        "agents": agents | {"retries": {"limit": 0}, "failover": None},
+        "faults": [
+            crash([0], "1 s", "6 s"),
+            {"kind": "mass_disconnect", "at": "2 s", "until": back},
+        ],
+    }
+    frame = sim.run(network, tmp_path, progress=False).timeline().filter(kind="crash")
+    assert frame["recovery_unknown"].item() == unknown
+    assert frame["recovered_s"].item() == (None if unknown else pytest.approx(5, abs=1))
+    notes = Timeline(frame, [], has_alerts=False).card().table.notes
+    assert any("offline" in note for note in notes) == bool(unknown)

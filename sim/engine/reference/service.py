@@ -50,6 +50,8 @@ class ServiceReference:
         self._stayed_ns: dict[int, int] = {}
         """For each agent, the start of its last finished session that was longer than the release
         delay plus the deadline."""
+        self._last_session_ns: dict[int, tuple[int, int]] = {}
+        """The start and the end of each agent's last finished session."""
 
     def note_return(self, agent: int) -> None:
         """Note that an agent comes online now."""
@@ -58,6 +60,7 @@ class ServiceReference:
     def note_departure(self, agent: int) -> None:
         """Note that an agent goes offline now."""
         returned_ns = self._returned_ns.get(agent, 0)
+        self._last_session_ns[agent] = returned_ns, self.model.env.now
         if self.model.env.now - returned_ns - self.p.store.release_delay_ns > self.p.deadline_ns:
             self._stayed_ns[agent] = returned_ns
 
@@ -109,8 +112,14 @@ class ServiceReference:
 
     def _outcome(self, request: EndedRequest) -> int:
         m = request.last_attempt
-        if m.kind == kinds.MESSAGE and self._back_ns(m) >= m.created_ns:
-            return self._outcome_after_absence(request)
+        if m.kind == kinds.MESSAGE:
+            began_ns, left_ns = self._last_session_ns.get(m.target, (0, 0))
+            decided_ns = min(request.ended_ns, m.created_ns + self.p.deadline_ns)
+            has_stayed = began_ns < m.created_ns and decided_ns < left_ns
+            if not has_stayed and self._back_ns(m) >= m.created_ns:
+                return self._outcome_after_absence(request)
+            if has_stayed and left_ns <= request.ended_ns and request.is_agents_own:
+                return tables.MISSED_ON_RETURN
         if request.is_agents_own or m.refuge >= 0:
             return tables.EXCUSED
         if request.reason != kinds.DELIVERED:

@@ -108,3 +108,24 @@ def test_held_messages_that_queue_at_the_end_leave_the_share_of_victims_open():
     assert metrics["victim_requests"] == metrics["messages_offered"]
     assert isinstance(metrics["victim_served_in_time_ppm"], AtLeast)
     assert 550_000 < metrics["victim_served_in_time_ppm"] < 700_000
+
+
+@pytest.mark.parametrize(("at", "until"), [("2 s", "20 s"), ("2 s", "9 s"), ("1800 ms", "1900 ms")])
+def test_a_departure_excuses_no_earlier_failure(at, until):
+    """For 0.7 s, all 600 agents are online and all their messages fail."""
+    leave = {"kind": "mass_disconnect", "at": at, "until": until}
+    metrics = metrics_of(CRASH | {"at": "1 s", "until": "1700 ms"}, leave)
+    missed = (1 - metrics["served_in_time_ppm"] / 1e6) * metrics["messages_offered"]
+    assert missed == pytest.approx(420, rel=0.15)
+    assert metrics["agent_recovery_time_ns"] / 1e9 == pytest.approx(0.75, abs=0.1)
+
+
+@pytest.mark.parametrize("ttl", ["1 h", "1 s"], ids=["still_stored", "expired"])
+def test_a_departure_excuses_no_message_that_was_already_late(ttl):
+    """The gateways take half of the load, so a message that is sent at some time waits as long.
+
+    Those of the first second are in time. Those of the next are late when all agents leave at 3 s.
+    """
+    leave = {"kind": "mass_disconnect", "at": "3 s", "until": "20 s"}
+    slow = {"servers": 1, "service": "13333 us"}
+    assert share_of(leave, ingress=slow, store={"ttl": ttl}) == pytest.approx(1 / 2, abs=0.06)

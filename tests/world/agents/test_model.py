@@ -22,6 +22,7 @@ from sim.world.agents import settings as s
 from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.model import AgentModel
 from sim.world.agents.population import AGENT_ROW, CONTACT_ROW
+from sim.world.agents.state import PRESENCE_ROW
 from sim.world.agents.tables import BUCKETS, DrainedTables, capped_bucket
 from sim.world.chance import Chance
 from tests.world.agents.bench_world import bench_network, bench_parameters, commit_all, measure
@@ -370,8 +371,7 @@ def test_faults_on_what_is_not_there_are_refused() -> None:
 
 
 def test_an_agent_costs_less_than_a_hundred_bytes() -> None:
-    two_returns_bytes = 8
-    an_agent = AGENT_ROW.itemsize + CONTACT_ROW.itemsize + two_returns_bytes
+    an_agent = AGENT_ROW.itemsize + CONTACT_ROW.itemsize + PRESENCE_ROW.itemsize
     assert an_agent < 100
     small, large = (
         AgentModel(bench_parameters(n), bench_network(), Chance(1, 0)).memory_bytes()

@@ -103,18 +103,21 @@ def session_pass(model: Any, t0: int, t1: int) -> None:
 
 @inner
 def left(model: Any, index: int, t: int) -> None:
-    """Note a session that ends at `t`, if it has outlasted the deadline of its held messages."""
+    """Note a session that ends at `t`, and whether it outlasted the deadline of held messages."""
     constants = model.constants[0]
-    step = int(model.returned_step[index])
+    presence = model.presence[index]
+    step = int(presence.returned_step)
+    presence.began_step = step
+    presence.left_ns = t
     if t - step * GRID_NS - constants.release_delay_ns > constants.deadline_ns:
-        model.stayed_step[index] = step
+        presence.stayed_step = step
 
 
 @inner
 def returned(model: Any, index: int, t: int, number: int) -> None:
     """Release what is stored for an agent that came back at `t`, and renew its lease."""
     constants = model.constants[0]
-    model.returned_step[index] = (t + GRID_NS - 1) // GRID_NS
+    model.presence[index].returned_step = (t + GRID_NS - 1) // GRID_NS
     release(model, index, t)
     if constants.renew_within_ns > 0:
         bits = mix64(model.draw[0].return_, index, number)

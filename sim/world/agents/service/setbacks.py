@@ -54,9 +54,26 @@ class SetbackJudge:
             [tables.EXCUSED, tables.FAILED, tables.LATE],
             tables.RECOVERED,
         )
-        away, back_ns = _absences(state, requests)
+        left_ns = self._later_departures(state, requests, requests["ended_ns"])
+        was_left_overdue = left_ns <= requests["ended_ns"]
+        outcomes[was_left_overdue & _is_agents_own(requests)] = tables.MISSED_ON_RETURN
+        away, back_ns = _absences(state, requests, left_ns)
         outcomes[away] = self._after_absence(requests[away], back_ns)
         return outcomes
+
+    def _later_departures(
+        self, state: AgentModelState, requests: Requests, ended_ns: I64 | int
+    ) -> I64:
+        """Return when each message's receiver left, if it had stayed until the end or the deadline.
+
+        Such a departure excuses nothing. All other requests get `kinds.NEVER`.
+        """
+        is_message = requests["kind"] == kinds.MESSAGE
+        presence = np.asarray(state.presence)[np.where(is_message, requests["target"], 0)]
+        began_ns = presence["began_step"].astype(np.int64) * GRID_NS
+        decided_ns = np.minimum(ended_ns, requests["created_ns"] + self._deadline_ns)
+        has_stayed = (began_ns < requests["created_ns"]) & (decided_ns < presence["left_ns"])
+        return np.where(is_message & has_stayed, presence["left_ns"], kinds.NEVER)
 
     def _after_absence(self, messages: Requests, back_ns: I64) -> I64:
         """Return the outcomes of ended messages whose receivers have been offline."""
@@ -102,7 +119,9 @@ class SetbackJudge:
             [tables.EXCUSED, tables.LATE, tables.RETRYING],
             tables.WAITING,
         )
-        away, back_ns = _absences(state, requests)
+        left_ns = self._later_departures(state, requests, now_ns)
+        outcomes[left_ns <= now_ns] = tables.MISSED_ON_RETURN
+        away, back_ns = _absences(state, requests, left_ns)
         is_due = back_ns + self._store.release_delay_ns < now_ns
         is_due &= self._is_deliverable(requests[away], back_ns)
         outcomes[away] = np.select(
@@ -139,17 +158,19 @@ def _is_agents_own(requests: Requests) -> Mask:
     return np.asarray(has_own_reason & (requests["is_wrongly_refused"] == 0))
 
 
-def _absences(state: AgentModelState, requests: Requests) -> tuple[I64, I64]:
+def _absences(state: AgentModelState, requests: Requests, left_ns: I64) -> tuple[I64, I64]:
     """Return the places of the messages whose receivers have been offline, and when each is back.
 
     That is the last return of a receiver that is online, and the next one of any other. But a
     message that has missed its deadline in an earlier session keeps the return of that session.
+    The messages that have one of `_later_departures` in `left_ns` are left out.
     """
-    messages = np.flatnonzero(requests["kind"] == kinds.MESSAGE)
+    messages = np.flatnonzero((requests["kind"] == kinds.MESSAGE) & (left_ns == kinds.NEVER))
     receivers = requests["target"][messages]
     next_change_ns, is_online = np.divmod(np.asarray(state.population)["session"][receivers], 2)
-    returned_ns = state.returned_step[receivers].astype(np.int64) * GRID_NS
-    stayed_ns = state.stayed_step[receivers].astype(np.int64) * GRID_NS
+    presence = np.asarray(state.presence)[receivers]
+    returned_ns = presence["returned_step"].astype(np.int64) * GRID_NS
+    stayed_ns = presence["stayed_step"].astype(np.int64) * GRID_NS
     created_ns = requests["created_ns"][messages]
     back_ns = np.select(
         [stayed_ns >= created_ns, is_online == 1], [stayed_ns, returned_ns], next_change_ns

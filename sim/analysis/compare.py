@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from math import inf
+from math import inf, isfinite
 from statistics import fmean
 from string import ascii_uppercase
 from textwrap import shorten
@@ -70,7 +70,7 @@ class Difference:
     is_equal: bool = False
     """Whether both sides are known to be equal in every pair."""
     possible: tuple[float, float] | None = None
-    """For a single pair with an estimate from a histogram: the least and the most B - A can be."""
+    """For a single pair with an estimate or a lower bound: the least and the most B - A can be."""
 
     @property
     def clear(self) -> bool:
@@ -179,7 +179,7 @@ class Comparison(Displayed):
             yield f"{SAME}: every pair gave this difference"
         if intervals < len(rows):
             yield "a single pair has no interval: run both with more replicates"
-        if any(row.possible for row in rows):
+        if any(row.possible and all(map(isfinite, row.possible)) for row in rows):
             yield "x to y: the data tells the difference of this pair only within these limits"
         if self.equal:
             yield f"{_are(self.equal, 'metric')} equal in every pair and not shown"
@@ -204,13 +204,23 @@ def _are(count: int, noun: str) -> str:
     return f"{plural(count, noun)} {'is' if count == 1 else 'are'}"
 
 
+def _range_text(least: float, most: float, unit: str) -> str:
+    """Format the range of a difference, which may be open at either end."""
+    if least == -inf:
+        return "unknown" if most == inf else f"< {amount(most, unit)}"
+    if most == inf:
+        return f"> {amount(least, unit)}"
+    return " to ".join(dict.fromkeys((amount(least, unit), amount(most, unit))))
+
+
 def _cells(row: Difference, *side: str) -> list[str]:
     unit = row.metric.unit
     share = row.relative
     change = interval(row.difference, unit)
     if row.possible:
-        change = " to ".join(dict.fromkeys(amount(end, unit) for end in row.possible))
-        share = None if row.possible[0] <= 0 <= row.possible[1] else share
+        least, most = row.possible
+        change = _range_text(least, most, unit)
+        share = None if least <= 0 <= most or most - least == inf else share
     return [
         row.metric.title + (" *" if row.clear else ""),
         *side,
@@ -444,7 +454,7 @@ def difference(
     if not pairs:
         return None
     _, least, most = changes[0]
-    is_estimate = len(changes) == 1 and 0 < most - least < inf
+    is_inexact = len(changes) == 1 and least < most
     return Difference(
         point,
         settings,
@@ -454,5 +464,5 @@ def difference(
         difference=bounded_interval(changes, confidence),
         unmeasured=len(shared) - len(pairs),
         is_equal=all(change == _NO_CHANGE for change in changes),
-        possible=(least, most) if is_estimate else None,
+        possible=(least, most) if is_inexact else None,
     )

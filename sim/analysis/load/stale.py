@@ -34,7 +34,8 @@ def stale_reasons(account: MachineAccount, outcomes: Outcomes, second: int) -> s
     reasons: set[str] = set()
     if max(last_move_s(account, event) for event in _MOVES) > max(0, oldest_answer_s):
         reasons |= _OLD_GATEWAY
-    if _has_unregistered_agents(account, agents) and not _owes_records(account, outcomes):
+    is_registry_at_fault = _owes_records(account, outcomes) or _replicas_lag(account, second)
+    if _has_unregistered_agents(account, agents) and not is_registry_at_fault:
         registered = outcomes.of("registration").entered["served"]
         if registered.any() and _place_of_nearly_all(registered) > oldest_answer_s:
             reasons |= _NO_RECORD
@@ -69,6 +70,14 @@ def _owes_records(account: MachineAccount, outcomes: Outcomes) -> bool:
     failed = writes.count("failed") + writes.over_a_limit.sum()
     overdue = writes.older_than(account.scenario.deadline_ns)
     return int(failed + overdue) > LEFT_BEHIND * writes.count("offered")
+
+
+def _replicas_lag(account: MachineAccount, second: int) -> bool:
+    """Return whether many of the registry's own answers are out of date from some second on."""
+    is_later = pl.col("second") >= second
+    stale = _registry_events(account, "stale").filter(is_later)["count"].sum()
+    reads = _registry_events(account, "read").filter(is_later)["count"].sum()
+    return int(stale) > LEFT_BEHIND * int(reads)
 
 
 def _registry_events(account: MachineAccount, event: str) -> pl.DataFrame:

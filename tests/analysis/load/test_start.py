@@ -240,3 +240,11 @@ def test_cached_denials_of_agents_that_have_registered_are_no_overload(changes, 
     judgement = judge_load(limits_of({"duration": "15 s"} | changes))
     assert judgement.reason == reason
     assert (judgement.state == "overloaded") == (reason == "failures")
+
+
+def test_the_denials_of_a_lagging_replica_do_not_expire_with_the_caches():
+    lagging = {"agents.directory.replication_lag": "10 min", "agents.directory.replicas": 2}
+    load = {"duration": "15 s", "agents.count": 200, "agents.workload": {"messages": poisson(1)}}
+    scenario = four_regions(lagging | load | REGISTER_AGAIN)
+    judgement = judge_load(RunLimits(MachineAccount(scenario, Probe(scenario).run().tables)))
+    assert (judgement.state, judgement.reason) == ("overloaded", "failures")

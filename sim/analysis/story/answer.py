@@ -285,7 +285,7 @@ def _why(stored: StoredResult, scenario: Scenario, found: Mapping[str, str]) -> 
         is_open = isinstance(value, AtLeast) or check.metric == "longest_commit_gap"
         if value is not None and not isinstance(value, Between):
             # The wait so far may still be within the bound, which would read like a contradiction.
-            is_endless = is_open and "halted" in found
+            is_endless = is_open and verdict == "missed" and "halted" in found
             seen = "the wait can never end" if is_endless else f"the value was {seen}"
     more = f", and {len(lines) - 1} more" if len(lines) > 1 else ""
     return f"the run {_VERDICTS[verdict]}: “{what}” ({seen}){more}"

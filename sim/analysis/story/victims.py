@@ -58,7 +58,7 @@ def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:
     count = metrics.get("victim_requests")
     if (share_ppm := metrics.get("victim_served_in_time_ppm")) is not None:
         requests = plural(count or 0, "request")
-        served = share_text(int(share_ppm))
+        served = share_text(share_ppm)
         rest = ", and some still waited" if isinstance(share_ppm, AtLeast | Between) else ""
         yield f"of the {requests} addressed to {whose}, {served} were served in time{rest}"
     elif count is not None:

@@ -119,7 +119,7 @@ class ServiceReference:
             if not has_stayed and self._back_ns(m) >= m.created_ns:
                 return self._outcome_after_absence(request)
             if has_stayed and left_ns <= request.ended_ns and request.is_agents_own:
-                return tables.MISSED_ON_RETURN
+                return tables.LATE_AT_DEPARTURE
         if request.is_agents_own or m.refuge >= 0:
             return tables.EXCUSED
         if request.reason != kinds.DELIVERED:
@@ -142,7 +142,7 @@ class ServiceReference:
         if request.is_agents_own and request.reason not in kinds.STORE_REASONS:
             return tables.EXCUSED
         would_expire = 0 < store.ttl_ns < back_ns - m.created_ns
-        if would_expire or release_ns >= self.p.duration_ns:
+        if would_expire or back_ns >= self.p.duration_ns:
             return tables.EXCUSED
         return tables.MISSED_ON_RETURN
 

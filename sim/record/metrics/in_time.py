@@ -49,11 +49,13 @@ class SetbackSums(NamedTuple):
     served_on_return: int = 0
     missed_on_return: int = 0
     waiting_on_return: int = 0
+    late_at_departure: int = 0
 
     @property
     def set_apart(self) -> int:
         """The requests that are not judged by their latencies."""
-        return self.excused + self.served_on_return + self.missed_on_return + self.waiting_on_return
+        on_return = self.served_on_return + self.missed_on_return + self.waiting_on_return
+        return self.excused + on_return + self.late_at_departure
 
 
 class _Unserved(NamedTuple):
@@ -203,12 +205,13 @@ class Waits:
         return self._with_returns(self._with_error(judged, deadline_ns), setbacks)
 
     def _with_returns(self, others: Timeliness, setbacks: SetbackSums) -> Timeliness:
-        """Add the messages whose deadlines ran from the return of their receivers."""
+        """Add the messages that count although their receivers have been offline."""
         served = setbacks.served_on_return
+        missed = setbacks.missed_on_return + setbacks.late_at_departure
         # A healthy network also has a few of them under way.
         unknown = setbacks.waiting_on_return if self._are_many(setbacks.waiting_on_return) else 0
         return others._replace(
-            judged=others.judged + served + setbacks.missed_on_return + unknown,
+            judged=others.judged + served + missed + unknown,
             least=others.least + served,
             most=others.most + served + unknown,
         )

@@ -10,7 +10,7 @@ from sim.record.metrics.latencies import timeliness_by_second
 from sim.record.metrics.measures import SharedMetricData
 from sim.record.metrics.outcomes import GROUPS, RequestCounts, Tables, ended_ns, few
 from sim.record.metrics.service import TOLERATED, ServiceOutage
-from sim.settings.quantities import AtLeast, estimated
+from sim.settings.quantities import AtLeast
 
 
 def user_outages(shared: SharedMetricData) -> list[ServiceOutage]:
@@ -94,8 +94,7 @@ def recovery_time(shared: SharedMetricData) -> int | None:
         return None
     outages = user_outages(shared)
     possible = possible_outages(shared)
-    observed = observed_outages(shared)
-    least_ns = most_ns = 0
+    longest_ns = 0
     is_open = False
     for step, back_ns, taken_ns in steps.select("step", "time_ns", "value_ns").rows():
         lost_ns = back_ns - taken_ns
@@ -104,9 +103,6 @@ def recovery_time(shared: SharedMetricData) -> int | None:
         served_ns = served_again_ns(outages, lost_ns, until_ns)
         is_doubtful = served_again_ns(possible, lost_ns, until_ns) is None
         is_open |= step == "not_back" or served_ns is None or is_doubtful
-        earliest_ns = served_again_ns(observed, lost_ns, until_ns)
-        if earliest_ns is None:
-            earliest_ns = ended_ns(tables) or back_ns
-        least_ns = max(least_ns, taken_ns, earliest_ns - lost_ns)
-        most_ns = max(most_ns, least_ns, (served_ns or back_ns) - lost_ns)
-    return AtLeast(least_ns) if is_open else estimated(most_ns, least_ns, most_ns)
+        end_ns = ended_ns(tables) if served_ns is None else served_ns
+        longest_ns = max(longest_ns, taken_ns, (end_ns or back_ns) - lost_ns)
+    return AtLeast(longest_ns) if is_open else longest_ns

@@ -87,7 +87,7 @@ last time step in which they are known to have met the failure.
 """
 SETBACK_OUTCOMES = (
     *("failed", "late", "recovered", "excused", "retrying", "waiting"),
-    *("served_on_return", "missed_on_return", "waiting_on_return"),
+    *("served_on_return", "missed_on_return", "waiting_on_return", "late_at_departure"),
 )
 (
     FAILED,
@@ -99,6 +99,7 @@ SETBACK_OUTCOMES = (
     SERVED_ON_RETURN,
     MISSED_ON_RETURN,
     WAITING_ON_RETURN,
+    LATE_AT_DEPARTURE,
 ) = range(len(SETBACK_OUTCOMES))
 
 DUPLICATES = ("second", "kind", "source_region", "count")

@@ -1,4 +1,4 @@
-"""A message for an offline agent counts if a faultless network would deliver it during the run."""
+"""A message for an offline agent counts if that agent returns during the run."""
 
 from __future__ import annotations
 
@@ -128,4 +128,24 @@ def test_a_departure_excuses_no_message_that_was_already_late(ttl):
     """
     leave = {"kind": "mass_disconnect", "at": "3 s", "until": "20 s"}
     slow = {"servers": 1, "service": "13333 us"}
-    assert share_of(leave, ingress=slow, store={"ttl": ttl}) == pytest.approx(1 / 2, abs=0.06)
+    metrics = metrics_of(leave, ingress=slow, store={"ttl": ttl})
+    assert metrics["served_in_time_ppm"] / 1e6 == pytest.approx(1 / 2, abs=0.06)
+
+
+@pytest.mark.parametrize("ttl", ["1 h", "1 s"], ids=["still_stored", "expired"])
+def test_a_departure_before_the_retries_arrive_hides_no_outage(ttl):
+    """The messages from 1 s to 2 s fail. Half of the agents leave before their retries at 5 s."""
+    leave = {"kind": "mass_disconnect", "share": "50 %", "at": "4 s", "until": "20 s"}
+    crash = CRASH | {"nodes": {"ids": [0]}, "at": "1 s", "until": "2 s"}
+    agents = {"retries": {"limit": 1, "timeout": "4 s"}, "store": {"ttl": ttl}}
+    lost_s = (1 - metrics_of(crash, leave, **agents)["agent_availability_ppm"] / 1e6) * 4200
+    lost_without_s = (1 - metrics_of(crash, **agents)["agent_availability_ppm"] / 1e6) * 6000
+    assert lost_s == pytest.approx(lost_without_s, rel=0.05)
+
+
+def test_a_run_that_ends_between_a_return_and_its_release_gives_a_range():
+    least_ppm, most_ppm = range_of(
+        metrics_of(AWAY, store={"release_delay": "5 s"})["served_in_time_ppm"]
+    )
+    assert least_ppm / 1e6 == pytest.approx(1 - 900 / 4200, abs=0.02)
+    assert most_ppm >= 990_000

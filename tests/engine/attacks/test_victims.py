@@ -57,8 +57,10 @@ def test_the_victims_of_a_harmless_attack_do_not_hide_those_of_an_eclipse() -> N
     assert metrics["victim_requests"] < metrics["honest_lookups_offered"] / 5
 
 
-def test_a_request_that_is_still_retried_is_neither_served_nor_missed() -> None:
-    metrics = Probe(from_values(looking_up(ECLIPSE, retries=5))).run().metrics
+def test_a_request_that_is_still_retried_is_neither_served_nor_missed(tmp_path: Path) -> None:
+    run = sim.run(looking_up(ECLIPSE, retries=5), tmp_path, progress=False)
+    metrics = run.results[0].metrics
+    assert "requests addressed to the victims, at least " in flat(run)
     assert isinstance(metrics["victim_served_in_time_ppm"], AtLeast)
     assert metrics["victim_served_in_time_ppm"] < 500_000
 

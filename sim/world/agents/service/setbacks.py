@@ -56,7 +56,7 @@ class SetbackJudge:
         )
         left_ns = self._later_departures(state, requests, requests["ended_ns"])
         was_left_overdue = left_ns <= requests["ended_ns"]
-        outcomes[was_left_overdue & _is_agents_own(requests)] = tables.MISSED_ON_RETURN
+        outcomes[was_left_overdue & _is_agents_own(requests)] = tables.LATE_AT_DEPARTURE
         away, back_ns = _absences(state, requests, left_ns)
         outcomes[away] = self._after_absence(requests[away], back_ns)
         return outcomes
@@ -96,9 +96,9 @@ class SetbackJudge:
         return np.where(is_served, of_served, of_dropped)
 
     def _is_deliverable(self, messages: Requests, back_ns: I64) -> Mask:
-        """Return which messages a faultless network would release before the run ends."""
+        """Return which messages have receivers that return before they expire and the run ends."""
         outlasts_absence = back_ns - messages["created_ns"] <= (self._store.ttl_ns or kinds.NEVER)
-        is_in_run = back_ns + self._store.release_delay_ns < self._duration_ns
+        is_in_run = back_ns < self._duration_ns
         return np.asarray(outlasts_absence & is_in_run)
 
     def _is_overdue(self, back_ns: I64, at_ns: I64 | int) -> Mask:
@@ -120,10 +120,9 @@ class SetbackJudge:
             tables.WAITING,
         )
         left_ns = self._later_departures(state, requests, now_ns)
-        outcomes[left_ns <= now_ns] = tables.MISSED_ON_RETURN
+        outcomes[left_ns <= now_ns] = tables.LATE_AT_DEPARTURE
         away, back_ns = _absences(state, requests, left_ns)
-        is_due = back_ns + self._store.release_delay_ns < now_ns
-        is_due &= self._is_deliverable(requests[away], back_ns)
+        is_due = (back_ns < now_ns) & self._is_deliverable(requests[away], back_ns)
         outcomes[away] = np.select(
             [~is_due, self._is_overdue(back_ns, now_ns)],
             [tables.EXCUSED, tables.MISSED_ON_RETURN],

@@ -23,7 +23,7 @@ from sim.world.chance import I64, Chance, mix_array
 _IDENT = tables.SAMPLES.index("message")
 _KIND = tables.SAMPLES.index("kind")
 _TARGET = tables.SAMPLES.index("destination")
-_MISSED = (tables.FAILED, tables.LATE, tables.MISSED_ON_RETURN)
+_MISSED = (tables.FAILED, tables.LATE, tables.MISSED_ON_RETURN, tables.LATE_AT_DEPARTURE)
 _UNDECIDED = (tables.RETRYING, tables.WAITING, tables.WAITING_ON_RETURN)
 
 

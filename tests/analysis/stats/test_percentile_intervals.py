@@ -290,3 +290,15 @@ def test_single_runs_show_the_error_of_a_regional_percentile(
     assert "± after a single run" in table
     assert "±" not in exact.to_markdown([name])
     assert f"{name}_s" in sim.compare(exact, rough).frame()["metric"]
+
+
+def test_a_lower_bound_leaves_the_difference_of_a_single_pair_open(tmp_path: Path) -> None:
+    healthy = sim.load_scenario(SIMPLEX | {"replicates": 1})
+    crash = {"kind": "crash", "nodes": {"share": "100 %"}, "at": "1 s"}
+    served = sim.run(healthy, tmp_path, progress=False)
+    halted = sim.run(healthy.set(faults=[crash]), tmp_path, progress=False)
+    for runs, mark in (((served, halted), "> "), ((halted, served), "< ")):
+        (row,) = sim.compare(*runs, metrics=[MEDIAN]).whole_table().rows
+        *_, difference, relative = row
+        assert difference.startswith(mark)
+        assert not relative

@@ -6,10 +6,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import polars as pl
 import pytest
 
 import sim
 from sim.engine.validators.protocol_parameters import ledger_parameters
+from sim.monitor.verdict import judge
 from sim.protocol import reputation_tracker as reputation
 from sim.protocol.effects import Reconciled
 from sim.protocol.ledger import GenesisAccount
@@ -194,9 +196,22 @@ def test_the_scenario_under_fire_has_the_faults_of_the_main_one() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["as_coded", "as_coded_under_fire"])
-def test_the_shipped_scenarios_are_met(name: str, tmp_path: Path) -> None:
-    assert sim.run(f"designs/{name}", out=tmp_path).verdict == "met"
+def test_the_calm_scenario_is_met(tmp_path: Path) -> None:
+    assert sim.run("designs/as_coded", out=tmp_path).verdict == "met"
+
+
+@pytest.mark.slow
+def test_under_fire_all_is_met_but_the_delay_of_proposals_is_not_tested(tmp_path: Path) -> None:
+    """None of that attack's validators proposes a block while it lasts."""
+    scenario = sim.load_scenario("designs/as_coded_under_fire")
+    run = sim.run(scenario, out=tmp_path)
+    is_of_attacker = pl.col("proposer").is_in([12, 48, 77])
+    is_during_attack = pl.col("proposed_ns").is_between(16 * 10**9, 45 * 10**9)
+    assert run.table("blocks").filter(is_of_attacker, is_during_attack).collect().is_empty()
+    assert run.verdict == "not tested"
+    metrics = run.results[0].metrics
+    bounds = judge(scenario.expect, violations=(), metrics=metrics, levels=(), complete=True)
+    assert bounds.outcome == "met"
 
 
 @pytest.mark.slow

@@ -34,10 +34,10 @@ def stale_reasons(account: MachineAccount, outcomes: Outcomes, second: int) -> s
     reasons: set[str] = set()
     if max(last_move_s(account, event) for event in _MOVES) > max(0, oldest_answer_s):
         reasons |= _OLD_GATEWAY
-    is_registry_at_fault = _owes_records(account, outcomes) or _replicas_lag(account, second)
-    if _has_unregistered_agents(account, agents) and not is_registry_at_fault:
+    if _has_unregistered_agents(account, agents):
         registered = outcomes.of("registration").entered["served"]
-        if registered.any() and _place_of_nearly_all(registered) > oldest_answer_s:
+        are_recent = registered.any() and _place_of_nearly_all(registered) > oldest_answer_s
+        if are_recent and not (_owes_records(account, outcomes) or _replicas_lag(account, second)):
             reasons |= _NO_RECORD
     return reasons
 

@@ -295,9 +295,8 @@ def _region_service(
     is_under_way = has_outcome("waiting", "retrying")
     may_be_in_time = is_under_way if retries_help else has_outcome("waiting")
     is_undecided = may_be_in_time & ~has_prospect(Prospect.LATE)
-    is_unserved = has_outcome("failed", "late", "late_at_departure") | (
-        is_under_way & ~is_undecided
-    )
+    is_missed = has_outcome("failed", "late", "late_at_departure")
+    is_unserved = is_missed | (is_under_way & ~is_undecided)
     # When a message for an offline agent was offered does not tell when the service was down.
     is_left_out = has_outcome(
         "excused", "served_on_return", "missed_on_return", "waiting_on_return"

@@ -149,3 +149,15 @@ def test_a_run_that_ends_between_a_return_and_its_release_gives_a_range():
     )
     assert least_ppm / 1e6 == pytest.approx(1 - 900 / 4200, abs=0.02)
     assert most_ppm >= 990_000
+
+
+@pytest.mark.parametrize(("leaves", "in_time"), [("6500 ms", 675 / 2700), ("7500 ms", 0)])
+def test_a_slow_link_meets_only_the_deadline_that_a_short_session_renews(leaves, in_time):
+    """The link takes 2 s. Messages are held until 6 s, so their first deadline ends at 7.1 s.
+
+    At 6.5 s, 675 of them are on the link. The lower end of the share counts all 2,700 messages.
+    """
+    again = {"kind": "mass_disconnect", "at": leaves, "until": "9 s"}
+    metrics = metrics_of(AWAY, again, access=[{"delay": "2 s", "spread": "0 ms"}])
+    least_ppm, _ = range_of(metrics["served_in_time_ppm"])
+    assert least_ppm / 1e6 == pytest.approx(in_time, abs=0.03)

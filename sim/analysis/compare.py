@@ -6,18 +6,17 @@ use the same random numbers, so the noise that they share cancels.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from math import inf, isfinite
-from statistics import fmean
 from string import ascii_uppercase
 from textwrap import shorten
 
 import polars as pl
 
 from sim.analysis.card import Card, Displayed, TextTable
-from sim.analysis.formatting import SAME, amount, interval, percent, plural, rounded
+from sim.analysis.formatting import SAME, percent, plural
 from sim.analysis.frames import shown_value, with_settings
+from sim.analysis.paired import Difference, difference
 from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import (
     Settings,
@@ -29,8 +28,7 @@ from sim.analysis.results import (
     settings_text,
     shown_name,
 )
-from sim.analysis.stats.intervals import Bounded, Interval, bounded_interval
-from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.asked import described
 from sim.record.metrics.catalogue import RunMetric
 from sim.record.metrics.outcomes import FLOODS
@@ -45,42 +43,6 @@ _HEADS_OF_SEVERAL = ("metric", "result X", "pairs", "A", "X", "X - A", "relative
 _CARD_ROWS = 20
 _NAMED_CHANGES = 5
 _LONGEST_VALUE = 60
-_NO_CHANGE = Bounded(0, 0, 0)
-
-
-@dataclass(frozen=True, slots=True)
-class Difference:
-    """The difference B - A (right minus left) of one metric at one point.
-
-    `point` is the point's number in B. `unmeasured` counts the pairs that are left out because one
-    side or both had nothing to measure.
-    """
-
-    point: int
-    settings: Settings
-    metric: RunMetric
-    left_mean: float
-    right_mean: float
-    difference: Interval
-    unmeasured: int
-    marks: tuple[str, str] = ("", "")
-    """For each side: `> ` if its mean is a lower bound, else nothing."""
-    side: str = "B"
-    """The letter of the result that is compared with A."""
-    is_equal: bool = False
-    """Whether both sides are known to be equal in every pair."""
-    possible: tuple[float, float] | None = None
-    """For a single pair with an estimate or a lower bound: the least and the most B - A can be."""
-
-    @property
-    def clear(self) -> bool:
-        """True if the interval excludes 0."""
-        return self.difference.lower > 0 or self.difference.upper < 0
-
-    @property
-    def relative(self) -> float | None:
-        """The difference divided by the mean of A; None if that is 0."""
-        return self.difference.estimate / self.left_mean if self.left_mean else None
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -179,8 +141,8 @@ class Comparison(Displayed):
             yield f"{SAME}: every pair gave this difference"
         if intervals < len(rows):
             yield "a single pair has no interval: run both with more replicates"
-        if any(row.possible and all(map(isfinite, row.possible)) for row in rows):
-            yield "x to y: the data tells the difference of this pair only within these limits"
+        if any(row.shows_range for row in rows):
+            yield "x to y: the data tells this value only within these limits"
         if self.equal:
             yield f"{_are(self.equal, 'metric')} equal in every pair and not shown"
         if self.unpaired:
@@ -204,31 +166,14 @@ def _are(count: int, noun: str) -> str:
     return f"{plural(count, noun)} {'is' if count == 1 else 'are'}"
 
 
-def _range_text(least: float, most: float, unit: str) -> str:
-    """Format the range of a difference, which may be open at either end."""
-    if least == -inf:
-        return "unknown" if most == inf else f"< {amount(most, unit)}"
-    if most == inf:
-        return f"> {amount(least, unit)}"
-    return " to ".join(dict.fromkeys((amount(least, unit), amount(most, unit))))
-
-
 def _cells(row: Difference, *side: str) -> list[str]:
-    unit = row.metric.unit
-    share = row.relative
-    change = interval(row.difference, unit)
-    if row.possible:
-        least, most = row.possible
-        change = _range_text(least, most, unit)
-        share = None if least <= 0 <= most or most - least == inf else share
     return [
         row.metric.title + (" *" if row.clear else ""),
         *side,
         f"{row.difference.n}" + (f" (-{row.unmeasured})" if row.unmeasured else ""),
-        row.marks[0] + amount(row.left_mean, unit),
-        row.marks[1] + amount(row.right_mean, unit),
-        change,
-        "" if share is None else f"{'+' if share > 0 else ''}{rounded(share * 100, 2)} %",
+        *row.mean_texts(),
+        row.change_text(),
+        row.relative_text(),
     ]
 
 
@@ -237,9 +182,8 @@ def differences_frame(run: Run, differences: Sequence[Difference]) -> pl.DataFra
     rows = []
     for row in differences:
         name = row.metric.name
-        found = row.difference
-        ends = row.possible or (found.lower, found.upper)
-        numbers = (row.left_mean, row.right_mean, found.estimate, *ends)
+        found = row.limits
+        numbers = (row.left_mean, row.right_mean, found.estimate, found.lower, found.upper)
         values = (shown_value(name, number) for number in numbers)
         rows.append((row.point, shown_name(name), found.n, *values, "> " in row.marks))
     schema = {
@@ -360,9 +304,8 @@ def _paired(
             found = difference(right_point, settings, metric, *sides, confidence)
             if found is None:
                 continue
-            marks = ours.mark(left_point, metric.name), theirs.mark(right_point, metric.name)
             listed = unchanged if found.is_equal else differences
-            listed.append(replace(found, marks=marks, side=side))
+            listed.append(replace(found, side=side))
     if not pairs:
         raise RunError("no replicate is complete on both sides")
     left_settings = dict.fromkeys(left.settings)
@@ -428,41 +371,3 @@ def _stops(run: Run, state: str) -> int:
 def _first(run: Run) -> str:
     words = ", ".join(f"{path} = {value}" for path, value in run.settings[0])
     return words or "no sweep"
-
-
-def difference(
-    point: int,
-    settings: Settings,
-    metric: RunMetric,
-    left: Mapping[int, ReplicateResult],
-    right: Mapping[int, ReplicateResult],
-    confidence: float,
-) -> Difference | None:
-    """Compare one metric of two sets of replicates, by number. Returns None if there is no pair."""
-    shared = [(left[number], right[number]) for number in left if number in right]
-    pairs = []
-    changes = []
-    for a, b in shared:
-        before, after = a.metrics.get(metric.name), b.metrics.get(metric.name)
-        if before is None or after is None:
-            continue
-        pairs.append((before, after))
-        change = Bounded.of(after).minus(Bounded.of(before))
-        # Two estimates may be equal although the true values differ, except in the very same run.
-        is_same_run = before == after and a.tables == b.tables
-        changes.append(_NO_CHANGE if is_same_run else change)
-    if not pairs:
-        return None
-    _, least, most = changes[0]
-    is_inexact = len(changes) == 1 and least < most
-    return Difference(
-        point,
-        settings,
-        metric,
-        left_mean=fmean(before for before, _ in pairs),
-        right_mean=fmean(after for _, after in pairs),
-        difference=bounded_interval(changes, confidence),
-        unmeasured=len(shared) - len(pairs),
-        is_equal=all(change == _NO_CHANGE for change in changes),
-        possible=(least, most) if is_inexact else None,
-    )

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from sim.analysis.compare import Difference, difference
 from sim.analysis.formatting import brief, percent
+from sim.analysis.paired import Difference, difference
 from sim.analysis.results import (
     PointRow,
     Results,

@@ -9,6 +9,7 @@ import polars as pl
 
 from sim.analysis import compare as comparisons
 from sim.analysis.card import TextTable
+from sim.analysis.formatting import join
 from sim.analysis.markup.tables import latex_table, markdown_table
 from sim.analysis.results import point_labels
 from sim.answers.answer import INCONCLUSIVE, MET, Answer
@@ -57,13 +58,19 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
         return replace(self.whole_table(), title=card.title, notes=[*self.notes(), *self.caveats])
 
     def plot(self) -> Figure:
-        """Draw the first differences as shares of the means of A, except those of lower bounds."""
+        """Draw the first differences as shares of the means of A, unless their size is open.
+
+        The bar of a range ends at its smallest change, and its label gives the whole range.
+        """
         labels = point_labels(self.runs[0].settings)
-        known = [row for row in self.differences if "> " not in row.marks]
-        shares = {
-            f"{row.side}: {row.metric.title} {labels[row.settings]}": 100 * share
-            for row in known[:_DRAWN]
-            if (share := row.relative) is not None
-        }
-        left_out = "" if len(known) == len(self.differences) else "\n(without lower bounds)"
-        return bars(f"Differences from A{left_out}", "relative difference (%)", shares, "{:+.3g}")
+        shares: dict[str, float] = {}
+        for row in self.differences:
+            if (ends := row.shown_shares) and len(shares) < _DRAWN:
+                point = labels[row.settings] if row.settings else ""
+                whole_range = f"({row.relative_text()})" if len(ends) > 1 else ""
+                label = join(f"{row.side}:", row.metric.title, point, whole_range, by=" ")
+                shares[label] = 100 * min(ends, key=abs)
+        title = "Differences from A"
+        if not all(row.shown_shares for row in self.differences):
+            title += "\n(without those of unknown relative size)"
+        return bars(title, "relative difference (%)", shares, "{:+.3g}")

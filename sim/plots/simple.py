@@ -29,7 +29,8 @@ def bars(
         axes.bar_label(drawn, [literal(form.format(each)) for each in values.values()], padding=3)
         axes.set_yticks(range(len(values)), map(literal, values))
         axes.set(title=literal(title), xlabel=literal(axis), ylim=(len(values) - 0.4, -0.6))
-        axes.margins(x=0.15)
+        # The label of a negative value needs room between its bar and the names.
+        axes.margins(x=0.35 if min(values.values()) < 0 else 0.15)
         axes.grid(visible=False, axis="y")
     return figure
 

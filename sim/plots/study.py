@@ -8,12 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import pairwise
-from math import inf, isinf, isnan, nan
+from math import inf, isinf, isnan
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
-from sim.analysis.compare import Difference
 from sim.analysis.formatting import capitalised, metric_label, multiple, thousands
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.stats.sensitivity import Sensitivity, sobol_of
@@ -224,23 +223,13 @@ def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
         return None
     scale, unit = _scale(study, metric)
     rows = [
-        _Row(each.point, _difference(study, each), COLOURS[1] if each.clear else COLOURS[6])
-        for each in found
+        _Row(each.point, each.limits, COLOURS[1] if each.clear else COLOURS[6]) for each in found
     ]
     figure, axes = _points(study, rows, _title(metric), scale, ax, with_zero=True)
     first = wrapped(study.point_names()[1][0])
     axes.set_xlabel(f"{_label(metric, unit, 'paired difference')} to the first point:\n{first}")
     axes.locator_params(axis="x", nbins=5)
     return _finished(figure, ax)
-
-
-def _difference(study: Study, found: Difference) -> Interval:
-    """Return a difference. That of a single pair is open on the side of each lower bound."""
-    if found.difference.n > 1 or found.is_equal:
-        return found.difference
-    lower = -inf if study.results.is_lower_bound(0, found.metric.name) else nan
-    upper = inf if study.results.is_lower_bound(found.point, found.metric.name) else nan
-    return replace(found.difference, lower=lower, upper=upper)
 
 
 @style()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from sim.analysis.formatting import open_side, quantity, quantity_spread
+from sim.analysis.paired import Difference
 from sim.analysis.results import PointRow, Settings, point_labels
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.sweep_axes import Study, against_first, is_sobol
@@ -95,9 +96,14 @@ def _pairs(study: Study, labels: dict[Settings, str]) -> list[dict[str, Any]]:
                 "values": [("-", False)] * len(study.metrics),
             }
             row = rows.setdefault(found.point, empty)
-            text = open_side(found.difference) + _interval(metric.name, found.difference, "+")
-            row["values"][place] = (text, found.clear)
+            row["values"][place] = (_change(found), found.clear)
     return [rows[point] for point in sorted(rows)][: POINTS - 1]
+
+
+def _change(found: Difference) -> str:
+    if found.possible:
+        return found.change_text()
+    return open_side(found.difference) + _interval(found.metric.name, found.difference, "+")
 
 
 def _interval(name: str, value: Interval | None, sign: str = "") -> str:

@@ -44,6 +44,10 @@ RELAYED_REGIONS = (
     + 0.04 * (3 * 0.07 + 3 * 0.05)
 )
 """That price if each of the six other regions gets only one copy."""
+BALANCERS = 2 * 0.032 + 2 * 0.0225 + 0.02475 + 0.027 + 0.02646 + 7 * 0.025
+"""The price of an hour of all load balancers, first those of AWS and then those of Azure."""
+BALANCED = 0.30 * 0.0075 + 0.03 * 0.0066 + 0.19 * 0.006 + 0.48 * 0.005
+"""The mean price of one GiB through them: in GovCloud, Canada, the rest of AWS, and Azure."""
 SENDERS = {
     (0.155, 0.115, 0.09, 0.065): (0.15, 0.15),
     (0.09, 0.085, 0.07, 0.05): (0.08, 0.06, 0.03, 0.03, 0.02),
@@ -75,8 +79,7 @@ def by_hand(per: str) -> dict[str, float]:
         "egress between clouds": to_clouds * internet(to_clouds + M),
         "egress to agents": M * internet(to_clouds + M),
         "disks": 300 * (41 * 0.1 + 35 * 0.08) + 384 * (51 * 0.1925 + 25 * 0.154),
-        "load balancers": 7 * 730 * (0.0225 + 0.025)
-        + (T + M / 0.9 + M) * (0.52 * 0.006 + 0.48 * 0.005),
+        "load balancers": 730 * BALANCERS + (T + M / 0.9 + M) * BALANCED,
     }
 
 

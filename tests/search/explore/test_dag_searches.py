@@ -9,7 +9,7 @@ from sim.search.fuzz.campaign import FuzzTask, work
 from tests.search.explore import wrong_dags
 
 WRONG = "tests.search.explore.wrong_dags"
-BUGS = [name for name, each in vars(wrong_dags).items() if getattr(each, "__module__", "") == WRONG]
+BUGS = [each.__name__ for each in (*wrong_dags.PLANTED, wrong_dags.ReachedFromTheNewest)]
 QUIET = {"workers": 0, "shorten": False, "progress": False, "nodes": 4}
 
 

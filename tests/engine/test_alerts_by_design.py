@@ -199,14 +199,15 @@ IN_SHIPPED_SCENARIOS = {
 """The other rules, which watch agents, clouds and compliance, by the scenario that fires them."""
 FIXED_QUORUM = {"quorum_raised", "quorum_raised_twice"}
 WITHOUT_SUBJECT: dict[str, set[str]] = {
-    "repaired": FIXED_QUORUM,
+    "repaired": FIXED_QUORUM | {"payloads_missing"},
     "lost_hoster": FIXED_QUORUM,
     "bullshark": {"fork_finality"},
     "mysticeti": {"fork_finality", "certificate_latency_high"},
     "tusk": {"fork_finality", *(rule for rule in _OWN if "timeout" in rule)},
 }
 """The rules whose subject a design lacks. The validators of a DAG do not notice that their orders
-differ, Mysticeti has no certificates, and Tusk has no timeouts."""
+differ, Mysticeti has no certificates, and Tusk has no timeouts. The voters of `repaired` wait for
+no batch, because its batches have certificates."""
 
 
 @cache
@@ -290,7 +291,7 @@ def test_the_rules_on_agents_clouds_and_compliance_fire(design: str) -> None:
         for point in load_scenario(path, own).points():
             unfired = unfired and silent_rules(point.scenario, unfired)
         silent |= unfired
-    assert silent == set()
+    assert silent == WITHOUT_SUBJECT.get(design, set()) - _OWN
 
 
 def test_a_fixed_quorum_reports_the_weight_of_a_silent_validator() -> None:

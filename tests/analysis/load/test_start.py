@@ -148,7 +148,7 @@ def test_a_latency_that_cold_caches_spoil_is_a_doubt(changes, state):
 
 @pytest.mark.slow
 def test_searches_judge_a_latency_with_warm_caches(tmp_path):
-    scenario = network(SLOW_QUERIES)
+    scenario = network(SLOW_QUERIES | {"duration": "6 s"})
     assert sim.run(scenario, out=tmp_path, progress=False).verdict == "missed"
     assert sim.capacity(scenario, out=tmp_path, **QUIET).trials[0].held
     asked = {"survive": "none", "keep_validators": True, "replicates": 1}

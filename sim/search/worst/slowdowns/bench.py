@@ -165,6 +165,12 @@ class SlowdownBench:
             ]
         return self._waits(jobs)
 
+    @property
+    def has_faulty_primary(self) -> bool:
+        """Whether an attacker leads from the start, and stays the leader until it is replaced."""
+        has_primary = any(run.has_primary for run in self.calm.values())
+        return has_primary and self.network.is_led_by_attackers
+
     def turns_of_attackers(self) -> float:
         """Return how often the attackers lead in a calm run, by their weight or as measured."""
         calm = self.calm.values()

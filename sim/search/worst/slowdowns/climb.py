@@ -84,7 +84,6 @@ class Climb:
 
     def search(self) -> None:
         """Try attacks until the trials are used up, or no better one is in sight."""
-        self._bench.put_first_where_attackers_lead()
         self._try(self.moves.singles(), _SINGLES)
         # The troubled runs have shown further kinds of traffic, such as timeouts.
         for _ in range(2):

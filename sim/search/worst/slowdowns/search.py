@@ -38,6 +38,8 @@ from sim.search.worst.trial import DEADLINES, SERVED_PPM
 from sim.settings.quantities import DURATION
 
 _SEARCH_SEEDS = 3
+_CANDIDATE_SEEDS = 12
+"""If the attackers seldom lead, the search chooses its seeds among so many."""
 _SEEDS_APART = 1_000
 """The seeds with which a search runs begin this far from those that confirm, and from those of the
 search with the next seed."""
@@ -184,11 +186,10 @@ class RuleSearch:
         """
         runs = self.runs
         first = self._first(full)
-        seeds = range(first, first + _SEARCH_SEEDS)
         runs.deadline_s = time.time() + _CLIMBING * share_s
         copy = small_copy(full)
         small, duration_ns = piloted(copy, runs, first, self._goal)
-        bench = SlowdownBench(small, duration_ns, seeds, runs, is_quick=True)
+        bench = self._searching(small, duration_ns, first)
         climb = Climb(bench, trials, self._seed, runs.work.status)
         try:
             climb.search()
@@ -217,12 +218,28 @@ class RuleSearch:
             self._confirm(rules, self.confirming(full, confirming_ns), rules_text(rules))
         return full, confirming_ns
 
+    def _searching(self, network: LoadedNetwork, duration_ns: int, first: int) -> SlowdownBench:
+        """Return a network under the seeds that best show the attacks which can be confirmed."""
+
+        def under(seeds: Sequence[int]) -> SlowdownBench:
+            return SlowdownBench(network, duration_ns, seeds, self.runs, is_quick=True)
+
+        bench = under(range(first, first + _SEARCH_SEEDS))
+        if bench.has_faulty_primary or _can_lead_enough(bench):
+            bench.put_first_where_attackers_lead()
+            return bench
+        # Attacks that need a rare turn cannot be confirmed, and would crowd out those that can.
+        calm = under(range(first, first + _CANDIDATE_SEEDS)).calm
+        by_turns = sorted(calm, key=lambda seed: len(calm[seed].led_ns))
+        return under(by_turns[:_SEARCH_SEEDS])
+
     def _lengthened_ns(self, network: LoadedNetwork, duration_ns: int) -> int:
         """Return a duration in which the attackers lead often enough, if that is affordable."""
         if network.count > _LARGE or network.is_led_by_attackers:
             return duration_ns
-        turns = self.confirming(network, duration_ns).turns_of_attackers()
-        if turns * _MOST_LENGTHENING < _TURNS or turns >= _TURNS:
+        bench = self.confirming(network, duration_ns)
+        turns = bench.turns_of_attackers()
+        if turns >= _TURNS or not _can_lead_enough(bench):
             return duration_ns
         return ceil(duration_ns * _TURNS / turns / network.timer_ns) * network.timer_ns
 
@@ -277,7 +294,7 @@ class RuleSearch:
         is_whole = all(each.ended_ns == duration_ns and not each.error for each in attacked)
         if not is_whole or not usual_ns or least_ns < HARMFUL * usual_ns:
             return None
-        is_primary = network.is_led_by_attackers and any(each.has_primary for each in calm)
+        is_primary = bench.has_faulty_primary
         leads_seldom = not is_primary and bench.turns_of_attackers() < _SURE_TURNS
         if leads_seldom and not bench.harms_without_leading(rules, VISIBLE):
             return None
@@ -341,6 +358,11 @@ class RuleSearch:
         gap = {"metric": "longest_commit_gap", "at_least": DURATION.format(patience_ns)}
         plain["expect"].append(gap)
         return True
+
+
+def _can_lead_enough(bench: SlowdownBench) -> bool:
+    """Return whether the attackers lead often enough in the longest runs that may confirm."""
+    return bench.turns_of_attackers() * _MOST_LENGTHENING >= _TURNS
 
 
 def _mean(runs: Sequence[UserWaits], name: str) -> int:

@@ -1,6 +1,7 @@
 """Faults of liveness that the main protocol could have. Searches and monitors must find each."""
 
 from sim.protocol.duties import timeouts
+from sim.protocol.duties.backup import Backup
 from sim.protocol.duties.catching_up import on_certificate_request
 from sim.protocol.duties.fetching import Fetching
 from sim.protocol.effects import Send
@@ -29,7 +30,7 @@ def told_only_by_neighbours(patch):
     """A validator that is a view behind has three requests for all peers, and is told by three.
 
     All peers tell it only if its timeout repeats the last one that they saw, which a replay of an
-    older one prevents.
+    older one prevents. Nor does it ask the proposer for the certificate of its last vote.
     """
     note = Fetching.note
     on_timeout = timeouts.Timeouts.on_timeout
@@ -58,5 +59,6 @@ def told_only_by_neighbours(patch):
         on_timeout(self, core, sender, message, out)
 
     patch.setattr(Fetching, "note", pull)
+    patch.setattr(Backup, "on_timer", lambda *_: None)
     patch.setattr(timeouts.Timeouts, "on_timeout", tell)
     patch.setattr(timeouts.Timeouts, "room_for", lambda *_: (0, ()))

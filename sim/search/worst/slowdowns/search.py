@@ -209,13 +209,17 @@ class RuleSearch:
         known: list[Rules] = []
         for rules in attacks:
             runs.work.status(f"confirming attacks made of rules on {full.count} validators")
-            if len(self.found) == enough or (rules := climb.shrunk(rules)) in known:
+            if len(self.found) == enough:
+                break
+            confirming = self.confirming(full, confirming_ns)
+            rules = self._plainest(rules, climb, confirming)
+            if rules in known:
                 continue
             known.append(rules)
             if full is not small:
                 tuning = SlowdownBench(full, duration_ns, [first], runs, is_quick=True)
                 rules = _tuned(rules, tuning, climb.moves)
-            self._confirm(rules, self.confirming(full, confirming_ns), rules_text(rules))
+            self._confirm(rules, confirming, rules_text(rules))
         return full, confirming_ns
 
     def _searching(self, network: LoadedNetwork, duration_ns: int, first: int) -> SlowdownBench:
@@ -232,6 +236,19 @@ class RuleSearch:
         calm = under(range(first, first + _CANDIDATE_SEEDS)).calm
         by_turns = sorted(calm, key=lambda seed: len(calm[seed].led_ns))
         return under(by_turns[:_SEARCH_SEEDS])
+
+    def _plainest(self, rules: Rules, climb: Climb, bench: SlowdownBench) -> Rules:
+        """Return an attack without the parts that it does not need for the goal.
+
+        The climb judges by the wait in short runs, which does not show what makes a halt last.
+        """
+        shrunk = climb.shrunk(rules)
+        if self._goal == "halt" and shrunk != rules:
+            for each in (shrunk, rules):
+                found = self._measured(each, bench, rules_text(each))
+                if found is not None and found.reached:
+                    return each
+        return shrunk
 
     def _lengthened_ns(self, network: LoadedNetwork, duration_ns: int) -> int:
         """Return a duration in which the attackers lead often enough, if that is affordable."""

@@ -300,5 +300,5 @@ def test_a_halt_is_found_where_validators_can_be_kept_a_view_behind(
     )
     (halting,) = (each for each in found.slowdowns if each.reached)
     assert any(rule.get("once") for rule in halting.rules)
-    assert halting.crash_slowdown < 2
+    assert halting.slowdown > halting.crash_slowdown
     assert published.rerun(halting).verdict.outcome == "met"

@@ -222,7 +222,7 @@ def test_a_lasting_eclipse_of_one_agent_has_no_time_of_recovery(tmp_path: Path) 
     ("attack", "metrics", "expected"),
     [
         (ECLIPSE, {"victim_served_in_time_ppm": PPM}, False),
-        (ECLIPSE, {"victim_served_in_time_ppm": AtLeast(900_000)}, False),
+        (ECLIPSE, {"victim_served_in_time_ppm": Between(900_000, 10**6)}, False),
         (ECLIPSE, {"victim_served_in_time_ppm": Between(0, 900_000)}, True),
         (ECLIPSE, {"victim_requests": 0}, False),
         (ECLIPSE, {}, True),

@@ -13,7 +13,7 @@ from sim.analysis.story.answer import answer
 from sim.analysis.story.poor_service import reservation
 from sim.export.report.page import render
 from sim.record import machine
-from sim.settings.quantities import AtLeast, Between
+from sim.settings.quantities import Between
 from tests.analysis.diagnosis.test_experiments import FOUR, crash
 from tests.cli.test_glance import printed, ran
 
@@ -79,7 +79,7 @@ def test_met_never_stands_alone_above_a_run_that_served_nobody_in_time() -> None
         (500_000, False),
         (Between(0, 100_000), True),
         (Between(0, 900_000), False),
-        (AtLeast(0), False),
+        (Between(0, 10**6), False),
         (None, False),
     ],
 )

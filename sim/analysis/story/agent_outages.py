@@ -109,7 +109,7 @@ def _agent_time(lost_ns: int) -> str:
 
 def _share_text(share_ppm: int) -> str:
     """Format an availability, or the range that it lies in."""
-    ends = (_percent(int(min(PPM, end))) for end in range_of(share_ppm))
+    ends = (_percent(int(end)) for end in range_of(share_ppm))
     return " to ".join(dict.fromkeys(ends))
 
 

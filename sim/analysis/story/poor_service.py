@@ -12,7 +12,7 @@ from sim.analysis.results import stored_results
 from sim.analysis.story.requests import Metrics, in_time_shares, share_text
 from sim.protocol.units import PPM
 from sim.record.folder.runs import Run, RunError
-from sim.settings.quantities import AtLeast, Between
+from sim.settings.quantities import Between
 
 _POOR_PPM = PPM // 2
 """Service is poor if less than this share of one group of honest requests was served in time."""
@@ -28,9 +28,7 @@ def poorly_served(metrics: Metrics) -> tuple[str, int] | None:
 
 def _at_most_ppm(share_ppm: int) -> int:
     """Return the most that a share can be, if requests were undecided at the end of the run."""
-    if isinstance(share_ppm, Between):
-        return share_ppm.most
-    return PPM if isinstance(share_ppm, AtLeast) else share_ppm
+    return share_ppm.most if isinstance(share_ppm, Between) else share_ppm
 
 
 def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:

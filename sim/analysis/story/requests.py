@@ -48,7 +48,7 @@ def by_attackers(metrics: Metrics, name: str) -> int:
 
 def share_text(share_ppm: int) -> str:
     """Format a share, or the range that it lies in, with three digits."""
-    if isinstance(share_ppm, Between):
+    if isinstance(share_ppm, Between) and share_ppm.most < PPM:
         ends: tuple[int, ...] = int(share_ppm), share_ppm.most
     elif isinstance(share_ppm, AtLeast):
         ends = (share_ppm,)

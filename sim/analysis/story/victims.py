@@ -15,7 +15,7 @@ from sim.attacks.on_agents import AgentSpam, Eclipse
 from sim.attacks.victims import victim_selections
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
-from sim.settings.quantities import AtLeast, Between
+from sim.settings.quantities import Between
 
 _USUAL_LAG = 3
 """A healthy validator may be this many blocks behind the first one to commit."""
@@ -51,7 +51,7 @@ def may_have_unserved_victims(attack: object, metrics: Metrics, deadline_ns: int
         return metrics.get("victim_requests") is None
     if isinstance(share_ppm, Between):
         return share_ppm.most < PPM
-    return not isinstance(share_ppm, AtLeast) and share_ppm < PPM
+    return share_ppm < PPM
 
 
 def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:
@@ -59,7 +59,7 @@ def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:
     if (share_ppm := metrics.get("victim_served_in_time_ppm")) is not None:
         requests = plural(count or 0, "request")
         served = share_text(share_ppm)
-        rest = ", and some still waited" if isinstance(share_ppm, AtLeast | Between) else ""
+        rest = ", and some still waited" if isinstance(share_ppm, Between) else ""
         yield f"of the {requests} addressed to {whose}, {served} were served in time{rest}"
     elif count is not None:
         yield "no honest request was addressed to the victims"

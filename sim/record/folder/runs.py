@@ -24,6 +24,7 @@ from typing import Any
 
 import polars as pl
 
+from sim.protocol.units import PPM
 from sim.record import machine
 from sim.record.folder.locks import lock_is_held
 from sim.record.folder.store import write_json
@@ -83,6 +84,11 @@ RESULT = "result.json"
 _RESULT_SCHEMA = "creto-sim-result/1"
 _FIGURES = ("point", "replicate", "simulated_ns", "wall_ns", "cpu_ns", "peak_memory_bytes")
 _WORDS = ("state", "verdict")
+_GROWS_AFTER = {
+    "longest_commit_gap_ns": ("halted_since_ns", "stalled_since_ns"),
+    "mean_honest_wait_ns": ("halted_since_ns", "stalled_since_ns", "overloaded_since_ns"),
+}
+"""The waits that are unfinished if one of these other metrics has a value."""
 _PERCENTILE = re.compile(r"_latency_p[0-9]")
 """Finds the percentiles among the names of the metrics that earlier releases stored."""
 
@@ -147,8 +153,11 @@ def restored_metrics(value: Mapping[str, Any]) -> dict[str, int | None]:
     Lower bounds are returned as `AtLeast`. Runs stored by earlier releases may not mark any.
     """
     open_ended = {name: AtLeast(value["metrics"][name]) for name in value.get("at_least", ())}
-    ranges = {n: Between(open_ended[n], most) for n, most in value.get("at_most", {}).items()}
-    return with_open_gap({**value["metrics"], **_estimates(value), **open_ended, **ranges})
+    # Earlier releases left out the upper end of a share if it was 100 %.
+    upper_ends = {name: PPM for name in open_ended if name.endswith("_ppm")}
+    upper_ends |= value.get("at_most", {})
+    ranges = {name: Between(open_ended[name], most) for name, most in upper_ends.items()}
+    return with_open_waits({**value["metrics"], **_estimates(value), **open_ended, **ranges})
 
 
 def _estimates(value: Mapping[str, Any]) -> dict[str, int]:
@@ -161,13 +170,14 @@ def _estimates(value: Mapping[str, Any]) -> dict[str, int]:
     return {name: from_upper_edge(metrics[name]) for name in percentiles}
 
 
-def with_open_gap(metrics: dict[str, int | None]) -> dict[str, int | None]:
-    """Mark the longest commit gap of a halted or stalled chain as a lower bound."""
-    gap_ns = metrics.get("longest_commit_gap_ns")
-    stops = (metrics.get(f"{state}_since_ns") for state in ("halted", "stalled"))
-    if gap_ns is None or all(since_ns is None for since_ns in stops):
-        return metrics
-    return metrics | {"longest_commit_gap_ns": AtLeast(gap_ns)}
+def with_open_waits(metrics: dict[str, int | None]) -> dict[str, int | None]:
+    """Mark the waits that still grew when the run ended as lower bounds."""
+    bounds = {}
+    for name, causes in _GROWS_AFTER.items():
+        wait_ns = metrics.get(name)
+        if wait_ns is not None and any(metrics.get(cause) is not None for cause in causes):
+            bounds[name] = AtLeast(wait_ns)
+    return metrics | bounds
 
 
 def read_result(folder: Path) -> StoredResult | None:

@@ -15,7 +15,7 @@ from sim.record.metrics.measures import SharedMetricData, in_time
 from sim.record.metrics.outcomes import GROUPS
 from sim.scenario.loading.load import load_scenario
 from sim.settings.errors import ScenarioErrors
-from sim.settings.quantities import AtLeast, Between, estimated, range_of
+from sim.settings.quantities import Between, estimated, range_of
 
 _SHARES = {
     "served_in_time_ppm": in_time(*GROUPS),
@@ -42,8 +42,6 @@ def _up_to(share_ppm: int, most_ppm: int) -> int:
     """Return a stored share with a range that reaches at least `most_ppm`."""
     if isinstance(share_ppm, Between):
         return Between(share_ppm, max(share_ppm.most, most_ppm))
-    if isinstance(share_ppm, AtLeast):
-        return share_ppm
     return estimated(share_ppm, share_ppm, max(share_ppm, most_ppm))
 
 
@@ -58,9 +56,7 @@ def _most_in_time_ppm(
         shares = {name: figure.derive(shared) for name, figure in _SHARES.items()}
     except (RunError, ScenarioErrors, OSError):
         return {}
-    return {
-        name: int(min(PPM, range_of(ppm)[1])) for name, ppm in shares.items() if ppm is not None
-    }
+    return {name: int(range_of(ppm)[1]) for name, ppm in shares.items() if ppm is not None}
 
 
 @lru_cache(maxsize=1)

@@ -110,6 +110,8 @@ class Waits:
     """Upper bounds on the ages and the numbers of the waiting requests that count against the
     network. None if all count. A message for an offline agent may wait while the service is good.
     """
+    has_stalled: bool = False
+    """Whether the requests wait for a chain that has stopped, and may resume at any time."""
 
     @cached_property
     def _latencies(self) -> LatencyHistogram:
@@ -118,7 +120,7 @@ class Waits:
     @cached_property
     def is_falling_behind(self) -> bool:
         """Whether waits grow at the end, so that the served requests do not predict the others."""
-        if self.has_halted or self._has_growing_queue:
+        if self.has_halted or self.has_stalled or self._has_growing_queue:
             return True
         if self.earlier_ns is None:
             return False
@@ -315,6 +317,4 @@ def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
 
 def share_between(least_ppm: int, most_ppm: int) -> int:
     """Return a share that the requests which still wait leave open between two ends."""
-    if least_ppm == most_ppm:
-        return least_ppm
-    return AtLeast(least_ppm) if most_ppm == PPM else Between(least_ppm, most_ppm)
+    return least_ppm if least_ppm == most_ppm else Between(least_ppm, most_ppm)

@@ -180,11 +180,17 @@ class SharedMetricData:
                     served[bucket] += count
                     if first_second < _last_quarter_s(requests):
                         earlier.append(bucket_edges(bucket)[1])
-            has_halted = self._halted_since_ns is not None and kinds == GROUPS["transactions"]
+            needs_chain = kinds == GROUPS["transactions"]
             coarse = LatencyHistogram.of_buckets(served)
-            finer = refined(coarse, self.tables, "latency", pl.col("kind").is_in(kinds))
-            earlier_ns = max(earlier, default=None)
-            self._waits[kinds] = Waits(requests, served, earlier_ns, has_halted, finer)
+            self._waits[kinds] = Waits(
+                requests,
+                served,
+                earlier_ns=max(earlier, default=None),
+                has_halted=needs_chain and self._halted_since_ns is not None,
+                finer=refined(coarse, self.tables, "latency", pl.col("kind").is_in(kinds)),
+                # A stall since 0 may only mean that the run ended before its first commit.
+                has_stalled=needs_chain and self.stalled_since_ns not in (None, 0),
+            )
         return self._waits[kinds]
 
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar, cast
 
 import polars as pl
 
-from sim.record.folder.runs import with_open_gap
+from sim.record.folder.runs import with_open_waits
 from sim.record.metrics import availability
 from sim.record.metrics.catalogue import METRICS, RunMetric
 from sim.record.metrics.measures import (
@@ -118,7 +118,7 @@ def metrics_of(
     found |= {name: figure.derive(shared) for name, figure in derived.items()}
     if messages_expiring is None:
         found |= dict.fromkeys(availability.MEASURES)
-    return with_open_gap(found)
+    return with_open_waits(found)
 
 
 def _table_figures(

@@ -37,7 +37,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import OperationSettings
 from sim.search.worst.halting import HALTING_VIEWS, counts_as_halt, halting_gap_ns
-from sim.settings.quantities import DURATION, SHARE, AtLeast
+from sim.settings.quantities import DURATION, SHARE, Between
 
 _STALL = 10
 """After this many times `consensus.timer_max` without a commit, other goals are out of reach."""
@@ -345,7 +345,7 @@ def _metrics(job: Job) -> Mapping[str, int | None]:
 
 def _most(share_ppm: int) -> int:
     """Return a share of requests, counting those as served that may yet be in time."""
-    return getattr(share_ppm, "most", PPM) if isinstance(share_ppm, AtLeast) else share_ppm
+    return share_ppm.most if isinstance(share_ppm, Between) else share_ppm
 
 
 def _denied(job: Job) -> AttackOutcome:

@@ -106,7 +106,7 @@ def _with_rates(rates: list[int], folder: Path, **settings) -> sim.Result:
 
 
 @pytest.mark.parametrize(
-    ("deadline", "kind", "verdict"), [("4 s", AtLeast, "not tested"), ("3 s", Between, "missed")]
+    ("deadline", "kind", "verdict"), [("4 s", Between, "not tested"), ("3 s", Between, "missed")]
 )
 def test_a_backlog_that_is_still_draining_is_not_called_served(deadline, kind, verdict, tmp_path):
     """A spike of 12,000 arrives 4 s before the end. Of all 19,500, 9,000 still wait then."""

@@ -60,7 +60,7 @@ def test_requests_behind_a_stall_are_late() -> None:
 
 def test_a_stall_that_is_younger_than_the_deadline_gives_a_lower_bound() -> None:
     found = share_ppm({FAST: 1_700}, waiting=300)
-    assert (found, type(found)) == (850_000, AtLeast)
+    assert (found, found.most) == (850_000, PPM)
 
 
 def test_nothing_that_waits_for_a_halted_chain_is_in_time() -> None:

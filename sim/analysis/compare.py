@@ -14,7 +14,7 @@ from textwrap import shorten
 import polars as pl
 
 from sim.analysis.card import Card, Displayed, TextTable
-from sim.analysis.formatting import SAME, percent, plural
+from sim.analysis.formatting import RANGE_NOTE, SAME, percent, plural
 from sim.analysis.frames import shown_value, with_settings
 from sim.analysis.paired import Difference, difference
 from sim.analysis.result_frame import ResultFrame
@@ -133,7 +133,7 @@ class Comparison(Displayed):
         yield f"{plural(self.pairs, 'pair')} of replicates with the same random numbers"
         if intervals := sum(row.difference.n > 1 for row in rows):
             yield (
-                f"± half of the {percent(self.confidence)} confidence interval (Student's t); "
+                f"differences have a {percent(self.confidence)} confidence interval (Student's t); "
                 f"* marks one that excludes 0; of {plural(intervals, 'interval')}, about "
                 f"{intervals * (1 - self.confidence):.1f} miss the true difference by chance"
             )
@@ -142,7 +142,7 @@ class Comparison(Displayed):
         if intervals < len(rows):
             yield "a single pair has no interval: run both with more replicates"
         if any(row.shows_range for row in rows):
-            yield "x to y: the data tells this value only within these limits"
+            yield RANGE_NOTE
         if self.equal:
             yield f"{_are(self.equal, 'metric')} equal in every pair and not shown"
         if self.unpaired:
@@ -202,6 +202,11 @@ def _changes(left: Run, right: Run, side: str) -> str:
     return "" if a is None or b is None else changed_settings(a, b, side)
 
 
+def _have_same_scenario(left: Run, right: Run) -> bool:
+    a, b = readable_scenario(left), readable_scenario(right)
+    return a is not None and b is not None and not changed_settings(a, b)
+
+
 def changed_settings(a: Scenario, b: Scenario, side: str = "B") -> str:
     """Return a line for each of the first few settings in which two scenarios differ."""
     labels = dict.fromkeys(("name", "title", "question", "defaulted"))
@@ -255,14 +260,22 @@ def compare(
     found = [_paired(left, run, side, chosen, confidence) for side, run in _others(runs)]
     points = {settings: point for point, settings in enumerate(left.settings)}
     differences = [row for each in found for row in each.differences]
+    unchanged = [row for each in found for row in each.unchanged]
+    compared = {row.metric.name for row in (*differences, *unchanged)}
+    caveats = [caveat for each in found for caveat in each.caveats]
+    caveats += [
+        f"`{name}` is left out, because no pair has a value on both sides"
+        for name in metrics
+        if metric_of(name).name not in compared
+    ]
     return Comparison(
         sorted(differences, key=lambda row: (points[row.settings], chosen.index(row.metric))),
-        [row for each in found for row in each.unchanged],
+        unchanged,
         list(dict.fromkeys(point for each in found for point in each.left_only)),
         list(dict.fromkeys(point for each in found for point in each.right_only)),
         sum(each.pairs for each in found),
         sum(each.unpaired for each in found),
-        list(dict.fromkeys(caveat for each in found for caveat in each.caveats)),
+        list(dict.fromkeys(caveats)),
         runs,
         confidence,
     )
@@ -294,6 +307,7 @@ def _paired(
         raise RunError(f"no point in common: {_first(left)} against {_first(right)}")
     differences: list[Difference] = []
     unchanged: list[Difference] = []
+    is_same = _have_same_scenario(left, right)
     pairs = 0
     for left_point, right_point, settings in shared:
         pairs += sum(
@@ -301,7 +315,9 @@ def _paired(
         )
         sides = ours.of_point(left_point), theirs.of_point(right_point)
         for metric in chosen:
-            found = difference(right_point, settings, metric, *sides, confidence)
+            found = difference(
+                right_point, settings, metric, *sides, confidence, is_same_scenario=is_same
+            )
             if found is None:
                 continue
             listed = unchanged if found.is_equal else differences
@@ -350,7 +366,7 @@ def _caveats(left: Run, right: Run, side: str) -> Iterator[str]:
         )
     for state in ("halted", "stalled"):
         a_stops, b_stops = (_stops(run, state) for run in (left, right))
-        if a_stops != b_stops:
+        if a_stops or b_stops:
             yield f"the chain {state} in {plural(a_stops, 'run')} of A and in {b_stops:,} of {side}"
 
 

@@ -22,6 +22,7 @@ UNRECORDED = "not recorded"
 """Stands for a value that the version which made a run did not store."""
 SAME = "(same)"
 """Stands for the interval of values that are all the same, and so show no spread."""
+RANGE_NOTE = "x to y: the data tells this value only within these limits"
 DIGITS = 3
 """Significant digits of a number in a sentence."""
 REACH_DIGITS = 2
@@ -103,8 +104,26 @@ def amount(value: float, unit: str, digits: int = 4) -> str:
 
 def interval(value: Interval, unit: str) -> str:
     """Format an estimate that is stored in `unit` with its confidence interval, if it has one."""
+    if value.is_lopsided:
+        return both_ends(value, unit)
     estimate = open_side(value) + amount(value.estimate, unit, _ESTIMATE_DIGITS)
     return estimate + spread(value, as_printed(value.estimate, unit, _ESTIMATE_DIGITS), unit)
+
+
+def both_ends(value: Interval, unit: str) -> str:
+    """Format a finite interval that is stored in `unit` as `x to y`, rounded outwards."""
+    size, name = multiple(max(abs(value.lower), abs(value.upper)), unit)
+    decimals = max(0, REACH_DIGITS - 1 - floor(log10(value.width / size)))
+    lower = -rounded_up(-value.lower / size, decimals)
+    upper = rounded_up(value.upper / size, decimals)
+    return " to ".join(join(f"{end:z,.{decimals}f}", name, by=" ") for end in (lower, upper))
+
+
+def mean_text(name: str, mean: Interval, mark: str = "") -> str:
+    """Format a metric's mean with its interval. `mark` is `> ` for a lower bound."""
+    if mean.is_lopsided:
+        return both_ends(mean, name.rpartition("_")[2])
+    return f"{mark}{quantity(name, mean.estimate)}{quantity_spread(name, mean)}"
 
 
 def as_printed(value: float, unit: str, digits: int) -> float:
@@ -147,7 +166,7 @@ def open_side(value: Interval) -> str:
 def spread(value: Interval, shown: float, unit: str = "", digits: int = REACH_DIGITS) -> str:
     """Return the margin of error, such as ` ± 2 ms`, of an estimate printed as `shown`.
 
-    The interval may be lopsided, and the text reaches its farther end.
+    The text reaches the farther end of the interval.
     """
     if isnan(value.lower):
         return ""

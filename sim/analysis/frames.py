@@ -38,6 +38,8 @@ from sim.settings.quantities import (
     SIZE,
     Approximate,
     AtLeast,
+    Between,
+    range_of,
 )
 
 _SETTING_UNITS = (
@@ -202,9 +204,9 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
 def _ranges_text(metrics: Mapping[str, int | None]) -> str | None:
     """Return the range of each estimate in the units of frames: `x_s 0.301 to 0.31, y_s ...`."""
     ranges = [
-        f"{shown_name(name)} {shown_value(name, value.least)} to {shown_value(name, value.most)}"
+        f"{shown_name(name)} " + " to ".join(f"{shown_value(name, end)}" for end in range_of(value))
         for name, value in metrics.items()
-        if isinstance(value, Approximate)
+        if isinstance(value, Approximate | Between)
     ]
     return ", ".join(ranges) or None
 
@@ -228,7 +230,7 @@ def means_frame(run: Run, metrics: Sequence[str], confidence: float = 0.95) -> p
     """Return one row for each point and metric: the mean over replicates, with its interval.
 
     `replicates` counts the replicates that had a value. `lower` and `upper` are null for a single
-    one, unless it is an estimate, whose range they then give. `is_lower_bound` is true where the
+    one, unless it is inexact: they then give its range. `is_lower_bound` is true where the
     mean includes a value that may be larger.
     """
     results = results_of(run)

@@ -75,6 +75,11 @@ class Difference:
         return self.difference.lower > 0 or self.difference.upper < 0
 
     @property
+    def may_be_chance(self) -> bool:
+        """Whether there is a confidence interval, and it includes 0."""
+        return self.difference.n > 1 and not self.clear
+
+    @property
     def relative(self) -> float | None:
         """The difference divided by the mean of A; None if that is 0."""
         return self.difference.estimate / self.left_mean if self.left_mean else None
@@ -93,7 +98,10 @@ class Difference:
         if least <= 0 <= most:
             return ()
         share_ppm = Bounded(self.relative * PPM, least * PPM, most * PPM)
-        return (least, most) if _is_wide(share_ppm, _RELATIVE_DIGITS) else (self.relative,)
+        if not _is_wide(share_ppm, _RELATIVE_DIGITS):
+            return (self.relative,)
+        # This range lacks the scatter, so it would seem to settle the sign.
+        return () if self.may_be_chance else (least, most)
 
     @property
     def shows_range(self) -> bool:
@@ -101,7 +109,7 @@ class Difference:
         means = zip(self.marks, (self.left, self.right), strict=True)
         digits = _digits(self.metric.unit)
         has_wide_mean = any(_is_wide(mean, digits) for mark, mean in means if not mark)
-        has_both_ends = self.possible is not None and self.limits.width < inf
+        has_both_ends = self.limits.width < inf if self.possible else self.difference.is_lopsided
         return has_wide_mean or has_both_ends or len(self.shown_shares) > 1
 
     def mean_texts(self) -> list[str]:
@@ -161,6 +169,8 @@ def difference(
     left: Mapping[int, ReplicateResult],
     right: Mapping[int, ReplicateResult],
     confidence: float,
+    *,
+    is_same_scenario: bool = False,
 ) -> Difference | None:
     """Compare one metric of two sets of replicates, by number. Returns None if there is no pair."""
     shared = [(left[number], right[number]) for number in left if number in right]
@@ -174,7 +184,9 @@ def difference(
         change = Bounded.of(after).minus(Bounded.of(before))
         # Two estimates may be equal although the true values differ, except in the very same run.
         is_same_run = before == after and a.tables == b.tables
-        changes.append(_NO_CHANGE if is_same_run else change)
+        # A lower bound also depends on what would happen after the end.
+        may_diverge = isinstance(before, AtLeast) and not is_same_scenario
+        changes.append(_NO_CHANGE if is_same_run and not may_diverge else change)
     if not pairs:
         return None
     of_left, of_right = zip(*pairs, strict=True)

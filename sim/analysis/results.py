@@ -21,7 +21,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
 from sim.scenario.sections.checks import HONEST, MetricCheck, summary_name
 from sim.settings.errors import ScenarioErrors
-from sim.settings.quantities import Approximate, AtLeast
+from sim.settings.quantities import AtLeast, range_of
 
 Settings = tuple[tuple[str, str], ...]
 
@@ -249,12 +249,13 @@ def overview(
 
 
 def _mean(values: Sequence[float], confidence: float) -> Interval:
-    """Return the mean of a point. A single estimate has its range in place of an interval."""
+    """Return the mean of a point. A single inexact value has its range in place of an interval."""
     mean = mean_interval(values, confidence)
     only, *others = values
-    if others or not isinstance(only, Approximate):
+    least, most = range_of(only)
+    if others or least == most:
         return mean
-    return replace(mean, lower=only.least, upper=only.most)
+    return replace(mean, lower=float(least), upper=float(most))
 
 
 def shown_replicate(run: Run) -> StoredResult | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import fields, replace
+from math import nan
 from typing import TYPE_CHECKING, Any
 
 import polars as pl
@@ -11,6 +12,7 @@ from sim.analysis import compare as comparisons
 from sim.analysis.card import TextTable
 from sim.analysis.formatting import join
 from sim.analysis.markup.tables import latex_table, markdown_table
+from sim.analysis.paired import Difference
 from sim.analysis.results import point_labels
 from sim.answers.answer import INCONCLUSIVE, MET, Answer
 from sim.plots.simple import bars
@@ -64,13 +66,21 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
         """
         labels = point_labels(self.runs[0].settings)
         shares: dict[str, float] = {}
-        for row in self.differences:
-            if (ends := row.shown_shares) and len(shares) < _DRAWN:
-                point = labels[row.settings] if row.settings else ""
-                whole_range = f"({row.relative_text()})" if len(ends) > 1 else ""
-                label = join(f"{row.side}:", row.metric.title, point, whole_range, by=" ")
-                shares[label] = 100 * min(ends, key=abs)
+        for row in self.differences[:_DRAWN]:
+            point = labels[row.settings] if row.settings else ""
+            label = join(f"{row.side}:", row.metric.title, point, _remark(row), by=" ")
+            smallest = nan if row.may_be_chance else min(row.shown_shares, key=abs, default=nan)
+            shares[label] = float(f"{100 * smallest:.3g}")
         title = "Differences from A"
-        if not all(row.shown_shares for row in self.differences):
-            title += "\n(without those of unknown relative size)"
-        return bars(title, "relative difference (%)", shares, "{:+.3g}")
+        if len(self.differences) > _DRAWN:
+            title += f"\n(first {_DRAWN} of {len(self.differences):,})"
+        return bars(title, "relative difference (%)", shares, "{:+,.10g}")
+
+
+def _remark(row: Difference) -> str:
+    """Return what the bar of a difference cannot show."""
+    if row.may_be_chance:
+        return "(no clear difference)"
+    if not row.shown_shares:
+        return f"(change: {row.change_text()})"
+    return f"({row.relative_text()})" if len(row.shown_shares) > 1 else ""

@@ -20,7 +20,10 @@ def bars(
     form: str = "{:,.0f}",
     ax: Axes | None = None,
 ) -> Figure:
-    """Draw one horizontal bar for each value, from the top, with the value written in `form`."""
+    """Draw one horizontal bar for each value, from the top, with the value written in `form`.
+
+    NaN has a name, but no bar.
+    """
     if not values:
         return note("There is nothing to draw.", ax)
     with style():
@@ -30,7 +33,7 @@ def bars(
         axes.set_yticks(range(len(values)), map(literal, values))
         axes.set(title=literal(title), xlabel=literal(axis), ylim=(len(values) - 0.4, -0.6))
         # The label of a negative value needs room between its bar and the names.
-        axes.margins(x=0.35 if min(values.values()) < 0 else 0.15)
+        axes.margins(x=0.35 if any(each < 0 for each in values.values()) else 0.15)
         axes.grid(visible=False, axis="y")
     return figure
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import pairwise
-from math import inf, isinf, isnan
+from math import inf, isfinite, isinf, isnan
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
@@ -94,12 +94,17 @@ def curves(
         shift = dodge * (look - (len(shown) - 1) / 2)
         for step, place in enumerate(places):
             ranks[order[0]] = step
-            if (mean := _mean(study, study.point(ranks), metric)) is not None:
-                points.append((place + shift, mean))
-        bounds += [(at, m.estimate / scale, COLOURS[look]) for at, m in points if m.upper == inf]
+            mean, is_bound = _mean(study, study.point(ranks), metric)
+            if mean is None:
+                continue
+            at = place + shift
+            points.append((at, replace(mean, upper=inf) if is_bound else mean))
+            if is_bound:
+                bounds.append((at, mean.estimate / scale, mean.upper / scale, COLOURS[look]))
         draw_curve(axes, points, COLOURS[look], label, scale, MARKERS[look], joined=is_numeric)
-    for at, least, colour in bounds:
-        axes.plot(at, least, "_", color=colour, ms=6, clip_on=False, zorder=3)
+    for at, least, most, colour in bounds:
+        for end in filter(isfinite, (least, most)):
+            axes.plot(at, end, "_", color=colour, ms=6, clip_on=False, zorder=3)
     _label_x_axis(axes, along, places)
     if dodge and is_numeric:
         axes.set_xlabel(f"{axes.get_xlabel()}; curves are shifted slightly apart")
@@ -108,8 +113,9 @@ def curves(
     low = 0 if low < 0.5 * high else low
     top = high + (0.1 if bounds else 0.05) * (high - low)
     axes.set(ylim=(low, top), ylabel=_label(metric, unit))
-    for at, least, colour in bounds:
-        axes.plot([at, at], [least, top], marker=_UP, markevery=[1], color=colour, **_OPEN)
+    for at, least, most, colour in bounds:
+        span = [least, min(most, top)]
+        axes.plot([at, at], span, marker=_UP, markevery=[1], color=colour, **_OPEN)
     if bounds:
         axes.plot([], [], marker=_UP, color=COLOURS[6], ls="none", label="lower bound")
     notes = _held(study, order, point)
@@ -121,11 +127,10 @@ def curves(
     return _finished(figure, ax)
 
 
-def _mean(study: Study, point: int, metric: RunMetric) -> Interval | None:
-    """Return a point's mean. A lower bound has no upper end, even if it is of one replicate."""
+def _mean(study: Study, point: int, metric: RunMetric) -> tuple[Interval | None, bool]:
+    """Return a point's mean, and whether it is a lower bound."""
     mean = study.rows[point].means[metric.name]
-    is_bound = study.results.is_lower_bound(point, metric.name)
-    return replace(mean, upper=inf) if mean and is_bound else mean
+    return mean, study.results.is_lower_bound(point, metric.name)
 
 
 def _held(study: Study, order: Sequence[int], point: int) -> list[str]:
@@ -186,9 +191,10 @@ def heat_map(
     for row, column in np.ndindex(*grid.shape):
         ranks[order[0]] = along.ranks[column]
         ranks[order[1]] = down.ranks[row]
-        if (mean := _mean(study, study.point(ranks), metric)) is not None:
+        mean, is_bound = _mean(study, study.point(ranks), metric)
+        if mean is not None:
             grid[row, column] = mean.estimate
-            bounds += [(row, column)] if mean.upper == inf else []
+            bounds += [(row, column)] if is_bound else []
     if np.isnan(grid).all():
         return None
     scale, unit = _scale(study, metric)
@@ -223,7 +229,8 @@ def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
         return None
     scale, unit = _scale(study, metric)
     rows = [
-        _Row(each.point, each.limits, COLOURS[1] if each.clear else COLOURS[6]) for each in found
+        _Row(each.point, each.limits, COLOURS[1] if each.clear else COLOURS[6], any(each.marks))
+        for each in found
     ]
     figure, axes = _points(study, rows, _title(metric), scale, ax, with_zero=True)
     first = wrapped(study.point_names()[1][0])
@@ -236,7 +243,9 @@ def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
 def replicates(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
     """Draw the value of a metric in each replicate, and its mean with the interval, by point."""
     means = {row.point: _mean(study, row.point, metric) for row in study.rows}
-    rows = [_Row(point, mean, COLOURS[0]) for point, mean in means.items() if mean]
+    rows = [
+        _Row(point, mean, COLOURS[0], is_bound) for point, (mean, is_bound) in means.items() if mean
+    ]
     if not rows:
         return None
     scale, unit = _scale(study, metric)
@@ -258,6 +267,7 @@ class _Row(NamedTuple):
     point: int
     found: Interval
     colour: str
+    is_bound: bool = False
 
 
 def _points(
@@ -272,7 +282,7 @@ def _points(
 ) -> tuple[Figure, Axes]:
     """Draw the first rows, each with an estimate divided by `scale` and with its interval.
 
-    A bound has no dot, but an arrow to the edge. `beside` draws more for a point at its place.
+    A bound has no dot, and an open end has an arrow. `beside` draws more for a point at its place.
     """
     notes = [f"first {MOST_BARS} of {len(rows)} rows"] if len(rows) > MOST_BARS else []
     rows = rows[:MOST_BARS]
@@ -282,11 +292,12 @@ def _points(
     height = max(2.2, 1.1 + (0.09 + 0.11 * lines) * len(rows))
     figure, (axes,) = new_figure(study.caption, size=(4.7, height), ax=ax)
     places = list(reversed(range(len(rows))))
-    for place, (point, found, colour) in zip(places, rows, strict=True):
+    for place, (point, found, colour, is_bound) in zip(places, rows, strict=True):
         if not isnan(found.lower):
             ends = [end / scale for end in drawn_ends(found)]
             axes.plot(ends, [place, place], color=colour, linewidth=2, alpha=0.45)
-        marker = _BY_OPEN_ENDS[isinf(found.lower) + isinf(found.upper)]
+        open_ends = isinf(found.lower) + isinf(found.upper)
+        marker = _BY_OPEN_ENDS[max(open_ends, 1 if is_bound else 0)]
         axes.plot(found.estimate / scale, place, marker=marker, color=colour, ms=4)
         if beside is not None:
             beside(axes, point, place)
@@ -306,7 +317,7 @@ def _draw_open_ends(axes: Axes, rows: Sequence[_Row], places: Sequence[int], sca
     axes.margins(x=0.12)
     left, right = axes.get_xlim()
     axes.set_xlim(left, right)
-    for place, (_, found, colour) in zip(places, rows, strict=True):
+    for place, (_, found, colour, _) in zip(places, rows, strict=True):
         for end, edge, head in ((found.lower, left, _LEFT), (found.upper, right, _RIGHT)):
             if isinf(end):
                 span = [found.estimate / scale, edge]

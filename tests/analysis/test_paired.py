@@ -1,6 +1,7 @@
 """Every view of a paired difference shows what the data leaves open."""
 
 from dataclasses import replace
+from math import nan
 from types import SimpleNamespace
 
 import pytest
@@ -52,9 +53,15 @@ def test_the_cells_of_a_single_pair(left, right, cells):
     [(8 * S, "6 s to 10 s", "+50 % to +150 %"), (AtLeast(8 * S), "> 6 s", "")],
 )
 def test_a_mean_keeps_the_ranges_of_its_values(other, mean, relative):
-    row = paired([4 * S, 4 * S], [between(4, 12), other])
+    row = paired([4 * S] * 20, [between(4, 12), other] * 10)
     assert row.mean_texts() == ["4 s", mean]
     assert row.relative_text() == relative
+
+
+def test_a_relative_range_does_not_settle_a_sign_that_the_scatter_leaves_open():
+    row = paired([4 * S, 4 * S], [between(4, 12), 8 * S])
+    assert row.may_be_chance
+    assert row.relative_text() == ""
 
 
 def test_an_estimated_share_keeps_its_nines():
@@ -91,7 +98,9 @@ def test_a_study_marks_a_lower_bound_in_its_frame_and_its_report(study):
 
 def test_the_picture_draws_only_the_change_that_is_certain(study):
     rows = [paired([5 * S], [between(least_s, 15)]) for least_s in (3, 6)]
+    rows.append(paired([5 * S, 5 * S], [4 * S, 9 * S]))
     comparison = replace(sim.compare(study, study), differences=rows)
     (axes,) = comparison.plot().axes
-    assert [bar.get_width() for bar in axes.patches] == [pytest.approx(20)]
-    assert "+20 % to +200 %" in axes.get_yticklabels()[0].get_text()
+    assert [bar.get_width() for bar in axes.patches] == pytest.approx([nan, 20, nan], nan_ok=True)
+    remarks = [label.get_text().partition("(")[2] for label in axes.get_yticklabels()]
+    assert remarks == ["change: -2 s to 10 s)", "+20 % to +200 %)", "no clear difference)"]

@@ -23,6 +23,8 @@ F64 = NDArray[np.float64]
 
 MANY_TRIALS = 400
 """Up to this many trials, the bounds of a proportion are computed in integers."""
+_LOPSIDED = 1.1
+"""An interval is lopsided if its farther end is more than this many half widths away."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +54,11 @@ class Interval:
         """The distance from the estimate to the farther of the finite ends; NaN without one."""
         distances = [abs(end - self.estimate) for end in (self.lower, self.upper) if isfinite(end)]
         return max(distances, default=float("nan"))
+
+    @property
+    def is_lopsided(self) -> bool:
+        """Whether both ends are finite, and the estimate lies clearly off their middle."""
+        return self.reach > _LOPSIDED * self.half_width
 
     @property
     def relative_width(self) -> float:

@@ -7,7 +7,15 @@ from dataclasses import replace
 from math import floor, log10
 
 from sim.analysis.card import TextTable, title_of
-from sim.analysis.formatting import REACH_DIGITS, brief, multiple, plus_minus, rounded, spread
+from sim.analysis.formatting import (
+    REACH_DIGITS,
+    both_ends,
+    brief,
+    multiple,
+    plus_minus,
+    rounded,
+    spread,
+)
 from sim.analysis.results import PointRow, Results, readable_scenario, results_of
 from sim.analysis.story.overview import default_metrics, mean_notes, measured_means
 from sim.analysis.sweep_axes import path_name
@@ -56,4 +64,6 @@ def _cell(row: PointRow, name: str, size: float, mark: str) -> str:
     decimals = max(0, REACH_DIGITS - 1 - floor(log10(mean.reach / size)))
     lower, upper = mean.lower / size, mean.upper / size
     in_unit = replace(mean, estimate=mean.estimate / size, lower=lower, upper=upper)
+    if mean.is_lopsided:
+        return both_ends(in_unit, "") + count
     return f"{mark}{plus_minus(in_unit, decimals)}{count}"

@@ -8,13 +8,13 @@ from contextlib import suppress
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.directory import directory_lines
 from sim.analysis.formatting import (
+    RANGE_NOTE,
     SAME,
     join,
+    mean_text,
     percent,
     plural,
     plus_minus,
-    quantity,
-    quantity_spread,
     time_text,
 )
 from sim.analysis.results import (
@@ -144,8 +144,11 @@ def mean_notes(
     cells = [(row, each.name, row.means[each.name]) for row in rows for each in metrics]
     notes = []
     if any(row.replicates > 1 for row in rows):
-        notes.append(f"mean ± half of the {percent(confidence)} confidence interval (Student's t)")
-    if any(mean and mean.n == 1 and mean.reach > 0 for _, _, mean in cells):
+        notes.append(f"mean with its {percent(confidence)} confidence interval (Student's t)")
+    plain = [(row, name, mean) for row, name, mean in cells if mean and not mean.is_lopsided]
+    if any(mean and mean.is_lopsided for _, _, mean in cells):
+        notes.append(RANGE_NOTE)
+    if any(mean.n == 1 and mean.reach > 0 for _, _, mean in plain):
         notes.append("± after a single run: the recorded data cannot tell the value more exactly")
     if any(mean and mean.width == 0 for _, _, mean in cells):
         notes.append(f"{SAME}: every replicate gave this value")
@@ -153,7 +156,7 @@ def mean_notes(
         notes.append("(-n): n replicates are not complete")
     if any(mean and row.unmeasured[name] for row, name, mean in cells):
         notes.append("[n]: only n replicates had a value to measure; the others are left out")
-    if any(results.mark(row.point, name) == "> " for row, name, _ in cells):
+    if any(results.mark(row.point, name) == "> " for row, name, _ in plain):
         notes.append(">: a lower bound, because a run ended during a wait")
     if too_wide := _wider_than_asked(run):
         notes.append(f"at {plural(too_wide, 'point')}, the interval is wider than `until` asks for")
@@ -175,9 +178,8 @@ def _mean(row: PointRow, name: str, mark: str) -> str:
     mean = row.means[name]
     if mean is None:
         return mark or "-"
-    half = quantity_spread(name, mean)
     count = f" [{mean.n}]" if row.unmeasured[name] else ""
-    return f"{mark}{quantity(name, mean.estimate)}{half}{count}"
+    return mean_text(name, mean, mark) + count
 
 
 def left_out(run: Run) -> list[str]:

@@ -25,6 +25,7 @@ from sim.analysis.formatting import (
     DIGITS,
     in_words,
     join,
+    mean_text,
     metric_label,
     quantity,
     quantity_spread,
@@ -351,6 +352,8 @@ def _mean_spread(name: str, mean: Interval) -> str:
     """Describe the confidence interval of a metric's mean over several replicates."""
     if mean.width == 0:
         return f"the same in all {mean.n} replicates"
+    if mean.is_lopsided:
+        return f"mean of {mean.n} replicates, {mean_text(name, mean)} with 95 % confidence"
     reach = f",{quantity_spread(name, mean)} with 95 % confidence" if mean.reach > 0 else ""
     return f"mean of {mean.n} replicates{reach}"
 

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from sim.analysis.formatting import open_side, quantity, quantity_spread
+from sim.analysis.formatting import mean_text, open_side, quantity, quantity_spread
 from sim.analysis.paired import Difference
 from sim.analysis.results import PointRow, Settings, point_labels
-from sim.analysis.stats.intervals import Interval
 from sim.analysis.sweep_axes import Study, against_first, is_sobol
 from sim.plots import study as study_figures
 from sim.plots.style import svg
@@ -83,7 +82,7 @@ def _point(study: Study, row: PointRow, label: str) -> dict[str, Any]:
 def _mean(study: Study, row: PointRow, name: str) -> str:
     mark = study.results.mark(row.point, name)
     mean = row.means[name]
-    return (mark or "-") if mean is None else mark + _interval(name, mean)
+    return (mark or "-") if mean is None else mean_text(name, mean, mark)
 
 
 def _pairs(study: Study, labels: dict[Settings, str]) -> list[dict[str, Any]]:
@@ -101,14 +100,10 @@ def _pairs(study: Study, labels: dict[Settings, str]) -> list[dict[str, Any]]:
 
 
 def _change(found: Difference) -> str:
-    if found.possible:
+    if found.possible or found.difference.is_lopsided:
         return found.change_text()
-    return open_side(found.difference) + _interval(found.metric.name, found.difference, "+")
-
-
-def _interval(name: str, value: Interval | None, sign: str = "") -> str:
-    if value is None:
-        return "-"
+    name = found.metric.name
+    value = found.difference
     estimate = quantity(name, abs(value.estimate))
-    sign = "-" if value.estimate < 0 else sign if value.estimate > 0 else ""
-    return f"{sign}{estimate}{quantity_spread(name, value)}"
+    sign = "-" if value.estimate < 0 else "+" if value.estimate > 0 else ""
+    return f"{open_side(value)}{sign}{estimate}{quantity_spread(name, value)}"

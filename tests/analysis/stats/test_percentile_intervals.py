@@ -237,9 +237,9 @@ def test_lower_bounds_leave_an_interval_open() -> None:
     assert isnan(paired_interval([5], [5]).lower)
 
 
-def test_a_lopsided_interval_is_printed_by_its_farther_end() -> None:
+def test_a_lopsided_interval_is_printed_by_both_ends() -> None:
     found = mean_interval([Approximate(310 * MS, 302 * MS, 310 * MS)] * 3)
-    assert interval(found, "ns") == "310 ms ± 8 ms"
+    assert interval(found, "ns") == "302.0 ms to 310.0 ms"
 
 
 def test_the_stopping_rule_counts_the_width_of_the_ranges() -> None:
@@ -285,10 +285,10 @@ def test_single_runs_show_the_error_of_a_regional_percentile(
     monkeypatch.setattr(client_latencies, "MOST_EXACT", 10)
     rough = sim.run(asked, tmp_path, progress=False)
     table = rough.to_markdown([name])
-    shown, reach = map(float, re.search(r"([\d.]+) ± ([\d.]+)", table).groups())
-    assert shown - reach <= true_ms <= shown + reach < 1.07 * true_ms
-    assert "± after a single run" in table
-    assert "±" not in exact.to_markdown([name])
+    least, most = map(float, re.search(r"([\d.]+) to ([\d.]+)", table).groups())
+    assert least <= true_ms <= most < 1.04 * true_ms
+    assert "only within these limits" in table
+    assert not re.search("±| to ", exact.to_markdown([name]))
     assert f"{name}_s" in sim.compare(exact, rough).frame()["metric"]
 
 

@@ -78,7 +78,7 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
 
 
 def _remark(row: Difference) -> str:
-    """Return what the bar of a difference cannot show."""
+    """Return a note for the label of a difference that is unclear, has no bar, or is a range."""
     if row.may_be_chance:
         return "(no clear difference)"
     if not row.shown_shares:

@@ -277,6 +277,11 @@ class Between(AtLeast):
         return value
 
 
+def share_at_best(share_ppm: int) -> int:
+    """Return a share of requests, counting those as served that may yet be in time."""
+    return share_ppm.most if isinstance(share_ppm, Between) else share_ppm
+
+
 class Approximate(int):
     """An estimate of a value that is only known to lie from `least` to `most`, both included."""
 

@@ -12,7 +12,7 @@ from sim.analysis.results import stored_results
 from sim.analysis.story.requests import Metrics, in_time_shares, share_text
 from sim.protocol.units import PPM
 from sim.record.folder.runs import Run, RunError
-from sim.settings.quantities import Between
+from sim.settings.quantities import share_at_best
 
 _POOR_PPM = PPM // 2
 """Service is poor if less than this share of one group of honest requests was served in time."""
@@ -21,14 +21,9 @@ _POOR_PPM = PPM // 2
 def poorly_served(metrics: Metrics) -> tuple[str, int] | None:
     """Return the worst-served group of requests and its share, if its service was surely poor."""
     shares = in_time_shares(metrics)
-    poor = [group for group, share in shares.items() if _at_most_ppm(share) < _POOR_PPM]
+    poor = [group for group, share in shares.items() if share_at_best(share) < _POOR_PPM]
     worst = min(poor, key=shares.__getitem__, default=None)
     return None if worst is None else (worst, shares[worst])
-
-
-def _at_most_ppm(share_ppm: int) -> int:
-    """Return the most that a share can be, if requests were undecided at the end of the run."""
-    return share_ppm.most if isinstance(share_ppm, Between) else share_ppm
 
 
 def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
@@ -41,7 +36,7 @@ def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
         runs = f"{len(poor):,} of {len(replicates):,} runs"
         return f"but {runs} served less than half of the {groups} in time"
     group, share_ppm = poor[0]
-    amount = f"only {share_text(share_ppm)}" if _at_most_ppm(share_ppm) else "none"
+    amount = f"only {share_text(share_ppm)}" if share_at_best(share_ppm) else "none"
     return f"but {amount} of the {group} were served in time"
 
 

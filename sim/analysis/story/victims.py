@@ -15,7 +15,7 @@ from sim.attacks.on_agents import AgentSpam, Eclipse
 from sim.attacks.victims import victim_selections
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
-from sim.settings.quantities import Between
+from sim.settings.quantities import Between, share_at_best
 
 _USUAL_LAG = 3
 """A healthy validator may be this many blocks behind the first one to commit."""
@@ -49,9 +49,7 @@ def may_have_unserved_victims(attack: object, metrics: Metrics, deadline_ns: int
     if (share_ppm := metrics.get("victim_served_in_time_ppm")) is None:
         # Either nobody addressed the victims, or an earlier release did not count their requests.
         return metrics.get("victim_requests") is None
-    if isinstance(share_ppm, Between):
-        return share_ppm.most < PPM
-    return share_ppm < PPM
+    return share_at_best(share_ppm) < PPM
 
 
 def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:

@@ -37,7 +37,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import OperationSettings
 from sim.search.worst.halting import HALTING_VIEWS, counts_as_halt, halting_gap_ns
-from sim.settings.quantities import DURATION, SHARE, Between
+from sim.settings.quantities import DURATION, SHARE, share_at_best
 
 _STALL = 10
 """After this many times `consensus.timer_max` without a commit, other goals are out of reach."""
@@ -343,17 +343,14 @@ def _metrics(job: Job) -> Mapping[str, int | None]:
     return Probe(job.scenario).run(check_time).metrics
 
 
-def _most(share_ppm: int) -> int:
-    """Return a share of requests, counting those as served that may yet be in time."""
-    return share_ppm.most if isinstance(share_ppm, Between) else share_ppm
-
-
 def _denied(job: Job) -> AttackOutcome:
     """The damage is the share of honest requests that is late or lost, of the kind worst hit."""
     metrics = _metrics(job)
     names = [f"{kind}_served_in_time" for kind in _SERVICES]
     shares = [
-        (_most(ppm), name) for name in names if (ppm := metrics.get(f"{name}_ppm")) is not None
+        (share_at_best(ppm), name)
+        for name in names
+        if (ppm := metrics.get(f"{name}_ppm")) is not None
     ]
     if not shares:
         return AttackOutcome(error="too few transactions or messages were sent to judge")

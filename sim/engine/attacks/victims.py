@@ -81,9 +81,7 @@ class Victims:
         """The waits of the transactions that enter at censored gateways."""
         if self._gateways and (agent_model is not None or resolved.scenario.clients is not None):
             others = set(range(len(resolved.nodes))) - self._gateways
-            self._at_gateways = HonestWaits(
-                others, chain, payload, agent_model, resolved.scenario.deadline_ns
-            )
+            self._at_gateways = HonestWaits(others, chain, payload, agent_model)
         self._blocks_by = Counter[int]()
         """The number of committed blocks of each proposer."""
         if self._validators:
@@ -92,9 +90,7 @@ class Victims:
         """The waits of honest users. Only a run with the attack `message_rules` measures them."""
         if any(isinstance(each, MessageRules) for each in resolved.scenario.adversaries):
             attackers = resolved.validator_attacks
-            self.waits = HonestWaits(
-                attackers, chain, payload, agent_model, resolved.scenario.deadline_ns
-            )
+            self.waits = HonestWaits(attackers, chain, payload, agent_model)
         if self._agents:
             # The agent model forgets who sent a transaction as soon as it learns of the commit.
             chain.first_commits.insert(0, self._count)

@@ -13,10 +13,14 @@ from sim.engine.clients.submissions import Submissions
 from sim.engine.recording.chain_rows import ChainRows
 from sim.monitor.base import NOBODY
 from sim.protocol.types import Block, PayloadRef
+from sim.settings.quantities import AtLeast
 from sim.world.payload import Payload
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
+
+_UNFINISHED = 0.05
+"""The mean is a lower bound if unfinished waits make up more than this share of it."""
 
 
 class HonestWaits:
@@ -28,17 +32,13 @@ class HonestWaits:
         chain: ChainRows,
         payload: Payload,
         agent_model: AgentModel | None,
-        deadline_ns: int,
     ) -> None:
         self._attackers = attackers
         self._payload = payload
         self._agent_model = agent_model
-        self._deadline_ns = deadline_ns
         self._ended: dict[int, int] = {}
         """By gateway, the end of the transactions that are counted. A DAG may repeat a batch."""
         self.committed = 0
-        self.in_time = 0
-        """The transactions that were committed within the deadline."""
         self.waited_ns = 0
         """The sum of the waits of the committed transactions."""
         self.longest_ns = 0
@@ -64,7 +64,6 @@ class HonestWaits:
             self._ended[ref.gateway] = ref.last + 1
             for sent in self._submissions(ref):
                 self.committed += sent.transactions
-                self.in_time += sent.since(now_ns - self._deadline_ns)
                 self.waited_ns += sent.transactions * now_ns - sent.sum_ns
                 self.longest_ns = max(self.longest_ns, now_ns - sent.first_ns)
                 self.submitted_ns += sent.sum_ns
@@ -89,4 +88,8 @@ class HonestWaits:
         waiting = list(self._open())
         count = self.committed + sum(sent.transactions for sent in waiting)
         ages_ns = sum(max(0, sent.transactions * now_ns - sent.sum_ns) for sent in waiting)
-        return (self.waited_ns + ages_ns) // count if count else None
+        if not count:
+            return None
+        total_ns = self.waited_ns + ages_ns
+        is_open = ages_ns > _UNFINISHED * total_ns
+        return AtLeast(total_ns // count) if is_open else total_ns // count

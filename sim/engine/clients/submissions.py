@@ -19,15 +19,6 @@ class Submissions(NamedTuple):
         """The sum of their times."""
         return (self.first_ns + self.last_ns) * self.transactions // 2
 
-    def since(self, time_ns: int) -> int:
-        """Return how many of them were submitted at or after a time."""
-        if time_ns <= self.first_ns:
-            return self.transactions
-        if time_ns > self.last_ns:
-            return 0
-        intervals = self.transactions - 1
-        return (self.last_ns - time_ns) * intervals // (self.last_ns - self.first_ns) + 1
-
 
 def submissions_of(profile: LoadProfile, first: int, count: int, step: int) -> list[Submissions]:
     """Return the times of `count` transactions: number `first` of all, and then every `step`-th.

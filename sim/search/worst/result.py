@@ -91,6 +91,7 @@ class Attempt:
             ended_ns=ended_ns,
             weight=found.weight,
             bits_per_s=found.bits_per_s,
+            proof=found.proof,
         )
         cost = Share(found.stake), found.attackers, found.validators
         attacks = found.plain["adversaries"]

@@ -11,7 +11,7 @@ import polars as pl
 import pytest
 
 from sim.engine.clients import latencies
-from sim.engine.clients.submissions import Submissions, submissions_of
+from sim.engine.clients.submissions import submissions_of
 from sim.engine.clients.work import Intake, Stage
 from sim.readers.load.tables import NS_NHZ, LoadProfile
 from sim.settings.quantities import AtLeast, range_of
@@ -98,8 +98,6 @@ def test_submissions_follow_the_steps_of_a_table() -> None:
     parts = submissions_of(profile, 1, 30, 4)
     times_ns = np.concatenate([np.linspace(*each) for each in parts])
     assert times_ns.tolist() == [profile.time_ns((2 + 4 * i) * NS_NHZ) for i in range(30)]
-    counts = [Submissions(10, 40, 4).since(ns) for ns in (10, 11, 20, 40, 41)]
-    assert counts == [4, 3, 3, 1, 0]
 
 
 def test_refused_transactions_leave_gaps_in_a_batch(tmp_path: Path) -> None:

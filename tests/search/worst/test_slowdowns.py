@@ -50,6 +50,14 @@ def test_a_slow_primary_is_found_and_repeats_under_other_seeds(slow_primary: sim
     assert calm.verdict.outcome == "missed"
 
 
+def test_the_scenario_of_the_answer_expects_half_of_the_calm_blocks(slow_primary):
+    file = slow_primary.scenario_file
+    calm = Probe(sim.load_scenario(file, {"adversaries.0.rules": [{"action": "pass"}]})).run()
+    (check,) = sim.load_scenario(file).expect
+    assert check.metric == "blocks_committed"
+    assert check.at_most == calm.metrics["blocks_committed"] // 2
+
+
 def test_the_answer_is_printed_stored_and_drawn(slow_primary: sim.Worst) -> None:
     lines = dict(slow_primary.card().lines)
     assert "the primary, and makes it send `proposal` messages" in lines["how"]
@@ -85,6 +93,9 @@ def test_rules_deny_the_service_of_clients(tmp_path: Path) -> None:
     assert found.stake == 0.25
     row = sim.run(found.scenario_file, tmp_path, progress=False).frame().row(0, named=True)
     assert row["transactions_served_in_time_percent"] < 50
+    (check,) = sim.load_scenario(found.scenario_file).expect
+    assert (check.metric, check.at_most_ppm) == ("transactions_served_in_time", 500_000)
+    assert shows("deny", found.scenario_file)
 
 
 def test_requests_that_a_short_run_leaves_waiting_are_not_denied(tmp_path: Path) -> None:
@@ -102,7 +113,7 @@ def test_requests_that_a_short_run_leaves_waiting_are_not_denied(tmp_path: Path)
     }
     found = by_rules(asked, tmp_path, "deny", rules=1)
     (own,) = (each for each in found.slowdowns if each.attackers == 2)
-    assert own.served < 0.5
+    assert own.served == 1
     assert not own.reached
     assert found.answer().count("50 % of the stake") <= 1
 

@@ -60,6 +60,7 @@ class WaitRuns(JobJournal[WaitJob, UserWaits]):
                 j.harmless_look,
                 j.harmless_service_ns,
                 j.gap_ns,
+                j.has_tables,
             )
             for j in jobs
         ]
@@ -124,8 +125,10 @@ class SlowdownBench:
         self.usually_received = list(self.received)
 
     def _job(self, rules: Rules | None, seed: int) -> WaitJob:
-        job = WaitJob(scenario=self.network.under(rules, seed, self.duration_ns))
-        return replace(job, rounds=2 * _ROUNDS) if self._is_quick else job
+        scenario = self.network.under(rules, seed, self.duration_ns)
+        if self._is_quick:
+            return WaitJob(scenario=scenario, rounds=2 * _ROUNDS)
+        return WaitJob(scenario=scenario, has_tables=True)
 
     def _limited(self, rules: Rules | None, seed: int) -> WaitJob:
         times = _SEARCH_EVENTS if self._is_quick else _CONFIRM_EVENTS

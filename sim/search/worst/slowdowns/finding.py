@@ -39,18 +39,23 @@ class Slowdown:
     blocks: int
     calm_blocks: int
     served: float
-    """The honest transactions that are served in time, as a share of those in a calm run."""
+    """The share of the honest transactions that were served in time, or may yet be."""
     bits_per_s: int
     """What the attackers send as consensus messages."""
     seeds: int
-    reached: bool
-    """Whether the attack reached the goal of the search under every seed."""
+    proof: dict[str, Any] | None
+    """The keys with which `plain` checks that the goal of the search was reached, if it was."""
     plain: dict[str, Any]
     """The YAML values of a scenario that repeats the attack, and expects its harm."""
     file: Path | None = None
     """That scenario as a file."""
     is_cut: bool = False
     """Whether no validator had so little stake, so that the smallest one's was cut."""
+
+    @property
+    def reached(self) -> bool:
+        """Whether the attack reached the goal of the search under every seed."""
+        return self.proof is not None
 
     @property
     def slowdown(self) -> float:

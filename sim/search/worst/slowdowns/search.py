@@ -34,8 +34,8 @@ from sim.search.worst.slowdowns.networks import (
 )
 from sim.search.worst.slowdowns.trial import UserWaits
 from sim.search.worst.slowdowns.words import rules_text
-from sim.search.worst.trial import DEADLINES, SERVED_PPM
-from sim.settings.quantities import DURATION
+from sim.search.worst.trial import SERVED_PPM
+from sim.settings.quantities import DURATION, SHARE
 
 _SEARCH_SEEDS = 3
 _CANDIDATE_SEEDS = 12
@@ -331,27 +331,29 @@ class RuleSearch:
             crash_wait_ns=_mean(bench.under_all(None), "mean_ns"),
             blocks=_mean(attacked, "blocks"),
             calm_blocks=_mean(calm, "blocks"),
-            served=_mean(attacked, "in_time") / max(1, _mean(calm, "in_time")),
+            served=_mean(attacked, "served_ppm") / PPM,
             bits_per_s=_mean(attacked, "bits_per_s"),
             seeds=len(seeds),
-            reached=self._is_reached(rules, bench, attacked, plain),
+            proof=self._proof(rules, bench, attacked, plain),
             plain=plain,
             is_cut=network.is_cut,
         )
 
-    def _is_reached(
+    def _proof(
         self, rules: Rules, bench: SlowdownBench, attacked: list[UserWaits], plain: dict[str, Any]
-    ) -> bool:
-        """Return whether an attack reaches the goal. A halt reaches each of the three."""
-        pairs = list(zip(attacked, bench.calm.values(), strict=True))
-        if self._goal == "slow" and all(2 * run.blocks <= calm.blocks for run, calm in pairs):
-            return True
-        # In a shorter run, most of the requests that still wait might yet be served in time.
-        is_long = bench.duration_ns >= DEADLINES * bench.network.calm.deadline_ns
-        is_denied = all(PPM * run.in_time < SERVED_PPM * calm.in_time for run, calm in pairs)
-        if self._goal == "deny" and is_long and is_denied:
-            return True
-        return self._halts(rules, bench, attacked, plain)
+    ) -> dict[str, Any] | None:
+        """Return the keys with which `plain` checks the goal, or None if the attack misses it."""
+        calm = list(bench.calm.values())
+        pairs = list(zip(attacked, calm, strict=True))
+        is_slow = all(2 * run.blocks <= usual.blocks for run, usual in pairs)
+        if self._goal == "slow" and is_slow:
+            return {"expect": [{"metric": "blocks_committed", "at_most": calm[0].blocks // 2}]}
+        is_denied = all(run.served_ppm <= SERVED_PPM < usual.served_ppm for run, usual in pairs)
+        if self._goal == "deny" and is_denied:
+            most = SHARE.format(SERVED_PPM)
+            return {"expect": [{"metric": "transactions_served_in_time", "at_most": most}]}
+        # A halt reaches each of the three goals.
+        return {"expect": plain["expect"]} if self._halts(rules, bench, attacked, plain) else None
 
     def _halts(
         self, rules: Rules, bench: SlowdownBench, attacked: list[UserWaits], plain: dict[str, Any]

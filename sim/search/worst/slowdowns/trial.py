@@ -1,4 +1,4 @@
-"""Run one list of rules in memory, without tables, and measure what honest users feel."""
+"""Run one list of rules in memory, and measure what honest users feel."""
 
 from __future__ import annotations
 
@@ -11,9 +11,11 @@ from sim.engine.build import Replicate
 from sim.engine.probe import Probe
 from sim.monitor.base import NOBODY
 from sim.protocol.types import Block
+from sim.protocol.units import PPM
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
 from sim.search.worst.trial import sent_bits_per_s
+from sim.settings.quantities import share_at_best
 
 LOOKS = 48
 """How often a run is measured, and asked whether it may end."""
@@ -36,6 +38,8 @@ class WaitJob:
     """The attack has failed if the run's `service_ns` reaches this at `harmless_look`."""
     gap_ns: int = _NO_LIMIT
     """The time without a commit after which the chain counts as halted."""
+    has_tables: bool = False
+    """Whether the run records tables. That is slower, and only `served_ppm` needs them."""
     deadline_s: float = float("inf")
 
 
@@ -45,13 +49,13 @@ class UserWaits:
 
     mean_ns: int = 0
     """Their mean wait. It is 0 if the run ended early as harmless, or had no transactions."""
-    in_time: int = 0
-    """Their transactions that were committed within `request_deadline`."""
     committed: tuple[int, ...] = ()
     """The number of their committed transactions at each look."""
     service_ns: tuple[int, ...] = ()
     """At each look, the time since the commit of each of them, summed. What two runs with the same
     load differ in this, they differ in the sum of all waits so far."""
+    served_ppm: int = PPM
+    """The most that the metric `transactions_served_in_time` can be, as far as the run tells."""
     turns: int = 0
     """The series of committed blocks that have one proposer."""
     led_ns: tuple[int, ...] = ()
@@ -77,7 +81,7 @@ class _WaitRun:
 
     def __init__(self, job: WaitJob) -> None:
         self._job = job
-        self.probe = Probe(job.scenario, rows=NullRecorder())
+        self.probe = Probe(job.scenario, rows=None if job.has_tables else NullRecorder())
         self._chain = self.probe.world.chain_rows
         self._chain.first_commits.append(self._committed)
         waits = self.probe.world.victims.waits
@@ -119,6 +123,11 @@ class _WaitRun:
         has_halted = now_ns - self._commit_ns >= job.gap_ns
         return self.is_late or self._is_harmless or is_enough or has_halted
 
+    def _served_ppm(self) -> int:
+        metrics = self.probe.metrics if self._job.has_tables else {}
+        share_ppm = metrics.get("transactions_served_in_time_ppm")
+        return PPM if share_ppm is None else share_at_best(share_ppm)
+
     def outcome(self) -> UserWaits:
         replicate = self.probe.world
         broken = [violation.monitor for violation in self.probe.end()]
@@ -128,9 +137,9 @@ class _WaitRun:
         most = max((count for who, count in self._proposers.items() if who >= 0), default=0)
         return UserWaits(
             mean_ns=0 if self._is_harmless else self._waits.mean_ns(replicate.now_ns) or 0,
-            in_time=self._waits.in_time,
             committed=tuple(self._committed_counts),
             service_ns=tuple(self._service_ns),
+            served_ppm=self._served_ppm(),
             turns=self._turns,
             led_ns=tuple(self._led_ns),
             blocks=self._chain.blocks_committed,

@@ -106,6 +106,8 @@ def interval(value: Interval, unit: str) -> str:
     """Format an estimate that is stored in `unit` with its confidence interval, if it has one."""
     if value.is_lopsided:
         return both_ends(value, unit)
+    if value.lower == -inf and value.upper == inf:
+        return "unknown"
     estimate = open_side(value) + amount(value.estimate, unit, _ESTIMATE_DIGITS)
     return estimate + spread(value, as_printed(value.estimate, unit, _ESTIMATE_DIGITS), unit)
 

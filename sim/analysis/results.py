@@ -11,6 +11,7 @@ from functools import cached_property
 from sim.analysis.formatting import brief
 from sim.analysis.stats.intervals import Interval, mean_interval, measured
 from sim.monitor.verdict import OUTCOMES
+from sim.protocol.units import PPM
 from sim.record.folder.runs import ReplicateResult, Run, RunError, StoredResult, read_result
 from sim.record.metrics.asked import described
 from sim.record.metrics.catalogue import METRICS, RunMetric
@@ -19,7 +20,7 @@ from sim.record.metrics.outcomes import FLOODS, GROUPS
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
-from sim.scenario.sections.checks import HONEST, MetricCheck, summary_name
+from sim.scenario.sections.checks import HONEST, MetricCheck, is_part_of_whole, summary_name
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast, range_of
 
@@ -240,7 +241,7 @@ def overview(
         unmeasured = {}
         for name in names:
             there, unmeasured[name] = measured(results.values(point, name))
-            means[name] = _mean(there, confidence) if there else None
+            means[name] = mean_of_metric(name, there, confidence) if there else None
         most = max([wanted, *(number + 1 for number in whole)])
         rows.append(
             PointRow(point, settings, len(whole), most - len(whole), verdicts, means, unmeasured)
@@ -248,10 +249,12 @@ def overview(
     return rows
 
 
-def _mean(values: Sequence[float], confidence: float) -> Interval:
+def mean_of_metric(name: str, values: Sequence[float], confidence: float = 0.95) -> Interval:
     """Return the mean of a point. A single inexact value has its range in place of an interval."""
     mean = mean_interval(values, confidence)
     only, *others = values
+    if others and is_part_of_whole(name):
+        return replace(mean, lower=max(mean.lower, 0.0), upper=min(mean.upper, float(PPM)))
     least, most = range_of(only)
     if others or least == most:
         return mean

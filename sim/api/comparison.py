@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import fields, replace
-from math import nan
+from math import isfinite, nan
 from typing import TYPE_CHECKING, Any
 
 import polars as pl
@@ -67,7 +67,7 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
         labels = point_labels(self.runs[0].settings)
         shares: dict[str, float] = {}
         for row in self.differences[:_DRAWN]:
-            point = labels[row.settings] if row.settings else ""
+            point = f"at {labels[row.settings]}" if row.settings else ""
             label = join(f"{row.side}:", row.metric.title, point, _remark(row), by=" ")
             smallest = nan if row.may_be_chance else min(row.shown_shares, key=abs, default=nan)
             shares[label] = float(f"{100 * smallest:.3g}")
@@ -79,7 +79,7 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
 
 def _remark(row: Difference) -> str:
     """Return a note for the label of a difference that is unclear, has no bar, or is a range."""
-    if row.may_be_chance:
+    if row.may_be_chance and isfinite(row.difference.width):
         return "(no clear difference)"
     if not row.shown_shares:
         return f"(change: {row.change_text()})"

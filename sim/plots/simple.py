@@ -12,6 +12,10 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
+_BARS_INCHES = 2.8
+"""The width that long names must leave to the bars."""
+_LETTER_INCHES = 0.06
+
 
 def bars(
     title: str,
@@ -27,7 +31,8 @@ def bars(
     if not values:
         return note("There is nothing to draw.", ax)
     with style():
-        figure, (axes,) = new_figure("", size=(5.6, 1.2 + 0.24 * len(values)), ax=ax)
+        width = max(5.6, _BARS_INCHES + _LETTER_INCHES * max(map(len, values)))
+        figure, (axes,) = new_figure("", size=(width, 1.2 + 0.24 * len(values)), ax=ax)
         drawn = axes.barh(range(len(values)), list(values.values()), color=COLOURS[0])
         axes.bar_label(drawn, [literal(form.format(each)) for each in values.values()], padding=3)
         axes.set_yticks(range(len(values)), map(literal, values))

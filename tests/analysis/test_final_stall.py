@@ -5,8 +5,10 @@ from math import inf
 import pytest
 
 import sim
+from sim.analysis.results import mean_of_metric
+from sim.engine.probe import Probe
 from sim.record.folder.runs import restored_metrics
-from sim.settings.quantities import AtLeast, range_of
+from sim.settings.quantities import AtLeast, Between, range_of
 
 
 def run(folder, back, duration="10 s"):
@@ -64,6 +66,56 @@ def test_equal_bounds_are_equal_values_only_in_the_same_scenario(stalled, tmp_pa
     ]
 
 
-def test_a_share_that_an_earlier_release_stored_as_a_bound_ends_at_all_requests():
-    stored = {"metrics": {"served_in_time_ppm": 700_000}, "at_least": ["served_in_time_ppm"]}
-    assert range_of(restored_metrics(stored)["served_in_time_ppm"]) == (700_000, 10**6)
+@pytest.mark.parametrize("name", ["served_in_time_ppm", "served_in_time_in_aws:us-east-1_ppm"])
+def test_a_share_that_an_earlier_release_stored_as_a_bound_ends_at_all_requests(name):
+    stored = {"metrics": {name: 700_000}, "at_least": [name]}
+    assert range_of(restored_metrics(stored)[name]) == (700_000, 10**6)
+
+
+def cut_short_and_finished(folder, faults):
+    """Return the metrics of the same transactions when the load ends at 10 s, and later."""
+    load = folder / "load.csv"
+    load.write_text("time (s),rate (/s)\n0,100\n10,0\n100,0\n")
+    settings = {
+        "request_deadline": "1 s",
+        "network": {"delays": {"kind": "constant", "delay": "10 ms"}},
+        "validators": {"count": 4, "placement": ["aws:eu-west-1"]},
+        "protocol": {"kind": "pbft"},
+        "consensus": {"timer_base": "300 ms", "min_block_interval": "100 ms"},
+        "clients": {"arrivals": {"kind": "table", "file": str(load)}},
+        "faults": faults,
+        "adversaries": [
+            {"kind": "message_rules", "nodes": {"ids": [0]}, "rules": [{"action": "pass"}]}
+        ],
+    }
+    scenarios = (sim.load_scenario(settings, {"duration": end}) for end in ("10 s", "16 s"))
+    return [Probe(scenario).run().metrics for scenario in scenarios]
+
+
+def test_the_ranges_hold_if_a_stall_ends_just_after_the_run(tmp_path):
+    freeze = {"kind": "freeze", "nodes": {"ids": [2, 3]}}
+    faults = [freeze | {"at": "1 s", "until": "5 s"}, freeze | {"at": "7 s", "until": "10.01 s"}]
+    short, finished = cut_short_and_finished(tmp_path, faults)
+    for name in ("commit_latency_p50_ns", "served_in_time_ppm"):
+        least, most = range_of(short[name])
+        assert least <= finished[name] <= most, name
+    # The longer run has further blocks, which are empty and so a little faster.
+    block_ns = short["block_latency_p50_ns"]
+    assert isinstance(block_ns, AtLeast)
+    assert block_ns == pytest.approx(finished["block_latency_p50_ns"], rel=0.01)
+    # One transaction in ten is still within its deadline.
+    share_ppm = short["served_in_time_ppm"]
+    assert share_ppm.most - share_ppm == pytest.approx(100_000, rel=0.1)
+
+
+def test_the_mean_wait_is_open_while_one_gateway_is_cut_off(tmp_path):
+    cut = {"kind": "partition", "groups": [{"ids": [3]}], "at": "8 s", "until": "12 s"}
+    short, finished = cut_short_and_finished(tmp_path, [cut])
+    assert short["stalled_since_ns"] is short["overloaded_since_ns"] is None
+    assert isinstance(short["mean_honest_wait_ns"], AtLeast)
+    assert not isinstance(finished["mean_honest_wait_ns"], AtLeast)
+
+
+def test_the_interval_of_a_share_ends_at_none_and_at_all_requests():
+    mean = mean_of_metric("served_in_time_ppm", [10**6, Between(100_000, 10**6)])
+    assert (mean.lower, mean.estimate, mean.upper) == (0, 550_000, 10**6)

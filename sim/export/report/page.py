@@ -33,10 +33,10 @@ from sim.analysis.formatting import (
     time_text,
 )
 from sim.analysis.replicate import RunData
-from sim.analysis.results import point_label, shown_replicate, stored_result
+from sim.analysis.results import mean_of_metric, point_label, shown_replicate, stored_result
 from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
-from sim.analysis.stats.intervals import Interval, mean_interval
+from sim.analysis.stats.intervals import Interval
 from sim.analysis.story.answer import answer
 from sim.analysis.story.expectations import parsed, verdict_lines, with_remarks
 from sim.analysis.story.headlines import EVIDENCE, Headlines, Line
@@ -381,7 +381,7 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
             continue
         spread = ""
         if len(values) > 1:
-            spread = _mean_spread(name, mean_interval(values))
+            spread = _mean_spread(name, mean_of_metric(name, values))
         elif name == "commit_latency_p99_ns" and not (
             has_attackers or isinstance(values[0], AtLeast)
         ):

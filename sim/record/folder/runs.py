@@ -34,6 +34,7 @@ from sim.record.tables.definitions import TABLES, TableDefinition, table_of
 from sim.record.tables.digests import TableDigest, canonical, replicate_digest
 from sim.record.tables.recorder import PARTS, Window
 from sim.scenario.loading.run_folders import pinned
+from sim.scenario.sections.checks import is_part_of_whole
 from sim.settings.quantities import Approximate, AtLeast, Between
 
 SCHEMA = "creto-sim-run/1"
@@ -154,7 +155,7 @@ def restored_metrics(value: Mapping[str, Any]) -> dict[str, int | None]:
     """
     open_ended = {name: AtLeast(value["metrics"][name]) for name in value.get("at_least", ())}
     # Earlier releases left out the upper end of a share if it was 100 %.
-    upper_ends = {name: PPM for name in open_ended if name.endswith("_ppm")}
+    upper_ends = {name: PPM for name in open_ended if is_part_of_whole(name)}
     upper_ends |= value.get("at_most", {})
     ranges = {name: Between(open_ended[name], most) for name, most in upper_ends.items()}
     return with_open_waits({**value["metrics"], **_estimates(value), **open_ended, **ranges})

@@ -6,7 +6,6 @@ one region. `sim.engine.judging.asked_metrics` measures them when a replicate ha
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from functools import partial
 
@@ -21,6 +20,7 @@ from sim.scenario.sections.checks import (
     dimension_of,
     is_regional,
     measured_name,
+    metric_and_region,
     percentile_of,
 )
 
@@ -89,7 +89,7 @@ def metric_named(name: str) -> RunMetric | None:
 def described(name: str) -> RunMetric | None:
     """Return the metric that a run stores under `name`, with or without a unit, or None."""
     for stem in (name.rpartition("_")[0], name):
-        metric, region = [*re.split("_in_(?!time)", stem, maxsplit=1), ""][:2]
+        metric, region = metric_and_region(stem)
         if dimension_of(metric) and (not region or is_regional(metric)):
             found = asked_metric(metric, region or None)
             unit = name.removeprefix(stem)

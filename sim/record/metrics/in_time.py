@@ -156,7 +156,9 @@ class Waits:
         # Whatever the estimate says, no request can take less than it has already waited.
         slowest_ns = self._latencies.longest_ns
         ages_ns = self.requests.least_ages_ns(slowest_ns)
-        return AtLeast(max(found, self._latencies.if_all_ended(ppm, ages_ns)))
+        least_ns = self._latencies.if_all_ended(ppm, ages_ns)
+        # The estimate is a bound only while waits grow. A stalled chain may serve them all at once.
+        return AtLeast(least_ns if self.has_stalled else max(found, least_ns))
 
     def _estimate_ns(self, ppm: int) -> int | None:
         """Return the Kaplan-Meier estimate of a quantile, or a lower bound if there is none."""
@@ -275,8 +277,9 @@ class Waits:
             queue_ns = max(requests.backlog_ages_s[-1:], default=0) * SECOND_NS
             if self.unexcused_ages is not None:
                 queue_ns = min(queue_ns, max(self.unexcused_ages, default=0))
-            is_lost = self.has_halted or queue_ns > _CLEARLY * deadline_ns
-            if is_lost:
+            # The length of a stall does not tell how soon it will end.
+            is_too_long = queue_ns > _CLEARLY * deadline_ns and not self.has_stalled
+            if self.has_halted or is_too_long:
                 return Timeliness(judged, sure, sure, prospect=Prospect.LATE)
             return Timeliness(judged, sure, sure + young, prospect=Prospect.UNKNOWN)
         # Without a margin, the oldest request of a healthy run could seem stuck.

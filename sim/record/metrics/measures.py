@@ -296,16 +296,20 @@ def _block_latency(ppm: int, shared: SharedMetricData) -> int | None:
     """Return a quantile of the latencies of all proposed blocks; None until a quorum commits.
 
     A stalled or halted chain is still waiting for a block. If its waits cover a larger share of the
-    run than the quantile's tail (1 % for p99), the result is a lower bound that includes the wait,
-    however many blocks were committed before.
+    run than the quantile's tail (1 % for p99), the result is a lower bound. That of a halted chain
+    includes the wait, however many blocks were committed before.
     """
     ended, waiting = shared.blocks
     if not ended:
         return None
-    found = LatencyHistogram.of_values(ended).quantile_ns(ppm, waiting)
+    latencies = LatencyHistogram.of_values(ended)
+    found = latencies.quantile_ns(ppm, waiting)
     since_ns = shared.stopped_since_ns
     owed_ns = unfinished.owed_ns(shared.tables, since_ns, 1_000_000 - ppm) if since_ns else 0
-    return AtLeast(max(found or 0, owed_ns)) if owed_ns else found
+    if not owed_ns:
+        return found
+    may_resume = shared.stalled_since_ns is not None
+    return AtLeast(latencies.if_all_ended(ppm, waiting) if may_resume else max(found or 0, owed_ns))
 
 
 def direct_messages(outcome: str) -> TableFigure:

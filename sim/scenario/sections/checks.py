@@ -301,6 +301,19 @@ def measured_name(metric: str, region: str | None = None) -> str:
     return f"{metric}_in_{region}{unit or ('_bytes' if dimension_of(metric) == 'size' else '')}"
 
 
+def metric_and_region(stem: str) -> tuple[str, str]:
+    """Split a `measured_name` without its unit. The region is "" for the whole network."""
+    metric, *region = re.split("_in_(?!time)", stem, maxsplit=1)
+    return metric, "".join(region)
+
+
+def is_part_of_whole(name: str) -> bool:
+    """Return whether a `measured_name` is that of a share from 0 to 100 %, and no utilisation."""
+    stem, _, _unit = name.rpartition("_")
+    metric, _ = metric_and_region(stem)
+    return dimension_of(metric) == "share" and metric not in UTILISATIONS
+
+
 def _check_kind(value: Mapping[str, Any]) -> type[Any] | None:
     """Return the class of an expectation, given as a map of YAML values."""
     if "metric" in value:

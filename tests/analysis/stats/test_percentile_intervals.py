@@ -233,7 +233,7 @@ def test_lower_bounds_leave_an_interval_open() -> None:
     assert (mean_interval(bounds).lower, mean_interval(bounds).upper) == (900 * MS, inf)
     assert interval(paired_interval(exact, bounds), "ns") == "> 800 ms"
     assert interval(paired_interval(bounds, exact), "ns") == "< -800 ms"
-    assert interval(paired_interval(bounds, bounds), "ns") == "0 ns (unbounded)"
+    assert interval(paired_interval(bounds, bounds), "ns") == "unknown"
     assert isnan(paired_interval([5], [5]).lower)
 
 

@@ -169,8 +169,12 @@ def test_no_figure_gets_better_as_a_network_gets_worse(
         .metrics
         for name, step in steps.items()
     ]
+    has_stalled = seen[-1]["stalled_since_ns"] is not None
     for name in seen[0]:
-        if name.endswith(("_p50_ns", "_p99_ns", "_gap_ns")):
+        if has_stalled and name.startswith("block_latency"):
+            # A stall delays only a few blocks, so the latency may be low, but must be marked.
+            assert isinstance(seen[-1][name], AtLeast), name
+        elif name.endswith(("_p50_ns", "_p99_ns", "_gap_ns")):
             values = [metrics[name] for metrics in seen if metrics[name] is not None]
             # Under any overload the longest gap is one view that times out, sooner or later.
             least = 0.8 if steps is LOADS and name == "longest_commit_gap_ns" else 0.9

@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
+from math import inf
 from typing import Any, NamedTuple
 
 from sim.monitor.base import Violation
@@ -441,7 +442,9 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     is_open = isinstance(value, AtLeast) and not goes_on
     # The last gap of a stalled chain is still growing, and may yet exceed any upper bound.
     is_open |= stopped and name == "longest_commit_gap_ns"
-    if complete and is_open and not high and (low or at_most is not None):
+    upper_end = value.most if isinstance(value, Between) else inf
+    may_be_high = at_most is not None and upper_end > at_most
+    if complete and is_open and not high and (low or may_be_high):
         return VerdictLine(words, NOT_TESTED, f"{found} when the run ended")
     if complete:
         return VerdictLine(words, "missed" if low or high else "met", found)

@@ -11,7 +11,7 @@ from sim.record.folder.runs import restored_metrics
 from sim.settings.quantities import AtLeast, Between, range_of
 
 
-def run(folder, back, duration="10 s"):
+def run(folder, back, duration="10 s", **more):
     """The quorum is lost from 1 s to 4.5 s, and again from 7.5 s until `back`."""
     crash = {"kind": "crash", "nodes": {"ids": [0, 1]}}
     settings = {
@@ -27,7 +27,7 @@ def run(folder, back, duration="10 s"):
         ],
         "expect": [{"metric": "commit_latency_p99", "at_most": "6 s"}],
     }
-    return sim.run(sim.load_scenario(settings), folder, progress=False)
+    return sim.run(sim.load_scenario(settings | more), folder, progress=False)
 
 
 @pytest.fixture(scope="module")
@@ -43,6 +43,14 @@ def test_the_waits_are_lower_bounds_of_those_in_a_longer_run(stalled, tmp_path):
         assert short.metrics[name] < long.metrics[name]
     assert long.verdict == "missed"
     assert short.verdict not in ("met", "missed")
+
+
+def test_a_range_decides_the_limits_that_lie_outside_it(tmp_path):
+    limits = [{"at_most": "80 %"}, {"at_most": "10 %"}, {"at_least": "10 %"}, {"at_least": "80 %"}]
+    expect = [{"metric": "served_in_time", **limit} for limit in limits]
+    found = run(tmp_path, back="20 s", request_deadline="1 s", expect=expect)
+    assert isinstance(found.results[0].metrics["served_in_time_ppm"], Between)
+    assert [line.outcome for line in found.verdict.lines] == ["met", "missed", "met", "missed"]
 
 
 def test_frames_and_tables_give_both_ends_of_the_share(stalled):

@@ -147,7 +147,7 @@ __all__ = [
     "worst",
     "worst_slowdowns",
 ]
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 _install_compiled()
 _install_moved()

@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.compatibility.releases import RELEASES
+
 ROOT = Path(__file__).parents[2]
 
 
@@ -35,7 +37,7 @@ def files_of(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Path]:
     return unpack
 
 
-@pytest.fixture(params=["2e66ae2", "38c7d23", "4149a9c1", "fcdf6e9e", "96e2b87a"])
+@pytest.fixture(params=RELEASES)
 def release(
     request: pytest.FixtureRequest, files_of: Callable[[str], Path], monkeypatch: pytest.MonkeyPatch
 ) -> Path:

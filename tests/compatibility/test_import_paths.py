@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from sim.moved import MOVED
+from tests.compatibility.releases import since
 
 ROOT = Path(__file__).parents[2]
 MAY_USE_OLD_PATHS = ("sim/moved.py", "tests/compatibility/")
@@ -36,7 +37,7 @@ def test_no_old_import_path_hides_a_module():
 
 
 @pytest.mark.parametrize(
-    ("release", "commit"), [(name, name) for name in ("fcdf6e9e", "96e2b87a")], indirect=["release"]
+    ("release", "commit"), [(name, name) for name in since("fcdf6e9e")], indirect=["release"]
 )
 def test_every_module_of_the_release_can_be_imported(release, commit):
     command = ["git", "ls-tree", "-r", "--name-only", commit, "sim"]

@@ -13,6 +13,7 @@ import sim
 from sim.cli.main import app
 from sim.record.folder.runs import Run
 from sim.scenario.schema import schema
+from tests.compatibility.releases import since
 from tests.release.facts import differences, read
 from tests.release.interface import promised
 from tests.release.keys import keys_of
@@ -38,7 +39,14 @@ def assert_files_are_read(run: Run) -> None:
 
 @pytest.mark.parametrize(
     ("release", "count"),
-    [("2e66ae2", 12), ("38c7d23", 12), ("4149a9c1", 3), ("fcdf6e9e", 3), ("96e2b87a", 4)],
+    [
+        ("2e66ae2", 12),
+        ("38c7d23", 12),
+        ("4149a9c1", 3),
+        ("fcdf6e9e", 3),
+        ("96e2b87a", 4),
+        ("c250e0f8", 5),
+    ],
     indirect=["release"],
 )
 def test_the_runs_beside_the_notebooks_open(release, count):
@@ -63,8 +71,7 @@ def printed(*words: object) -> str:
         "smoke",
         "stall_4149a9c1",
         "flood_4149a9c1",
-        "smoke_fcdf6e9e",
-        "smoke_96e2b87a",
+        *(f"smoke_{commit}" for commit in since("fcdf6e9e")),
     ],
 )
 def test_a_complete_run_opens_whole(name, tmp_path):
@@ -95,7 +102,9 @@ def test_a_run_without_the_later_tables_is_viewed_billed_and_compared(name, tmp_
     assert old.frame(metrics=["served_in_time"])["served_in_time_percent"].to_list() == [None]
 
 
-@pytest.mark.parametrize(("commit", "version"), [("fcdf6e9e", "0.1.0"), ("96e2b87a", "0.5.0")])
+@pytest.mark.parametrize(
+    ("commit", "version"), [("fcdf6e9e", "0.1.0"), ("96e2b87a", "0.5.0"), ("c250e0f8", "0.6.0")]
+)
 def test_a_run_of_the_last_release_is_compared_with_a_new_one(commit, version, tmp_path):
     old = sim.open_run(STORED / f"smoke_{commit}")
     new = sim.run(old.scenario, tmp_path)
@@ -136,7 +145,7 @@ def test_the_schema_states_the_defaults_of_its_version():
 
 @pytest.mark.parametrize(
     ("release", "name"),
-    [(name, name) for name in ("38c7d23", "4149a9c1", "fcdf6e9e", "96e2b87a")],
+    [(name, name) for name in since("38c7d23")],
     indirect=["release"],
 )
 def test_a_released_file_resolves_to_the_same_scenario(release, name):

@@ -9,76 +9,51 @@ import re
 from pathlib import Path
 from typing import Any
 
+import matplotlib.pyplot as plt
+import polars as pl
 import pytest
 from matplotlib.figure import Figure
 
 import sim
+from tests.compatibility.releases import since
 from tests.docs.examples import RUN_ONLY, run_examples
 from tests.release.commands import commands
 
-NOTEBOOKS = [
-    *(
-        (release, name)
-        for release in ("2e66ae2", "38c7d23", "4149a9c1", "fcdf6e9e", "96e2b87a")
-        for name in (
-            *("01_first_run", "02_quorum", "03_forks", "04_weights", "05_attacks"),
-            *("06_capacity", "07_routing", "08_sensitivity", "09_protocols"),
-        )
+NOTEBOOKS = {
+    "2e66ae2": (2, 3, 5, 6, 8),
+    "38c7d23": range(1, 12),
+    "4149a9c1": (4, 5, 6, 12),
+    "fcdf6e9e": range(1, 13),
+    "96e2b87a": range(1, 15),
+    "c250e0f8": range(1, 10),
+}
+"""The numbers of each release's notebooks, except those whose code the next release kept."""
+_HOW_TOS = (
+    *("how-to/use-the-python-api", "how-to/build-scenarios-in-python", "how-to/write-an-attack"),
+    *("how-to/bring-your-own-network", "how-to/explore", "how-to/find-the-capacity"),
+    "model/outcomes",
+)
+_GUIDES = (
+    *("first-study", "guide/python", "guide/write-an-attack", "guide/cheapest-attack"),
+    *("guide/cost", "guide/curves", "guide/faults", "guide/long-runs", "guide/searches"),
+    *("guide/slowdowns", "guide/studies", "guide/write-a-protocol", "model/network"),
+)
+PAGES = {
+    "4149a9c1": _HOW_TOS,
+    "fcdf6e9e": (
+        *_HOW_TOS,
+        *("tutorial/first-study", "how-to/read-results", "how-to/add-simpy-processes"),
+        *("how-to/draw-a-curve", "how-to/estimate-the-monthly-bill", "how-to/fit-a-testbed"),
+        *("how-to/plan-a-deployment", "how-to/run-the-experiments", "how-to/small-runs"),
+        *("how-to/table-files", "how-to/view-a-run", "how-to/run-a-search", "how-to/use-a-graph"),
+        *("how-to/find-the-cheapest-attack", "how-to/list-validators-in-a-file"),
     ),
-    ("38c7d23", "11_healing"),
-    ("4149a9c1", "11_healing"),
-    ("4149a9c1", "12_findings"),
-    ("fcdf6e9e", "11_healing"),
-    ("fcdf6e9e", "12_findings"),
-    *(
-        ("96e2b87a", name)
-        for name in ("11_healing", "12_findings", "13_retry_storm", "14_slowdowns")
-    ),
-    # These simulate for half a minute each.
-    pytest.param("2e66ae2", "10_validation", marks=pytest.mark.slow),
-    pytest.param("38c7d23", "10_validation", marks=pytest.mark.slow),
-    pytest.param("4149a9c1", "10_validation", marks=pytest.mark.slow),
-    pytest.param("fcdf6e9e", "10_validation", marks=pytest.mark.slow),
-    pytest.param("96e2b87a", "10_validation", marks=pytest.mark.slow),
-]
-PAGES = [
-    *("how-to/use-the-python-api", "how-to/read-results", "how-to/build-scenarios-in-python"),
-    *("how-to/add-simpy-processes", "how-to/write-an-attack", "model/outcomes"),
-    *(
-        pytest.param(page, marks=pytest.mark.slow)
-        for page in (
-            *("tutorial/first-study", "how-to/bring-your-own-network", "how-to/draw-a-curve"),
-            *("how-to/estimate-the-monthly-bill", "how-to/explore", "how-to/find-the-capacity"),
-            *("how-to/fit-a-testbed", "how-to/plan-a-deployment", "how-to/run-the-experiments"),
-            *("how-to/small-runs", "how-to/table-files", "how-to/view-a-run"),
-        )
-    ),
-]
-"""Pages of the manuals of 4149a9c1 and fcdf6e9e whose examples use the Python API."""
-LATER_PAGES = [
-    "how-to/run-a-search",
-    pytest.param("how-to/find-the-cheapest-attack", marks=pytest.mark.slow),
-    pytest.param("how-to/list-validators-in-a-file", marks=pytest.mark.slow),
-    pytest.param("how-to/use-a-graph", marks=pytest.mark.slow),
-]
-"""Further such pages of the manual of fcdf6e9e."""
-GUIDES = [
-    *("guide/python", "guide/write-an-attack", "model/network"),
-    *(
-        pytest.param(page, marks=pytest.mark.slow)
-        for page in (
-            *(
-                "first-study",
-                "contributing/add-an-attack",
-                "model/machines",
-                "guide/cheapest-attack",
-            ),
-            *("guide/cost", "guide/curves", "guide/experiments", "guide/faults", "guide/long-runs"),
-            *("guide/searches", "guide/slowdowns", "guide/studies", "guide/write-a-protocol"),
-        )
-    ),
-]
-"""Such pages of the manual of 96e2b87a, which is arranged differently."""
+    "96e2b87a": _GUIDES,
+    "c250e0f8": (*_GUIDES, "contributing/add-an-attack", "guide/experiments", "model/machines"),
+}
+"""The pages that use the Python API, except those whose examples the next release kept."""
+API_PAGES = ("how-to/use-the-python-api", "guide/python")
+"""These run on every commit, and the others with the slow tests."""
 SAMPLE = (
     "seven_nodes",
     "smoke",
@@ -109,20 +84,37 @@ def run_cell(code: str, where: str, names: dict[str, Any]) -> Any:
     return eval(compile(ast.fix_missing_locations(ast.Expression(last)), where, "eval"), names)
 
 
-@pytest.mark.parametrize(("release", "name"), NOTEBOOKS, indirect=["release"])
-def test_a_notebook_runs_on_its_own_data(release, name, monkeypatch):
+@pytest.fixture
+def figures(monkeypatch):
+    """Collect the figures of `plt.show`, and undo a notebook's display settings."""
+    shown = []
+    plt.switch_backend("agg")
+    monkeypatch.setattr(plt, "show", lambda: shown.append(plt.gcf()))
+    with plt.rc_context(), pl.Config():
+        yield shown
+    plt.close("all")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("release", "notebook"),
+    [(release, number) for release, numbers in NOTEBOOKS.items() for number in numbers],
+    indirect=["release"],
+)
+def test_a_notebook_runs_on_its_own_data(release, notebook, figures, monkeypatch):
     monkeypatch.chdir("notebooks")
+    (name,) = (file.stem for file in Path().glob(f"{notebook:02}_*.ipynb"))
     cells = json.loads(Path(f"{name}.ipynb").read_text("utf-8"))["cells"]
-    names, figures = {"display": repr}, 0
+    names = {"display": repr}
     for number, cell in enumerate(cells):
         if cell["cell_type"] == "code":
             code = "".join(cell["source"])
             for before, now in CORRECTED.get(name, {}).items():
                 code = code.replace(before, now)
             shown = run_cell(code, f"{name}, cell {number}", names)
-            is_call = re.match(r"(?!print)[\w.]+\(", code.splitlines()[-1])
+            is_call = re.match(r"(?!print|plt\.)[\w.]+\(", code.splitlines()[-1])
             assert shown is not None or not is_call, f"cell {number} shows nothing"
-            figures += isinstance(shown, Figure)
+            figures += [shown] if isinstance(shown, Figure) else []
     assert figures
 
 
@@ -140,23 +132,16 @@ def test_the_python_examples_run(release):
         exec(compile(code, "example", "exec"), names)
 
 
-@pytest.mark.parametrize("release", ["4149a9c1", "fcdf6e9e"], indirect=True)
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.parametrize(
+    ("release", "page"),
+    [
+        pytest.param(release, page, marks=() if page in API_PAGES else pytest.mark.slow)
+        for release, names in PAGES.items()
+        for page in names
+    ],
+    indirect=["release"],
+)
 def test_the_examples_of_a_page_run(release, page, tmp_path):
-    done = run_examples(release / "sim" / "docs" / f"{page}.md", tmp_path, RUN_ONLY)
-    assert done.returncode == 0, done.stdout
-
-
-@pytest.mark.parametrize("release", ["fcdf6e9e"], indirect=True)
-@pytest.mark.parametrize("page", LATER_PAGES)
-def test_the_examples_of_a_later_page_run(release, page, tmp_path):
-    done = run_examples(release / "sim" / "docs" / f"{page}.md", tmp_path, RUN_ONLY)
-    assert done.returncode == 0, done.stdout
-
-
-@pytest.mark.parametrize("release", ["96e2b87a"], indirect=True)
-@pytest.mark.parametrize("page", GUIDES)
-def test_the_examples_of_a_guide_run(release, page, tmp_path):
     done = run_examples(release / "sim" / "docs" / f"{page}.md", tmp_path, RUN_ONLY)
     assert done.returncode == 0, done.stdout
 
@@ -183,7 +168,7 @@ def test_the_documented_modules_and_names_exist(release):
         pkgutil.resolve_name(name)
 
 
-@pytest.mark.parametrize("release", ["4149a9c1", "fcdf6e9e", "96e2b87a"], indirect=True)
+@pytest.mark.parametrize("release", since("4149a9c1"), indirect=True)
 def test_the_imports_of_all_examples_work(release):
     """This also covers the pages, and the blocks, that are not run."""
     files = [file.read_text("utf-8") for file in release.glob("scenarios/**/*.py")]
@@ -210,7 +195,7 @@ def test_a_scenario_runs(release, name, tmp_path):
     assert run.summary["replicates"][0]["metrics"]["blocks_committed"] > 0
 
 
-@pytest.mark.parametrize("release", ["38c7d23", "4149a9c1", "fcdf6e9e", "96e2b87a"], indirect=True)
+@pytest.mark.parametrize("release", since("38c7d23"), indirect=True)
 @pytest.mark.parametrize("name", ["disorder", "minimmit", "waves"])
 def test_a_user_defined_class_runs(release, name, tmp_path):
     scenario = sim.load_scenario(f"scenarios/own/{name}.yaml", ["duration=2s"])

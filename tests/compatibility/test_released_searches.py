@@ -17,7 +17,7 @@ import pytest
 import sim
 from tests.compatibility.test_released_data import assert_files_are_read, printed
 
-RUNS_INSIDE = {"fcdf6e9e": 15, "96e2b87a": 13}
+RUNS_INSIDE = {"fcdf6e9e": 15, "96e2b87a": 13, "c250e0f8": 12}
 """The number of runs in the archive of each release."""
 SEARCHES = ("capacity", "curve", "explore", "fit", "fuzz", "plan", "worst", "unfinished")
 EXPERIMENTS = ("baselines", "dht", "phase", "published", "recovery", "resilience")

@@ -16,11 +16,12 @@ Read = Callable[[str], pl.DataFrame]
 
 
 def recount(
-    read: Read, *, halted: bool = False, bounds: Container[str] = ()
+    read: Read, *, halted: bool = False, stalled: bool = False, bounds: Container[str] = ()
 ) -> dict[str, int | None]:
     """Return the headline figures of one replicate; `read` returns a table by name.
 
     `halted`: whether the chain can never commit again, which the tables do not tell.
+    `stalled`: whether it had stopped committing at the end of the run, but may resume.
     `bounds`: the figures that are lower bounds, for which every recorded age counts.
     """
     blocks, traffic = read("blocks"), read("traffic")
@@ -63,23 +64,43 @@ def recount(
         part = done if kind == "message" else found["transactions_committed"]
         found[share] = part * 1_000_000 // offered if offered else None
     found["messages_delivered"] = count("message", "delivered")
-    for name, (ends, open_ones, known) in _latencies(read, chain, agents, ended, halted).items():
+    return found | _percentiles(read, chain, agents, ended, halted, stalled, bounds)
+
+
+def _percentiles(
+    read: Read,
+    chain: pl.DataFrame,
+    agents: pl.DataFrame,
+    ended: int,
+    halted: bool,
+    stalled: bool,
+    bounds: Container[str],
+) -> dict[str, int | None]:
+    """A stall may end just after the run, so its lower bounds use only the current ages."""
+    times = pl.concat([pl.Series([0]), chain["committed_ns"].sort()])
+    gaps, waited = times.diff().drop_nulls().sort(), ended - int(times[-1])
+    latencies = _latencies(read, chain, agents, ended, halted)
+    found: dict[str, int | None] = {}
+    for name, (ends, open_ones, known) in latencies.items():
         for p, q in (("p50", 0.5), ("p99", 0.99)):
             figure = f"{name}_{p}_ns"
             found[figure] = quantile(ends, open_ones, q)
-            if figure in bounds and known.height:
+            if figure in bounds and stalled and name == "commit_latency":
+                found[figure] = _if_all_ended(ends, known, q)
+            elif figure in bounds and known.height:
                 found[figure] = max(found[figure] or 0, _if_all_ended(ends, known, q))
-    times = pl.concat([pl.Series([0]), chain["committed_ns"].sort()])
-    gaps, waited = times.diff().drop_nulls().sort(), ended - int(times[-1])
     if not (chain["quorum_committed_ns"] >= 0).any():
         # A block's latency ends when a quorum has committed it, which after a fork may be never.
         found |= {"block_latency_p50_ns": None, "block_latency_p99_ns": None}
-    elif halted or waited > max(10 * gaps[len(gaps) // 2], gaps[len(gaps) * 99 // 100]):
+    elif halted or stalled:
         # It stands still, and owes a block for so much of the run.
         for name, share in (("block_latency_p50_ns", 0.5), ("block_latency_p99_ns", 0.01)):
             waits = pl.Series([waited, *gaps.filter(gaps > 10 * gaps[len(gaps) // 2]).reverse()])
             for wait in waits.filter(waits.cum_sum() > share * ended).head(1):
-                found[name] = max(found[name] or 0, min(wait, waited))
+                if halted:
+                    found[name] = max(found[name] or 0, min(wait, waited))
+                else:
+                    found[name] = _if_all_ended(*latencies["block_latency"][:2], 1 - share)
     return found
 
 

@@ -39,6 +39,7 @@ WORLDS: dict[str, dict[str, Any]] = {
         ],
     },
     "a halted chain": {"faults": [down([4, 5, 6], "2 s")]},
+    "a final stall": {"faults": [down([4, 5, 6], "2 s", "7 s")]},
     "double voters": {"adversaries": [{"kind": "double_vote", "nodes": {"ids": [0, 1]}}]},
 }
 
@@ -58,9 +59,10 @@ def differences(done: Any) -> list[str]:
     opened = open_run(done.path)
     for result in done.results:
         halted = result.metrics["halted_since_ns"] is not None
+        stalled = bool(result.metrics["stalled_since_ns"])
         read = table_reader(opened, result.point, result.replicate)
         bounds = [name for name, value in result.metrics.items() if isinstance(value, AtLeast)]
-        anew = recount(read, halted=halted, bounds=bounds)
+        anew = recount(read, halted=halted, stalled=stalled, bounds=bounds)
         has_buckets = bool((read("fine_latency")["second"] < 0).any())
         found += [
             f"point {result.point}, replicate {result.replicate}, {name}: "

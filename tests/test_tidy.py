@@ -17,6 +17,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
 SOURCES = sorted((ROOT / "sim").rglob("*.py"))
+EVIDENCE = sorted((ROOT / "notebooks" / "evidence").glob("*.py"))
 TESTS = sorted((ROOT / "tests").rglob("*.py"))
 PROTOCOL = sorted((ROOT / "sim" / "protocol").rglob("*.py"))
 TOP_LEVEL = {"sim", "scenarios", "notebooks", "results", "tests", "pyproject.toml", "README.md"}
@@ -24,7 +25,6 @@ SUITES_ACROSS_PACKAGES = {
     "benchmarks",
     "compatibility",
     "conformance",
-    "evidence",
     "laws",
     "notebooks",
     "paper",
@@ -95,7 +95,7 @@ def test_protocol_has_no_float_and_no_true_division() -> None:
 def test_lines_stay_readable() -> None:
     long = [
         f"{_name(path)}:{number}"
-        for path in SOURCES + TESTS
+        for path in SOURCES + TESTS + EVIDENCE
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1)
         if len(line) > LINE_COLUMNS
         and len(re.sub(r"\s*# (type: ignore|noqa).*", "", line)) > LINE_COLUMNS  # as ruff counts
@@ -106,7 +106,7 @@ def test_lines_stay_readable() -> None:
 def test_functions_stay_readable() -> None:
     long = [
         f"{where}: {node.name}"
-        for where, node in _all_nodes(SOURCES + TESTS)
+        for where, node in _all_nodes(SOURCES + TESTS + EVIDENCE)
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
         and node.end_lineno - node.lineno >= FUNCTION_LINES
     ]

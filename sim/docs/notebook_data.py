@@ -1,6 +1,6 @@
 """Remake the stored results that the notebooks read: `python -m sim.docs.notebook_data [NAME]...`.
 
-`python -m tests.evidence` calls these functions, and notices when their results have gone stale.
+`python -m notebooks.evidence` calls these functions, and detects when their results are stale.
 """
 
 from __future__ import annotations

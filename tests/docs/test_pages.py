@@ -20,7 +20,7 @@ def test_the_examples_of_the_page_run(page: str, tmp_path: Path) -> None:
             pytest.skip(f"{library} is not installed; .ci/run installs it")
     done = run_examples(PAGES[page], tmp_path)
     print(done.stdout)
-    assert done.returncode == 0, f"see the captured output, or run python -m tests.evidence {page}"
+    assert done.returncode == 0, f"see the output, or run python -m notebooks.evidence {page}"
 
 
 @pytest.mark.parametrize(

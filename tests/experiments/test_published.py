@@ -8,11 +8,11 @@ from statistics import fmean
 import pytest
 from typer.testing import CliRunner
 
+from notebooks.evidence.catalogue import MEASUREMENTS
 from sim import load_scenario, run
 from sim.cli.main import app
 from sim.experiments.published import deployments, measure, model
 from sim.experiments.published_quirks import QUIRKS
-from tests.evidence.catalogue import MEASUREMENTS
 from tests.support.paths import ROOT
 
 FOLDER = ROOT / "scenarios" / "published"

@@ -27,7 +27,7 @@ LONG = ("finding_agents", "protocols")
 """The notebooks that run whole studies."""
 LIBRARIES = ("sim", "polars", "networkx", "matplotlib.pyplot", "matplotlib.colors")
 NUMBER = re.compile(r"(?<!Phase )(?<![\w.,])\d+(?:[.,]\d+)*\b")
-RENEW = "run python -m tests.evidence"
+RENEW = "run python -m notebooks.evidence"
 
 
 def _shown(code_cells) -> list[str]:

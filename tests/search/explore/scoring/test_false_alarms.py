@@ -2,8 +2,8 @@
 
 import pytest
 
+from notebooks.evidence.bug_searches import SHIPPED
 from sim.search.explore.portfolio import explore
-from tests.evidence.bug_searches import SHIPPED
 from tests.search.explore.scoring import unseen
 
 KINDS = {name: name for name in SHIPPED} | {"monadbft": f"{unseen.OWN / 'monadbft.py'}:MonadBft"}

@@ -1,0 +1,181 @@
+"""What `explore` finds in broken protocols, and whether it raises an alarm in correct ones.
+
+Every search runs in this process, and its budget is CPU time, so a busy machine changes little.
+A faster machine, or compiled validators, play more schedules within the same budget.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import cache
+from typing import Any, NamedTuple
+
+import polars as pl
+
+from notebooks.evidence import fingerprints
+from notebooks.evidence.fingerprints import Fingerprint, Metrics
+from notebooks.evidence.measurement import Measurement
+from sim.compiled.finder import core
+from sim.search.explore import portfolio
+from sim.search.explore.scoring import mutants as scoring
+from sim.search.explore.scoring.flaws import known_flaws
+from sim.search.explore.scoring.mutator import own_kind
+from sim.search.explore.workers import STRATEGIES, Worker
+from sim.search.protocols import parts_of
+from tests.search.explore.scoring import unseen
+
+MUTANT_CPU_S = 30
+FLAW_CPU_S = 30
+FLAW_SEEDS = (1,)
+CORRECT_CPU_S = 5
+SHIPPED = (
+    *("creto", "pbft", "tendermint", "hotstuff", "streamlet", "simplex"),
+    *("tusk", "bullshark", "mysticeti", "autobahn", "alpenglow"),
+)
+_MONADBFT = str(unseen.OWN / "monadbft.py:MonadBft")
+
+
+class Target(NamedTuple):
+    """A protocol to search, with the first columns of its row."""
+
+    columns: Mapping[str, Any]
+    protocol: Mapping[str, Any]
+    seed: int = 1
+
+
+def _searched(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
+    rows = []
+    for target in targets:
+        search = unseen.searched(target.protocol, target.seed, cpu_s)
+        was_interrupted = search.outcome == scoring.SURVIVED and not search.schedules
+        row = {
+            **target.columns,
+            "seed": target.seed,
+            "outcome": search.outcome,
+            "finding": search.finding,
+            "schedules": None if was_interrupted else search.schedules,
+            "cpu_s": round(search.cpu_s, 1),
+            "budget_cpu_s": cpu_s,
+            "validators": core(),
+        }
+        print(*row.values(), flush=True)
+        rows.append(row)
+    return pl.DataFrame(rows)
+
+
+def scored(searches: pl.DataFrame) -> pl.DataFrame:
+    """Return the searches of mutants that count. A mutant with its own tactic counts as missed."""
+    counted = searches.filter(~pl.col("outcome").is_in([scoring.OBVIOUS, scoring.RAISES]))
+    if "has_own_tactic" not in counted.columns:
+        return counted
+    outcome = pl.when("has_own_tactic").then(pl.lit(scoring.SURVIVED)).otherwise("outcome")
+    return counted.with_columns(outcome=outcome)
+
+
+def _monadbft_mutants() -> Iterator[Target]:
+    for number, mutant in unseen.broken_mutants().items():
+        protocol = {"kind": own_kind(mutant.sources, "MonadBft"), "settings": {}}
+        yield Target({"mutant": number}, protocol)
+
+
+def _baseline_mutants() -> Iterator[Target]:
+    """Yield the mutants of the small baselines that are not judged harmless or undecided."""
+    judged = unseen.baseline_judgements()
+    for name in unseen.BASELINES:
+        rules_name, mutants = unseen.baseline_mutants(name)
+        for number, mutant in enumerate(mutants, 1):
+            row = judged.get((name, number), {"judgement": "broken", "has_own_tactic": "no"})
+            if row["judgement"] == "broken":
+                columns = {"protocol": name, "mutant": number}
+                columns["has_own_tactic"] = row["has_own_tactic"] == "yes"
+                protocol = {"kind": own_kind(mutant.sources, rules_name), "settings": {}}
+                yield Target(columns, protocol)
+
+
+def _flaws() -> Iterator[Target]:
+    for seed in FLAW_SEEDS:
+        for flaw in known_flaws():
+            columns = {"flaw": flaw.name, "origin": flaw.origin, "held_out": flaw.held_out}
+            yield Target(columns, {"kind": flaw.kind()}, seed)
+
+
+def _correct() -> Iterator[Target]:
+    for name in SHIPPED:
+        yield Target({"protocol": name, "is_mended": False}, {"kind": name})
+    yield Target({"protocol": "monadbft", "is_mended": False}, {"kind": _MONADBFT})
+    for flaw in known_flaws():
+        yield Target({"protocol": flaw.name, "is_mended": True}, {"kind": flaw.kind(mended=True)})
+
+
+def _of_search(kind: str, schedules: int) -> Metrics:
+    """Play the first schedules of the default search, and count what they covered."""
+    asked = {"seed": 1, "paced": False, "faults": None, "epoch_blocks": None}
+    protocol = parts_of({"kind": kind})["protocol"]
+    request = portfolio._request(protocol, None, None, strategies=STRATEGIES, **asked)
+    worker = Worker(request, 0)
+    worker.sample(lambda: False, schedules)
+    covered = worker.covered
+    return {
+        **{f"{name} schedules": count for name, count in sorted(covered.schedules.items())},
+        "faults": sum(covered.faults.values()),
+        "states": covered.states,
+        "findings": int(covered.finding is not None),
+    }
+
+
+@cache
+def _of_tactics() -> dict[str, Metrics]:
+    """Run a search that is long enough for every strategy to have its turns."""
+    return {"all strategies": _of_search("simplex", 40)}
+
+
+def _monadbft_fingerprint() -> Fingerprint:
+    changes = [(number, each.change) for number, each in unseen.broken_mutants().items()]
+    searches = {"monadbft": _of_search(_MONADBFT, 3)}
+    return fingerprints.of(MUTANT_CPU_S, changes, runs=searches | _of_tactics())
+
+
+def _baselines_fingerprint() -> Fingerprint:
+    mutants = [target.columns for target in _baseline_mutants()]
+    searches = {name: _of_search(name, 2) for name in unseen.BASELINES}
+    return fingerprints.of(MUTANT_CPU_S, mutants, runs=searches | _of_tactics())
+
+
+def _flaws_fingerprint() -> Fingerprint:
+    flaws = [(target.columns, target.seed) for target in _flaws()]
+    searches = {flaw.name: _of_search(flaw.kind(), 1) for flaw in known_flaws()}
+    return fingerprints.of(FLAW_CPU_S, flaws, runs=searches | _of_tactics())
+
+
+def _correct_fingerprint() -> Fingerprint:
+    protocols = [target.columns for target in _correct()]
+    searches = {name: _of_search(name, 1) for name in SHIPPED}
+    return fingerprints.of(CORRECT_CPU_S, protocols, runs=searches | _of_tactics())
+
+
+MEASUREMENTS = (
+    Measurement(
+        "monadbft_mutants",
+        lambda: _searched(_monadbft_mutants(), MUTANT_CPU_S),
+        _monadbft_fingerprint,
+        "about 8 CPU-minutes",
+    ),
+    Measurement(
+        "baseline_mutants",
+        lambda: _searched(_baseline_mutants(), MUTANT_CPU_S),
+        _baselines_fingerprint,
+        "about 3 CPU-minutes",
+    ),
+    Measurement(
+        "known_flaws",
+        lambda: _searched(_flaws(), FLAW_CPU_S),
+        _flaws_fingerprint,
+        "about 3 CPU-minutes",
+    ),
+    Measurement(
+        "false_alarms",
+        lambda: _searched(_correct(), CORRECT_CPU_S),
+        _correct_fingerprint,
+        "about 3 CPU-minutes",
+    ),
+)

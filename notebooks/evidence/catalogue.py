@@ -1,0 +1,33 @@
+"""All measurements. Each module lists its own."""
+
+from __future__ import annotations
+
+from notebooks.evidence import (
+    bft_smart,
+    bug_searches,
+    deployments,
+    findings,
+    leader_rates,
+    notebooks,
+    real_systems,
+    speed,
+    target_edges,
+    targets,
+    theory,
+)
+
+_MODULES = (
+    findings,
+    leader_rates,
+    speed,
+    target_edges,
+    targets,
+    theory,
+    real_systems,
+    bft_smart,
+    deployments,
+    bug_searches,
+    # The notebooks show the other measurements, so they are renewed last.
+    notebooks,
+)
+MEASUREMENTS = {each.name: each for module in _MODULES for each in module.MEASUREMENTS}

@@ -1,0 +1,102 @@
+"""The results that the notebooks read, their stored outputs, and the score of the hunt."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from tempfile import TemporaryDirectory
+
+import polars as pl
+
+import sim
+from notebooks.evidence import fingerprints
+from notebooks.evidence.fingerprints import Fingerprint, Metrics
+from notebooks.evidence.measurement import Measurement
+from sim.docs import notebook_data
+from sim.search.worst.slowdowns.protocols import SHIPPED
+from tests.notebooks.cells import FILES, run_cells, sources
+
+HUNT = "find_the_attackers"
+UNSEEN_SEEDS = range(101, 121)
+"""The thresholds of the hunt were chosen on the seeds 1 to 11, and on the main run."""
+_STORED_HERE = [name for name in notebook_data.RUNS if name != "main_run"]
+"""The measurement `main_job` stores the main run, so that the README shows the same one."""
+_SIMULATED_IN_CELLS = ("threats/fork_undone", "phase7", "baselines/three_continents")
+
+
+def _settings(names: Iterable[str]) -> list[str]:
+    return [fingerprints.of_settings(sim.load_scenario(name)) for name in names]
+
+
+def _small_runs(protocols: Iterable[str]) -> dict[str, Metrics]:
+    small = sim.load_scenario("baselines/three_continents", {"validators.count": 6})
+    troubled = small.with_fault("crash", nodes={"ids": [1]}, at="500 ms").set(duration="3 s")
+    return {
+        kind: fingerprints.of_run(troubled.set({"protocol": {"kind": kind}})) for kind in protocols
+    }
+
+
+def _stored_runs() -> pl.DataFrame:
+    runs = {name: notebook_data.keep_run(name) for name in _STORED_HERE}
+    return pl.DataFrame(
+        {"example": name, "verdict": str(run.verdict), "run_digest": run.digest[:16]}
+        for name, run in runs.items()
+    )
+
+
+def _stored_runs_fingerprint() -> Fingerprint:
+    scenarios = [notebook_data.RUNS[name].scenario for name in _STORED_HERE]
+    return fingerprints.of(_settings(scenarios), runs=fingerprints.of_designs("phase7"))
+
+
+def _score(seed: int) -> dict[str, int]:
+    """Run the notebook's own cells on newly drawn attackers."""
+    with TemporaryDirectory() as out:
+        run = sim.run(sim.load_scenario("hidden_attackers").set(seed=seed), out)
+        hunt = run_cells(HUNT, run, until_tag="answer")
+    return {
+        "seed": seed,
+        "attackers": len(hunt["attackers"]),
+        "left_a_trace": len(hunt["traced"]),
+        "named": len(hunt["accused"] & hunt["traced"]),
+        "honest_accused": len(hunt["accused"] - hunt["attackers"]),
+    }
+
+
+def _hunt_fingerprint() -> Fingerprint:
+    settings = _settings(["hidden_attackers"])
+    return fingerprints.of(sources(HUNT), settings, runs=fingerprints.of_designs("phase7"))
+
+
+def _slowdowns() -> pl.DataFrame:
+    frame = notebook_data.keep_slowdowns()
+    return frame.group_by("protocol", maintain_order=True).agg(pl.max("slowdown").round(2))
+
+
+def _slowdowns_fingerprint() -> Fingerprint:
+    return fingerprints.of(notebook_data.SLOWDOWN_SEARCH, runs=_small_runs(SHIPPED))
+
+
+def _outputs() -> pl.DataFrame:
+    notebook_data.keep_outputs(*FILES.values())
+    return pl.DataFrame({"notebook": list(FILES)})
+
+
+def _outputs_fingerprint() -> Fingerprint:
+    """`tests/notebooks` compares the outputs that come from stored data with that data."""
+    return fingerprints.of(
+        _settings(_SIMULATED_IN_CELLS),
+        runs=fingerprints.of_designs("phase7") | _small_runs(["hotstuff", "pbft", "tendermint"]),
+    )
+
+
+MEASUREMENTS = (
+    Measurement("notebook_runs", _stored_runs, _stored_runs_fingerprint, "about 5 CPU-minutes"),
+    Measurement(
+        "hunt",
+        lambda: pl.DataFrame(map(_score, UNSEEN_SEEDS)),
+        _hunt_fingerprint,
+        "about 8 CPU-minutes",
+    ),
+    Measurement("slowdowns", _slowdowns, _slowdowns_fingerprint, "about 20 CPU-minutes"),
+    Measurement("notebooks", _outputs, _outputs_fingerprint, "about 3 minutes, after all others"),
+)

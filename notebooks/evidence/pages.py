@@ -1,0 +1,115 @@
+"""Write the stored figures into the pages of `sim/docs/evidence/` and into the README.
+
+A page is made from the template of its name, in which each measurement is a variable that holds
+its data frame. In the README, the text between `<!-- measured: NAME -->` and `<!-- end -->` is the
+block NAME of `README.j2`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+
+from notebooks.evidence import bug_searches, findings, leader_rates, target_edges, targets
+from notebooks.evidence.catalogue import MEASUREMENTS
+from notebooks.evidence.measurement import COMMAND, ROOT, outdated
+from sim.analysis.formatting import time_text
+from sim.docs.entries import code
+from sim.experiments.scorecard.answer import margin_text, verdict_text
+from sim.experiments.scorecard.catalogue import TARGETS
+from sim.search.worst.halting import HALTING_TIMERS, HALTING_VIEWS
+
+README = ROOT / "README.md"
+_TEMPLATES = Path(__file__).with_name("templates")
+_MEASURED = re.compile(r"(<!-- measured: (\w+) -->\n).*?(<!-- end -->)", re.S)
+
+
+def stored_frames() -> dict[str, pl.DataFrame]:
+    return {name: each.stored() for name, each in MEASUREMENTS.items() if each.file.exists()}
+
+
+def page_texts(frames: Mapping[str, pl.DataFrame]) -> dict[Path, str]:
+    """Return the text of every page that shows measured figures."""
+    templates = _environment()
+    texts = {README: _readme(templates, frames)}
+    for file in sorted(_TEMPLATES.glob("*.md.j2")):
+        title, _, rest = templates.get_template(file.name).render(frames).partition("\n")
+        source = file.relative_to(ROOT).as_posix()
+        notice = f"<!-- Filled in by `{COMMAND} pages`. Edit {source}. -->"
+        texts[ROOT / "sim/docs/evidence" / file.stem] = f"{title}\n\n{notice}\n{rest}"
+    return texts
+
+
+def _readme(templates: Environment, frames: Mapping[str, pl.DataFrame]) -> str:
+    template = templates.get_template("README.j2")
+
+    def filled(found: re.Match[str]) -> str:
+        block = template.blocks[found[2]](template.new_context(dict(frames)))
+        return f"{found[1]}{''.join(block).strip()}\n{found[3]}"
+
+    return _MEASURED.sub(filled, README.read_text("utf-8"))
+
+
+def _where(frame: pl.DataFrame, **values: Any) -> pl.DataFrame:
+    return frame.filter(**values) if values else frame
+
+
+def _row(frame: pl.DataFrame, **values: Any) -> dict[str, Any]:
+    """Return the only row with these values, or the only row."""
+    (row,) = _where(frame, **values).to_dicts()
+    return row
+
+
+def _origin(frame: pl.DataFrame) -> str:
+    command = frame["command"][0]
+    text = f"`{command}` at commit `{frame['commit'][0]}`"
+    return f"{text} (now **outdated**)" if _is_outdated(frame) else text
+
+
+def _is_outdated(frame: pl.DataFrame) -> bool:
+    return frame["command"][0].removeprefix(f"{COMMAND} ") in outdated()
+
+
+def _environment() -> Environment:
+    templates = Environment(
+        loader=FileSystemLoader(_TEMPLATES),
+        undefined=StrictUndefined,
+        keep_trailing_newline=True,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    templates.filters |= {
+        "row": _row,
+        "rows": lambda frame, **values: _where(frame, **values).to_dicts(),
+        "origin": _origin,
+        "number": lambda value, decimals=0: f"{value:,.{decimals}f}",
+        "percent": lambda share, decimals=0: f"{100 * share:.{decimals}f} %",
+        "signed_percent": lambda share: f"{round(100 * share):+} %".replace("+0", "0"),
+        "where": _where,
+        "other_than": lambda frame, **values: frame.remove(**values),
+        "code_list": lambda names: code(*names),
+        "scored": bug_searches.scored,
+        "time": time_text,
+        "stake": findings.stake_text,
+        "goals_table": findings.goals_table,
+        "together_with": lambda frame, other: pl.concat([frame, other], how="vertical_relaxed"),
+        "worst_rates": leader_rates.worst_rates,
+        "documented": lambda frame: frame.filter(pl.col("key").is_in(targets.IN_THE_DOCUMENT)),
+        "millions": lambda usd: f"${usd / 1e6:.2f} million",
+        "price_change": targets.price_change_text,
+    }
+    templates.globals |= {"halting_timers": HALTING_TIMERS, "halting_views": HALTING_VIEWS}
+    templates.globals |= {
+        "target": TARGETS.__getitem__,
+        "timed_targets": targets.TIMED,
+        "verdict_text": verdict_text,
+        "margin_text": margin_text,
+        "own_rate": target_edges.OWN_RATE,
+    }
+    templates.tests["outdated"] = _is_outdated
+    return templates

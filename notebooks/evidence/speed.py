@@ -1,0 +1,135 @@
+"""What the README's main job shows, and how long it and other whole runs take."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import polars as pl
+
+import sim
+from notebooks.evidence import fingerprints
+from notebooks.evidence.fingerprints import Fingerprint
+from notebooks.evidence.measurement import IMAGES, Measurement
+from sim.docs.notebook_data import RUNS, keep_run
+from sim.docs.notebook_outputs import with_few_colours
+from sim.protocol.units import SECOND_NS
+from tests.support.browsers import QUIET
+
+MAIN_JOB = RUNS["main_run"].scenario
+_CLIENTS = {"clients": {"rate": "1000 /s"}, "consensus": {"timer_base": "5 s"}}
+
+
+def _consensus_alone(protocol: str, validators: int, seconds: int) -> sim.Scenario:
+    settings = {"protocol": {"kind": protocol}, "validators": {"count": validators}}
+    return sim.load_scenario(settings | _CLIENTS | {"duration": f"{seconds} s"})
+
+
+def _timed_scenarios() -> dict[str, sim.Scenario]:
+    return {
+        f"`{MAIN_JOB}`": sim.load_scenario(MAIN_JOB),
+        "`million_agents`": sim.load_scenario("million_agents"),
+        "`million_agents_dht`": sim.load_scenario("million_agents_dht"),
+        "The main protocol, 150 validators": _consensus_alone("creto", 150, 30),
+        "PBFT, 100 validators": _consensus_alone("pbft", 100, 5),
+        "Mysticeti, 30 validators": _consensus_alone("mysticeti", 30, 10),
+    }
+
+
+def _timed(folder: Path, *words: str, compiled: bool) -> dict[str, Any]:
+    """Run `creto-sim` as a user would, with a cache of machine code in `folder`."""
+    settings = {name: text for name, text in os.environ.items() if name != "CRETO_SIM_COMPILED"}
+    settings["NUMBA_CACHE_DIR"] = str(folder / "cache")
+    if not compiled:
+        settings["CRETO_SIM_COMPILED"] = "0"
+    began_s = time.monotonic()
+    command = [sys.executable, "-m", "sim", *words]
+    child = subprocess.Popen(command, env=settings, stdout=subprocess.DEVNULL)
+    _, status, used = os.wait4(child.pid, 0)
+    child.returncode = os.waitstatus_to_exitcode(status)
+    assert child.returncode == 0, command
+    return {
+        "compiled": compiled,
+        "wall_s": round(time.monotonic() - began_s, 1),
+        "cpu_s": round(used.ru_utime + used.ru_stime, 1),
+        "peak_mib": used.ru_maxrss >> 10,
+    }
+
+
+def _timed_run(
+    folder: Path, work: str, scenario: sim.Scenario, *, compiled: bool
+) -> dict[str, Any]:
+    print(f"{work}, {'compiled' if compiled else 'as installed'}", flush=True)
+    file = scenario.set(name="timed").save(folder / "timed.yaml")
+    times = _timed(folder, "run", str(file), "--quiet", "--out", str(folder), compiled=compiled)
+    run = sim.open_run(folder / "timed/latest")
+    assert (run.manifest["platform"]["core"] != "interpreted") == compiled
+    blocks = run.frame()["blocks_committed"].item()
+    assert blocks > 0
+    return {
+        "work": work,
+        "simulated_s": scenario.duration_ns // SECOND_NS,
+        "blocks": blocks,
+    } | times
+
+
+def _speed_rows() -> pl.DataFrame:
+    scenarios = _timed_scenarios()
+    with TemporaryDirectory() as name:
+        folder = Path(name)
+        rows = [_timed_run(folder, "first run", sim.load_scenario(MAIN_JOB), compiled=False)]
+        # The main job leaves some of this scenario's kernels uncompiled.
+        _timed_run(folder, "warm-up", sim.load_scenario("million_agents_dht"), compiled=False)
+        rows += [_timed_run(folder, *each, compiled=False) for each in scenarios.items()]
+        rows.append({"work": "compile"} | _timed(folder, "compile", compiled=True))
+        rows += [_timed_run(folder, *each, compiled=True) for each in scenarios.items()]
+    return pl.DataFrame(rows)
+
+
+def _speed_fingerprint() -> Fingerprint:
+    settings = [fingerprints.of_settings(each) for each in _timed_scenarios().values()]
+    small = {
+        kind: fingerprints.of_run(_consensus_alone(kind, 4, 1)) for kind in ("pbft", "mysticeti")
+    }
+    return fingerprints.of(settings, runs=small | fingerprints.of_designs(MAIN_JOB))
+
+
+def _opening_chart(run: sim.Result) -> bytes:
+    """Return the chart with which a run's report opens, as a browser draws it."""
+    from playwright.sync_api import sync_playwright
+
+    with TemporaryDirectory() as folder, sync_playwright() as playwright:
+        report = run.report(Path(folder) / "report.html")
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=QUIET)
+        page = browser.new_page(viewport={"width": 1000, "height": 900}, device_scale_factor=1.5)
+        page.goto(report.as_uri())
+        return page.locator("figure.course").screenshot()
+
+
+def _main_job_rows() -> pl.DataFrame:
+    run = keep_run("main_run")
+    (IMAGES / "main-run.png").write_bytes(with_few_colours(_opening_chart(run)))
+    shown = run.frame().select("verdict", "blocks_committed", "longest_commit_gap_s")
+    return shown.with_columns(run_digest=pl.lit(run.digest[:16]))
+
+
+def _main_job_fingerprint() -> Fingerprint:
+    settings = fingerprints.of_settings(sim.load_scenario(MAIN_JOB))
+    return fingerprints.of(settings, runs=fingerprints.of_designs(MAIN_JOB))
+
+
+MEASUREMENTS = (
+    Measurement("main_job", _main_job_rows, _main_job_fingerprint, "about 1 CPU-minute; Chromium"),
+    Measurement(
+        "speed",
+        _speed_rows,
+        _speed_fingerprint,
+        "about 8 minutes on a quiet Linux machine with a C compiler",
+    ),
+)

@@ -1,0 +1,97 @@
+"""Every measured figure comes from a data file that names its origin and is not stale."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+import polars as pl
+import pytest
+
+from notebooks.evidence import fingerprints, measurement
+from notebooks.evidence.__main__ import main
+from notebooks.evidence.catalogue import MEASUREMENTS
+from notebooks.evidence.measurement import COMMAND, DATA, ORIGIN, ROOT, Measurement
+from notebooks.evidence.pages import README, page_texts, stored_frames
+from sim.engine.transport.wire import Wire
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", MEASUREMENTS)
+def test_no_figure_is_stale(name: str) -> None:
+    measured = MEASUREMENTS[name]
+    assert not measured.is_stale(), f"run {measured.command}: {measured.changes()}"
+
+
+def test_every_data_file_names_its_command_commit_and_hardware() -> None:
+    assert {file.stem for file in DATA.glob("*.csv")} == set(MEASUREMENTS)
+    for name, frame in stored_frames().items():
+        assert tuple(frame.columns[-len(ORIGIN) :]) == ORIGIN
+        (origin,) = frame.select(ORIGIN).unique().to_dicts()
+        assert origin["command"] == f"{COMMAND} {name}"
+        assert all(origin.values())
+
+
+def test_the_pages_show_the_stored_figures() -> None:
+    texts = page_texts(stored_frames())
+    different = [page.name for page, text in texts.items() if text != page.read_text("utf-8")]
+    assert not different, f"run {COMMAND} pages"
+
+
+def test_other_data_gives_other_pages() -> None:
+    frames = stored_frames()
+    frames["findings"] = frames["findings"].with_columns(pl.col("identities") + 1)
+    different = [
+        page for page, text in page_texts(frames).items() if text != page.read_text("utf-8")
+    ]
+    assert different == [README, ROOT / "sim/docs/evidence/findings.md"]
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(("added_ns", "is_noticed"), [(1, False), (5_000_000, True)])
+def test_only_a_visible_change_in_delays_moves_a_fingerprint(added_ns, is_noticed, monkeypatch):
+    measure = fingerprints._of_design.__wrapped__
+    before, launch = measure("phase7"), Wire.launch_copy
+
+    def launch_later(wire, departure, to, delay_ns, *rest, **named):
+        return launch(wire, departure, to, delay_ns + added_ns, *rest, **named)
+
+    monkeypatch.setattr(Wire, "launch_copy", launch_later)
+    assert bool(fingerprints.drift(before, measure("phase7"))) == is_noticed
+
+
+@pytest.mark.parametrize(
+    ("current", "moved"),
+    [({"a": 1004, "new": 1}, 0), ({"a": 1006}, 1), ({"a": 994}, 1), ({"a": None}, 1), ({}, 1)],
+)
+def test_a_metric_may_move_by_half_a_percent(current, moved):
+    assert len(fingerprints.drift({"a": 1000}, current)) == moved
+
+
+def test_a_regenerated_file_is_current_until_its_fingerprint_changes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(measurement, "DATA", tmp_path)
+    monkeypatch.setattr(measurement, "OUTDATED", tmp_path / "outdated.json")
+    monkeypatch.setattr(measurement, "_commit", lambda: "00123456")
+    inputs, run = ["four validators"], {"blocks": 7}
+    fingerprint = partial(fingerprints.of, inputs, runs={"small": run})
+    made = Measurement("blocks", lambda: pl.DataFrame({"n": [7]}), fingerprint, "1 s")
+    assert made.is_stale()
+    made.regenerate()
+    assert made.stored().select("n", "commit").rows() == [(7, "00123456")]
+    assert not made.is_stale()
+    run["blocks"] = 8
+    assert made.is_stale()
+    assert made.changes() == ["small: blocks was 7, and is now 8"]
+    made.mark_outdated()
+    assert (made.is_stale(), measurement.outdated()) == (False, {"blocks"})
+    made.regenerate()
+    assert (made.is_stale(), measurement.outdated()) == (False, set())
+    inputs.append("a crash")
+    assert made.is_stale()
+
+
+def test_an_unknown_name_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["nonesuch"]) == 2
+    assert "nonesuch: choose from findings, " in capsys.readouterr().err

@@ -131,6 +131,9 @@ def _members(kind: type) -> dict[str, object]:
     """Return the constants of a class, and for each method the name that it was defined under."""
     found = dict[str, object]()
     for name, member in inspect.getmembers(kind):
+        if name.startswith("__annotate"):
+            # Python 3.14 generates this function, but not for the copy's string annotations.
+            continue
         function = member.fget if isinstance(member, property) else member
         if inspect.isfunction(function) or inspect.ismethod(function):
             found[name] = function.__qualname__

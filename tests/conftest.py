@@ -23,8 +23,7 @@ pytest_plugins = [
     "tests.shared_runs",
     "tests.support.scenario_texts",
     "tests.tiers",
-    "tests.rotation",
-    "tests.cutoff",
+    "tests.seeds",
     "tests.crashes",
 ]
 

@@ -7,10 +7,25 @@ from pathlib import Path
 
 import pytest
 
-from sim import open_run
+from sim import load_scenario, open_run, run
+from tests.analysis.test_recount import differences
 from tests.shared_runs import shared_run
 
 ROOT = Path(__file__).resolve().parent.parent
+SCENARIOS = ROOT / "scenarios"
+SHIPPED = sorted(
+    p.relative_to(SCENARIOS).with_suffix("").as_posix() for p in SCENARIOS.rglob("*.yaml")
+)
+SHORTENED = {
+    "a_day": ["duration=30s", "record.step=1s"],
+    "clouds/lose_any_region": ["duration=10s"],
+    "findings/calm_long_repaired": ["duration=10s"],
+    "findings/large_blocks_repaired": ["duration=10s"],
+    "findings/mute_denial_repaired": ["duration=10s"],
+    "findings/mute_leader_repaired": ["duration=10s"],
+    "findings/spoiled_turns_repaired": ["duration=10s"],
+    "findings/ten_minutes_repaired": ["duration=10s"],
+}
 QUICK = ("smoke", "seven_nodes", "thousand_agents", "live", "transaction_relays")
 MILLION = (
     "million_agents",
@@ -37,17 +52,21 @@ def test_the_scenario_meets_what_it_expects(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", MILLION)
-def test_the_main_job_is_met(name: str) -> None:
-    outcome = shared_run(ROOT / "scenarios" / f"{name}.yaml")
-    assert outcome.verdict.outcome == "met", outcome.verdict.evidence
+@pytest.mark.replay
+@pytest.mark.parametrize("name", [name for name in SHIPPED if name not in SHORTENED])
+def test_a_shipped_scenario_agrees_with_the_recount(name: str) -> None:
+    """The scenarios in `findings/` replay the attacks that long searches found."""
+    outcome = shared_run(SCENARIOS / f"{name}.yaml")
+    assert not differences(outcome)
+    if name in MILLION + DIRECTORY or name.startswith("findings/"):
+        assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", DIRECTORY)
-def test_the_scenario_of_the_directory_is_met(name: str) -> None:
-    outcome = shared_run(ROOT / "scenarios" / f"{name}.yaml")
-    assert outcome.verdict.outcome == "met", outcome.verdict.evidence
+@pytest.mark.parametrize("name", SHORTENED)
+def test_the_start_of_a_long_scenario_agrees_with_the_recount(name: str, tmp_path: Path) -> None:
+    first, *_ = load_scenario(name, SHORTENED[name]).points()
+    assert not differences(run(first.scenario, tmp_path))
 
 
 def test_every_scenario_is_of_a_kind_that_is_run() -> None:

@@ -1,141 +1,84 @@
-"""The two tiers of tests: `-m quick` selects the first, and continuous integration runs both.
+"""The test tiers, and the rules that `--ci` enforces.
 
-A test is quick unless it is marked `slow` or `benchmark`, or its function is listed in
-`second_tier.txt`. That list is measured, not written: `pytest --measure-tiers` with the whole suite
-renews it. A new test is therefore quick until the list is renewed, and `--name-long-tests` names
-the quick tests that exceed the limits. `rotation.py` chooses among the slow tests.
+A test belongs to the slowest tier that it is marked with, and is `quick` if it has no such marker.
 """
 
 from __future__ import annotations
 
 import os
-import time
-from collections import defaultdict
 from collections.abc import Generator
-from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
-LIST = Path(__file__).with_name("second_tier.txt")
-ALWAYS_QUICK = "tests/release/"
-TEST_S, FUNCTION_S, FIXTURE_S = 0.25, 1.0, 1.0
-"""CPU time that moves a function to the second tier: of its mean case, of all its cases together,
-and of the shared fixtures that it needs."""
-
-
-def function_of(node_id: str) -> str:
-    """Return a test's id without its parameters."""
-    return node_id.partition("[")[0]
-
-
-def cpu_s() -> float:
-    """Return the CPU time of this process and of its children that have ended."""
-    return sum(os.times()[:4])
+CPU_LIMITS_S = {"benchmark": float("inf"), "slow": 900, "integration": 50, "quick": 15}
+"""The limit for one test, or for its fixtures. Each is several times the tier's longest test.
+They count CPU time, including that of child processes, because wall time depends on other load."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
-        "--measure-tiers", action="store_true", help=f"renew {LIST.name} for the tests that run"
-    )
-    parser.addoption(
-        "--name-long-tests",
+        "--ci",
         action="store_true",
-        help="name the quick tests that exceed the limits of their tier, without failing them",
+        help="fail tests that lack a tool or library, or that exceed their tier's CPU time limit",
     )
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.pluginmanager.register(Stopwatch())
-    if not hasattr(config, "workerinput"):
-        config.pluginmanager.register(TierLimits(config))
+    if config.getoption("ci"):
+        config.pluginmanager.register(CiRules())
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    second = set(LIST.read_text("utf-8").split())
-    for item in items:
-        is_apart = item.get_closest_marker("slow") or item.get_closest_marker("benchmark")
-        if not is_apart and function_of(item.nodeid) not in second:
-            item.add_marker(pytest.mark.quick)
+def tier_of(item: pytest.Item) -> str:
+    return next((tier for tier in CPU_LIMITS_S if item.get_closest_marker(tier)), "quick")
 
 
-class Cost(NamedTuple):
-    """The CPU time of a test, that of the shared fixtures that it needs, and its wall time."""
-
-    own_s: float
-    shared_s: float
-    wall_s: float
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if tier_of(item) == "quick":
+        item.add_marker(pytest.mark.quick)
 
 
-def cost_of(report: pytest.TestReport) -> Cost | None:
-    """Return the cost of a test from the report of its teardown, and None from other reports."""
-    figures = dict(report.user_properties).get("cost")
-    return Cost(*figures) if report.when == "teardown" and figures else None
+def cpu_s() -> float:
+    """Return the CPU time of this process and of its finished children."""
+    return sum(os.times()[:4])
 
 
-class Stopwatch:
-    """Measures each test in the process that runs it, and adds the cost to its last report."""
+class CiRules:
+    """Turns skips and overlong tests into failures.
+
+    A `skipif` marker is still honoured: it says that a test does not apply to this platform or
+    build. `pytest.skip` and `importorskip` say that something is missing.
+    """
 
     def __init__(self) -> None:
-        self._fixtures_s: dict[pytest.FixtureDef[object], float] = {}
-        self._began_s = self._began_wall_s = 0.0
+        self._phase_started_s = 0.0
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[object]) -> Generator[None]:
-        began_s = cpu_s()
-        try:
-            return (yield)
-        finally:
-            if fixturedef.scope != "function":
-                self._fixtures_s[fixturedef] = taken_s = cpu_s() - began_s
-                self._began_s += taken_s
+    def pytest_make_collect_report(self) -> Generator[None, pytest.CollectReport, object]:
+        report = yield
+        if report.skipped:
+            _fail(report, f"{report.longrepr[2]} (--ci allows no skips)")
+        return report
 
     def pytest_runtest_logstart(self) -> None:
-        self._began_s, self._began_wall_s = cpu_s(), time.monotonic()
+        self._phase_started_s = cpu_s()
 
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_runtest_teardown(self, item: pytest.Function) -> None:
-        used = (each[-1] for each in item._fixtureinfo.name2fixturedefs.values())
-        shared_s = sum(self._fixtures_s.get(fixture, 0) for fixture in used)
-        wall_s = time.monotonic() - self._began_wall_s
-        item.user_properties.append(("cost", (cpu_s() - self._began_s, shared_s, wall_s)))
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(
+        self, item: pytest.Item
+    ) -> Generator[None, pytest.TestReport, object]:
+        report = yield
+        spent_s = cpu_s() - self._phase_started_s
+        self._phase_started_s += spent_s
+        tier = tier_of(item)
+        if report.skipped and not hasattr(report, "wasxfail"):
+            if not any(marker.args[0] for marker in item.iter_markers("skipif")):
+                _fail(report, f"{report.longrepr[2]} (--ci allows no skips)")
+        elif report.passed and spent_s > CPU_LIMITS_S[tier]:
+            limit = f"the limit for {tier} tests is {CPU_LIMITS_S[tier]}"
+            _fail(report, f"took {spent_s:.0f} CPU-seconds, and {limit}: see tests/README.md")
+        return report
 
 
-class TierLimits:
-    """Holds the costs of test functions against the quick tier's limits, in the main process."""
-
-    def __init__(self, config: pytest.Config) -> None:
-        self._config = config
-        self._costs: defaultdict[str, list[Cost]] = defaultdict(list)
-
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if (cost := cost_of(report)) and not {"slow", "benchmark"} & set(report.keywords):
-            self._costs[function_of(report.nodeid)].append(cost)
-
-    def _too_long(self) -> dict[str, str]:
-        """Return the functions that belong in the second tier, each with its cost in words."""
-        found = {}
-        for function, cases in sorted(self._costs.items()):
-            own_s, shared_s = sum(c.own_s for c in cases), max(c.shared_s for c in cases)
-            is_long = own_s > min(TEST_S * len(cases), FUNCTION_S) or shared_s > FIXTURE_S
-            if is_long and not function.startswith(ALWAYS_QUICK):
-                found[function] = f"{own_s:.2f} s, cases: {len(cases)}, fixtures: {shared_s:.2f} s"
-        return found
-
-    def pytest_sessionfinish(self) -> None:
-        if self._config.getoption("measure_tiers"):
-            not_run = set(LIST.read_text("utf-8").split()) - self._costs.keys()
-            second = sorted(not_run | self._too_long().keys())
-            LIST.write_text("".join(f"{function}\n" for function in second), "utf-8")
-
-    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        if not self._config.getoption("name_long_tests"):
-            return
-        second = set(LIST.read_text("utf-8").split())
-        named = {name: cost for name, cost in self._too_long().items() if name not in second}
-        terminalreporter.section(f"quick tests over the limit of CPU time: {len(named)}")
-        for name, cost in named.items():
-            terminalreporter.line(f"{name} ({cost})")
-        if named:
-            terminalreporter.line(f"Make them faster, or renew {LIST.name} with --measure-tiers.")
+def _fail(report: pytest.TestReport | pytest.CollectReport, reason: str) -> None:
+    report.outcome = "failed"
+    report.longrepr = reason

@@ -85,8 +85,12 @@ def of_settings(scenario: Scenario) -> str:
 
 
 def of_run(scenario: Scenario) -> Metrics:
-    """Run a small scenario, and return those of its headline metrics that have a value."""
-    metrics = Probe(scenario).run().metrics
+    """Run a small scenario, and return its headline metrics."""
+    return headline(Probe(scenario).run().metrics)
+
+
+def headline(metrics: Metrics) -> Metrics:
+    """Select the metrics that published figures rest on, if they have a value."""
     return {name: int(value) for name in _METRICS if (value := metrics[name]) is not None}
 
 

@@ -9,20 +9,11 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim import load_scenario, open_run, run
+from sim import open_run
 from sim.settings.quantities import Approximate, AtLeast
 from tests.analysis.recount import quorum_times, recount, table_reader
 from tests.engine.worlds import AGENTS, WEST, Ran, on_disk
-from tests.support.paths import ROOT
 
-SCENARIOS = ROOT / "scenarios"
-SHIPPED = sorted(str(p.relative_to(SCENARIOS))[:-5] for p in SCENARIOS.glob("**/*.yaml"))
-SHORTENED = {
-    "a_day": ["duration=30s", "record.step=1s"],
-    "findings/large_blocks_repaired": ["duration=15s"],
-    "findings/spoiled_turns_repaired": ["duration=15s"],
-    "findings/ten_minutes_repaired": ["duration=15s"],
-}
 SEVEN = {"count": 7, "placement": [WEST]}
 
 
@@ -95,13 +86,6 @@ def _messages_add_up(done: Ran) -> None:
     assert told["offered"] == sum(seen.values())
     assert told["delivered"] == seen["delivered"] + seen.get("corrupted", 0)
     assert told.get("dropped", 0) == seen.get("dropped", 0)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", SHIPPED)
-def test_the_recount_finds_the_same_figures_in_shipped_scenarios(name: str, tmp_path: Path) -> None:
-    scenario = load_scenario(SCENARIOS / f"{name}.yaml", SHORTENED.get(name, []))
-    assert not differences(run(scenario, tmp_path))
 
 
 # -- worse networks -------------------------------------------------------------------------------

@@ -105,14 +105,15 @@ def commits_without(scenario: sim.Scenario, lost: Collection[str]) -> bool:
 
 
 @pytest.mark.slow
-def test_no_run_halts_with_fewer_groups_than_the_simulated_answer(tmp_path):
-    for seed, network in enumerate(map(drawn, range(NETWORKS))):
-        scenario = network.scenario(tmp_path)
-        options = {"largest": 1, "out": tmp_path / str(seed), "workers": 0, "progress": False}
-        fewest = sim.resilience(scenario, by="hoster", **options).fewest("hoster")
-        assert not commits_without(scenario, fewest), network
-        for fewer in combinations(sorted(set(network.hosters)), len(fewest) - 1):
-            assert not fewer or commits_without(scenario, fewer), (network, fewer)
+@pytest.mark.parametrize("seed", range(3))
+def test_no_run_halts_with_fewer_groups_than_the_simulated_answer(seed, tmp_path):
+    network = drawn(seed)
+    scenario = network.scenario(tmp_path)
+    options = {"largest": 1, "out": tmp_path / "out", "workers": 0, "progress": False}
+    fewest = sim.resilience(scenario, by="hoster", **options).fewest("hoster")
+    assert not commits_without(scenario, fewest), network
+    for fewer in combinations(sorted(set(network.hosters)), len(fewest) - 1):
+        assert not fewer or commits_without(scenario, fewer), (network, fewer)
 
 
 def bridged(side: int, bridges: int) -> Hosted:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 
 import numpy as np
@@ -16,6 +15,7 @@ from sim.analysis.markup.latex_text import latex_text
 from sim.analysis.markup.tables import latex_table, markdown_table
 from sim.cli.main import app
 from sim.record.folder.runs import RunError
+from tests.support.programs import program
 
 PROTOCOLS = ["simplex", "hotstuff", "pbft"]
 METRIC = "block_latency_p50"
@@ -113,7 +113,7 @@ def test_what_researchers_write_becomes_latex() -> None:
     assert "use LuaLaTeX or XeLaTeX" in latex
 
 
-@pytest.mark.skipif(not shutil.which("pdflatex"), reason="needs pdflatex")
+@pytest.mark.slow
 def test_a_table_compiles_whatever_its_characters(tmp_path) -> None:
     blocks = [(0x20, 0x530), (0x1E00, 0x2400), (0x27E0, 0x2800), (0x2A70, 0x2AB8)]
     text = "".join(chr(code) for block in blocks for code in range(*block)) + "中한🙂"
@@ -125,7 +125,7 @@ def test_a_table_compiles_whatever_its_characters(tmp_path) -> None:
     body = "\\clearpage\n".join(map(latex_table, tables))
     source = f"\\documentclass{{article}}\\begin{{document}}\n{body}\\end{{document}}\n"
     (tmp_path / "t.tex").write_text(source, encoding="utf-8")
-    command = ["pdflatex", "-interaction=nonstopmode", "-halt-on-error", "t.tex"]
+    command = [program("pdflatex"), "-interaction=nonstopmode", "-halt-on-error", "t.tex"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, check=False)
     assert done.returncode == 0, done.stdout[-800:]
     assert b"Missing character" not in (tmp_path / "t.log").read_bytes()

@@ -22,6 +22,7 @@ from sim.compiled import cache
 from sim.escapes import command_line
 from sim.record.folder.runs import open_run
 from sim.scenario.loading.load import load_scenario
+from tests.support.paths import python_path
 
 ROOT = Path(__file__).parents[2]
 SMALL = """\
@@ -57,7 +58,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "scenarios").mkdir()
     (tmp_path / "scenarios" / "small.yaml").write_text(SMALL)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setenv("PYTHONPATH", python_path())
     return tmp_path
 
 

@@ -17,6 +17,7 @@ from sim.record.folder.naming import folder_name
 from sim.record.folder.runs import open_run
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.loading.naming import own_name
+from tests.support.paths import python_path
 
 ROOT = Path(__file__).parents[2]
 TITLE = "Prüfung \u2013 测试 [eu] :on: ±"
@@ -60,7 +61,7 @@ def _process(*args: str, reads: bool = True, **environment: str) -> tuple[int, b
         [sys.executable, "-m", "sim", *args],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
-        env={**os.environ, "PYTHONPATH": str(ROOT), **environment},
+        env={**os.environ, "PYTHONPATH": python_path(), **environment},
     )
     assert process.stdout is not None
     if not reads:

@@ -39,42 +39,6 @@ adversaries:
 expect:
   - safety: held
 """
-SUITES = ("protocol", "traces", "paper", "live", "engine", "monitor")
-NOT_ABOUT_THE_CORE = (
-    # These parts of the suites are about features around the core, and run only interpreted.
-    "tests/engine/clouds/test_any_region.py",
-    "tests/engine/clouds/test_custody.py",
-    "tests/engine/clouds/test_recovery.py",
-    "tests/engine/clouds/test_scenarios.py",
-    "tests/engine/clouds/test_standby.py",
-    "tests/engine/clouds/test_trail.py",
-    "tests/engine/compliance/",
-    "tests/engine/faults/test_impairment.py",
-    "tests/engine/faults/test_injector.py",
-    "tests/engine/faults/test_link_effects.py",
-    "tests/engine/faults/test_rollouts.py",
-    "tests/engine/programs/",
-)
-INTERPRETED_ONLY = (
-    # They change the core from outside, stand in the place of its parts, or look into its modules.
-    "tests/protocol/test_planted_bugs.py",
-    "tests/protocol/test_schedules.py::test_a_known_fault_is_found_quickly",
-    "tests/protocol/test_schedules.py::test_what_fails_is_shrunk",
-    "tests/monitor/test_bounded_waits.py",
-    "tests/engine/validators/test_designs.py::test_a_pbft_primary_that_leaves_requests_waiting",
-    "tests/monitor/test_accountability.py::test_validators_that_meet_and_accuse_nobody",
-    "tests/monitor/test_agreement.py::test_in_what_is_held_final",
-    "tests/monitor/test_agreement.py::test_in_a_run_whose_validators_believe",
-    "tests/monitor/test_vote_safety.py",
-    "tests/live/test_live_parity.py",
-    "tests/engine/validators/test_crypto.py",
-    "tests/engine/lifecycle/test_memory.py",
-    "tests/engine/test_fields.py::test_every_parameter_of_the_protocol_is_read",
-    "tests/monitor/test_monitors.py::test_memory_is_bounded",
-    "tests/monitor/test_consequences.py",
-    "tests/protocol/baselines/test_baselines_safety.py::test_memory_does_not_grow_with_the_chain",
-    "tests/paper/test_hotstuff_clique.py::test_a_decision_takes_what_the_formula_says",
-)
 
 
 def environment(cache: Path, compiled: str) -> dict[str, str]:
@@ -88,7 +52,9 @@ def environment(cache: Path, compiled: str) -> dict[str, str]:
 
 @pytest.fixture(scope="module")
 def built(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A cache that holds the compiled core."""
+    """A cache that holds the compiled core. `.ci/run compiled` builds one for all processes."""
+    if shared := os.environ.get("CRETO_SIM_TEST_BUILD"):
+        return Path(shared)
     cache = tmp_path_factory.mktemp("cache")
     ended = subprocess.run(
         [sys.executable, "-m", "sim", "compile"],
@@ -196,28 +162,3 @@ def test_the_exhaustive_search_works_once_compiled(
     command += ["--out", str(tmp_path)]
     said = subprocess.check_output(command, env=environment(built, "1"), text=True)
     assert "with up to 1 fault" in said
-
-
-def run_tests(built: Path, marks: str, *suites: str) -> subprocess.CompletedProcess[str]:
-    """Run those tests of some suites that have the marks and can run on machine code."""
-    ignored = [f"--deselect={test}" for test in (*NOT_ABOUT_THE_CORE, *INTERPRETED_ONLY)]
-    options = ["-q", "-m", marks, "-p", "no:cacheprovider", *ignored]
-    return subprocess.run(
-        [sys.executable, "-m", "pytest", *options, *(f"tests/{suite}" for suite in suites)],
-        cwd=ROOT,
-        env=environment(built, "1"),
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-
-
-def test_the_quick_tests_pass_on_machine_code(built: Path) -> None:
-    ended = run_tests(built, "quick", *SUITES)
-    assert ended.returncode == 0, ended.stdout[-4000:]
-
-
-@pytest.mark.parametrize("suite", SUITES)
-def test_the_second_tier_passes_on_machine_code(built: Path, suite: str) -> None:
-    ended = run_tests(built, "not quick and not slow and not benchmark", suite)
-    assert ended.returncode in (0, pytest.ExitCode.NO_TESTS_COLLECTED), ended.stdout[-4000:]

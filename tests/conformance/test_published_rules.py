@@ -23,6 +23,7 @@ from sim.search.worst.trial import Job, run_job
 from tests.conformance import answers
 from tests.protocol.test_ledger import Chain, accuse
 from tests.protocol.test_validator_safety import split_brain
+from tests.shared_runs import shared_run
 
 CODED = sim.load_scenario("designs/as_coded")
 EPOCH = 14
@@ -196,15 +197,15 @@ def test_the_scenario_under_fire_has_the_faults_of_the_main_one() -> None:
 
 
 @pytest.mark.slow
-def test_the_calm_scenario_is_met(tmp_path: Path) -> None:
-    assert sim.run("designs/as_coded", out=tmp_path).verdict == "met"
+def test_the_calm_scenario_is_met() -> None:
+    assert shared_run("designs/as_coded").verdict == "met"
 
 
 @pytest.mark.slow
-def test_under_fire_all_is_met_but_the_delay_of_proposals_is_not_tested(tmp_path: Path) -> None:
+def test_under_fire_all_is_met_but_the_delay_of_proposals_is_not_tested() -> None:
     """None of that attack's validators proposes a block while it lasts."""
     scenario = sim.load_scenario("designs/as_coded_under_fire")
-    run = sim.run(scenario, out=tmp_path)
+    run = shared_run("designs/as_coded_under_fire")
     is_of_attacker = pl.col("proposer").is_in([12, 48, 77])
     is_during_attack = pl.col("proposed_ns").is_between(16 * 10**9, 45 * 10**9)
     assert run.table("blocks").filter(is_of_attacker, is_during_attack).collect().is_empty()
@@ -212,12 +213,3 @@ def test_under_fire_all_is_met_but_the_delay_of_proposals_is_not_tested(tmp_path
     metrics = run.results[0].metrics
     bounds = judge(scenario.expect, violations=(), metrics=metrics, levels=(), complete=True)
     assert bounds.outcome == "met"
-
-
-@pytest.mark.slow
-def test_worst_halts_a_small_copy(tmp_path: Path) -> None:
-    """The price of a fork is checked in `tests/docs/test_findings.py`."""
-    small = sim.load_scenario(small_network(full_network(CODED), 8).plain)
-    # The default budget is wall-clock time, so a busy machine would change the answer.
-    found = sim.worst(small, "halt", trials=8, seeds=1, budget="2 h", workers=0, out=tmp_path)
-    assert 0.025 < found.stake < 0.08

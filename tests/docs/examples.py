@@ -4,7 +4,7 @@ The blocks are taken in order, in an empty folder:
 
 - A block whose first line is `# file: NAME` is saved under that name.
 - A `python` block is executed. All Python blocks of a page share their variables.
-- A `bash` block is executed by a new shell, and every command in it must succeed.
+- A `bash` block is executed, and every command in it must succeed.
 - Any other `yaml` block is a part of a scenario. It must load when added to the starter scenario.
 - A `text` block is an excerpt of what the last executed block printed. See `excerpts`.
 - A block after the line `<!-- not run: reason -->` is skipped.
@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -25,6 +26,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.docs import excerpts
+from tests.support.paths import python_path
 
 ROOT = Path(__file__).parents[2]
 MANUAL = ROOT / "sim/docs"
@@ -44,6 +46,8 @@ RUN_ONLY = "--run-only"
 """For the pages of releases, whose outputs are those of their own code."""
 _RENEW = "--renew"
 _COLUMNS = "100"
+_SHOW_FAILURE = ' || echo "exit code $?"'
+_PLAIN_COMMAND = re.compile(r"""creto-sim (?:[\w ./:=,%+-]|'[^']*'|"[^"$`\\]*")*""")
 
 
 class Block(NamedTuple):
@@ -92,6 +96,25 @@ def _captured(printed: list[str]) -> Iterator[None]:
             print(printed[-1], end="")
 
 
+def _run_shell(script: str) -> None:
+    """Run a `bash` block. Plain `creto-sim` commands run here, which saves seconds of imports."""
+    lines = script.replace("\\\n", "").strip().splitlines()
+    if not all(_PLAIN_COMMAND.fullmatch(line.removesuffix(_SHOW_FAILURE)) for line in lines):
+        subprocess.run(["bash", "-euo", "pipefail", "-c", script], check=True)
+        return
+    from sim.cli.main import app
+
+    for line in lines:
+        sys.argv = shlex.split(line.removesuffix(_SHOW_FAILURE))
+        try:
+            app(prog_name="creto-sim")
+        except SystemExit as ended:
+            if ended.code and line.endswith(_SHOW_FAILURE):
+                print(f"exit code {ended.code}")
+            elif ended.code:
+                raise subprocess.CalledProcessError(ended.code, line) from None
+
+
 def shown_outputs(page: Path) -> Iterator[tuple[Block, str]]:
     """Run a page as a user would. Yield each `text` block with the output that it stands for."""
     session = sys.modules["__main__"] = types.ModuleType("__main__")
@@ -106,7 +129,7 @@ def shown_outputs(page: Path) -> Iterator[tuple[Block, str]]:
                 exec(compile("\n" * (block.line - 1) + block.text, page, "exec"), vars(session))
         elif block.language == "bash":
             with _captured(printed):
-                subprocess.run(["bash", "-euo", "pipefail", "-c", block.text], check=True)
+                _run_shell(block.text)
         elif block.language == "yaml":
             load_part_of_scenario(block.text)
         elif block.language == "text":
@@ -143,7 +166,7 @@ def run_examples(page: Path, folder: Path, *flags: str) -> subprocess.CompletedP
     """Run a page in a process of its own, so that what it defines reaches no other test."""
     settings = {
         "PATH": os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]]),
-        "PYTHONPATH": os.pathsep.join([str(ROOT), os.environ.get("PYTHONPATH", "")]),
+        "PYTHONPATH": python_path(),
         "MPLBACKEND": "Agg",
         "COLUMNS": _COLUMNS,
     }

@@ -16,6 +16,7 @@ from notebooks.evidence.pages import README, page_texts, stored_frames
 from sim.engine.transport.wire import Wire
 
 
+@pytest.mark.replay
 @pytest.mark.slow
 @pytest.mark.parametrize("name", MEASUREMENTS)
 def test_no_figure_is_stale(name: str) -> None:
@@ -95,3 +96,15 @@ def test_a_regenerated_file_is_current_until_its_fingerprint_changes(
 def test_an_unknown_name_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["nonesuch"]) == 2
     assert "nonesuch: choose from findings, " in capsys.readouterr().err
+
+
+@pytest.mark.integration
+def test_an_experiment_runs_every_case_and_fails_if_one_does(monkeypatch, capsys) -> None:
+    from notebooks.evidence import experiments
+
+    inverse = experiments.Experiment("it has an inverse", 1, [0, 1], lambda case, _: 1 / case)
+    monkeypatch.setitem(experiments.EXPERIMENTS, "inverse", inverse)
+    assert [experiments.main(names) for names in ([], ["inverse"], ["nonesuch"])] == [0, 1, 2]
+    printed = capsys.readouterr().out
+    assert "inverse 0: FAILED" in printed
+    assert "inverse 1: passed" in printed

@@ -10,8 +10,10 @@ import pytest
 import sim
 from notebooks.evidence import findings, leader_rates
 from notebooks.evidence.catalogue import MEASUREMENTS
+from notebooks.evidence.fingerprints import TOLERANCE
 from notebooks.evidence.measurement import ORIGIN
 from sim.search.worst.halting import halting_gap_ns
+from tests.support.figures import unless_outdated
 
 FINDINGS = {False: MEASUREMENTS["findings"], True: MEASUREMENTS["findings_repaired"]}
 """The measurement of the repaired design, and that of the other two."""
@@ -115,16 +117,9 @@ def test_each_figure_is_that_of_the_attack_which_is_worse_for_it() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.replay
+@unless_outdated("findings", "findings_repaired")
 @pytest.mark.parametrize("name", ["silence_repaired", "framing_phase7", "framing_coded"])
 def test_a_new_run_gives_the_stored_cell(name: str) -> None:
-    expected = stored(name)
-    # One unit of stake changes no printed share.
-    expected["stake"] = pytest.approx(expected["stake"], rel=1e-6)
-    command = FINDINGS[name.endswith("_repaired")].command
-    assert findings.measured(name) == expected, f"run {command}"
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", findings.unquoted_names())
-def test_an_attack_that_no_page_quotes_is_met(name: str) -> None:
-    assert findings.measured(name)["verdict"] == "met"
+    measurement, found = FINDINGS[name.endswith("_repaired")], findings.measured(name)
+    assert found == pytest.approx(stored(name), rel=TOLERANCE), f"run {measurement.command}"

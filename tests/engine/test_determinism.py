@@ -14,7 +14,7 @@ from sim.engine.run import run
 from sim.record.folder.runs import open_run
 from sim.scenario.loading.load import load_scenario
 from tests.engine.worlds import BUSY, Ran, on_disk, scenario, scenario_text, written
-from tests.support.paths import ROOT
+from tests.support.paths import ROOT, python_path
 
 PROGRAM = """
 import sys
@@ -29,7 +29,7 @@ def digest_elsewhere(path: Path, out: Path, hash_seed: str) -> str:
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM, str(path), str(out)],
         cwd=ROOT,
-        env={**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": python_path()},
         capture_output=True,
         text=True,
         check=True,

@@ -556,6 +556,7 @@ PROTOCOL = (
 )
 
 
+@pytest.mark.interpreted
 def test_every_parameter_of_the_protocol_is_read(tmp_path: Path) -> None:
     kinds: list[type[Any]] = list(PROTOCOL)
     falling = {"initial_level": 1, "cooldown_epochs": 1, "stability": {"latency": "50 ms"}}

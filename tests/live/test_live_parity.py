@@ -22,6 +22,8 @@ from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from tests.live.cluster import ClusterPlan, run_cluster
 
+pytestmark = pytest.mark.interpreted
+
 HERE = Path(__file__).parent
 SCENARIO = HERE / "parity.yaml"
 TRACE = HERE / "parity_trace.txt"

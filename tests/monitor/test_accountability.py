@@ -49,6 +49,7 @@ def test_sides_that_meet_and_convict_have_tested_accountability() -> None:
     assert probe.metrics["offenders_accused"] == 2
 
 
+@pytest.mark.interpreted
 def test_validators_that_meet_and_accuse_nobody_break_accountability(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

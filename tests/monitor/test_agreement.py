@@ -70,6 +70,7 @@ def test_in_commits_however_old(monkeypatch: pytest.MonkeyPatch) -> None:
     assert safety_line((found,)).outcome == "violated"
 
 
+@pytest.mark.interpreted
 def test_in_what_is_held_final_when_the_run_ends(
     split: tuple[Network, Network, Network], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -127,6 +128,7 @@ def test_in_what_a_single_one_reports() -> None:
     assert safety_line((found,)).outcome == "violated"
 
 
+@pytest.mark.interpreted
 def test_in_a_run_whose_validators_believe_forged_certificates(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

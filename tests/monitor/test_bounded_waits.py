@@ -14,6 +14,8 @@ from tests.adversaries.liveness_plants import nobody_asks_for_certificates
 from tests.protocol.harness import MS, Network, settings
 from tests.search.fuzz.lasting import failures
 
+pytestmark = pytest.mark.interpreted
+
 PARAMETERS = settings(leader="shuffled", timer_base_ns=100 * MS, timer_max_ns=200 * MS)
 CORE = Network(7, parameters=PARAMETERS).validators[0]
 

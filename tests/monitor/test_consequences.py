@@ -17,6 +17,8 @@ from sim.protocol.messages import VoteMessage
 from sim.protocol.types import QC, Block, EpochParameters, Evidence, Vote, WeightTable
 from tests.monitor.test_monitors import ROOT, Chain, accuse, commit, only, parameters
 
+pytestmark = pytest.mark.interpreted
+
 TERMS = OffenceRules(evidence_epochs=3, max_block_evidence=4)
 EVIDENCE = Evidence("double_vote", 3, 0, 1)
 

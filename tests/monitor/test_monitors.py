@@ -417,6 +417,7 @@ def test_supply_conservation(held: dict[str, int]) -> None:
     assert (found.monitor, found.node, found.window_from_ns) == ("supply_conservation", 1, 5)
 
 
+@pytest.mark.interpreted
 def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     assert base.KEEP > 8
     for module in (base, safety):

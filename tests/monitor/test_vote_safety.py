@@ -20,6 +20,8 @@ from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Timeout,
 from sim.scenario.sections.checks import Safety
 from tests.engine.worlds import crash, ran
 
+pytestmark = pytest.mark.interpreted
+
 ROOT = b"\x07" * 32
 N = 4
 MIND = 3

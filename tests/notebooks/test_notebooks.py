@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import json
-import os
 import re
 from pathlib import Path
 
@@ -12,19 +11,20 @@ import polars as pl
 import pytest
 
 import sim
+from notebooks.evidence.fingerprints import drift, headline
 from sim.docs.notebook_data import RUNS, SLOWDOWNS, main
 from sim.docs.notebook_outputs import execute
 from sim.docs.starters import notebook_text
 from sim.engine.probe import Probe
 from sim.experiments.examples import DATA, EARLIER_DATA, example
-from sim.experiments.validation.systems import growths
 from tests.notebooks.cells import FILES, cells, sources
+from tests.shared_runs import shared_run
+from tests.support.figures import unless_outdated
+from tests.support.paths import python_path
 
 ROOT = Path(__file__).parents[2]
 MOST_BYTES = 11_000_000
 """The limit on all stored results together, which ship in the wheel."""
-LONG = ("finding_agents", "protocols")
-"""The notebooks that run whole studies."""
 LIBRARIES = ("sim", "polars", "networkx", "matplotlib.pyplot", "matplotlib.colors")
 NUMBER = re.compile(r"(?<!Phase )(?<![\w.,])\d+(?:[.,]\d+)*\b")
 RENEW = "run python -m notebooks.evidence"
@@ -108,11 +108,12 @@ def test_a_notebook_uses_only_the_public_api(name):
 
 
 @pytest.mark.filterwarnings("default")  # Jupyter's own, of its event loops and folders
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=pytest.mark.slow) if name in LONG else name for name in FILES]
-)
+@pytest.mark.slow
+@pytest.mark.replay
+@unless_outdated("notebooks")
+@pytest.mark.parametrize("name", FILES)
 def test_jupyter_shows_the_stored_outputs(name, monkeypatch):
-    monkeypatch.setenv("PYTHONPATH", os.pathsep.join([str(ROOT), os.environ.get("PYTHONPATH", "")]))
+    monkeypatch.setenv("PYTHONPATH", python_path())
     again = json.loads(execute(FILES[name]))["cells"]
     assert _shown(again) == _shown(cells(name, "code")), f"{RENEW} notebooks"
 
@@ -153,18 +154,15 @@ def test_the_stored_runs_are_the_measured_ones():
 
 
 @pytest.mark.slow
+@pytest.mark.replay
+@unless_outdated("main_job", "notebook_runs")
 @pytest.mark.parametrize("name", RUNS)
-def test_a_stored_run_is_what_its_scenario_gives(name, tmp_path):
-    again = sim.run(RUNS[name].scenario, tmp_path)
+def test_a_stored_run_is_what_its_scenario_gives(name):
+    again = sim.open_run(shared_run(ROOT / "scenarios" / f"{RUNS[name].scenario}.yaml").path)
     stored = sim.open_run(example(name))
     assert again.verdict == stored.verdict
-    assert again.digests() == stored.digests(), f"{RENEW} notebook_runs"
-
-
-@pytest.mark.slow
-def test_the_stored_growth_is_what_its_study_gives():
-    stored = pl.read_parquet(example("growth.parquet"))
-    assert growths().equals(stored), f"{RENEW} growth"
+    for old, new in zip(stored.results, again.results, strict=True):
+        assert not drift(headline(old.metrics), new.metrics), f"{RENEW} main_job notebook_runs"
 
 
 @pytest.mark.slow

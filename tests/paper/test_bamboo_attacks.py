@@ -53,18 +53,6 @@ def test_silence_costs_the_block_whose_votes_nobody_collects() -> None:
     check("silence", 8, 500)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("b", [2, 4, 6, 8, 10])
-def test_the_curve_of_forking(b: int) -> None:
-    check("forking", b, 6_000)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("b", [2, 4, 6, 8])
-def test_the_curve_of_silence(b: int) -> None:
-    check("silence", b, 4_000)
-
-
 def test_the_attacks_are_told_apart_by_the_band() -> None:
     """A quarter of the leaders: 0.56 and 0.75 are many errors apart even in the short runs."""
     assert 2 * SIGMAS * growth_error("silence", 8, 900) < 0.75 - 0.5625

@@ -29,6 +29,8 @@ from tests.protocol.harness import MS, STAKE, Network, accounts, rules
 from tests.protocol.test_validator_faults import proposal_twin, vote_once, votes_in
 from tests.protocol.test_validator_safety import split_brain
 
+pytestmark = pytest.mark.interpreted
+
 Patch = pytest.MonkeyPatch
 
 

@@ -57,6 +57,7 @@ def test_a_schedule_depends_on_its_number_only() -> None:
     assert (first.broken, first.seen) == (again.broken, again.seen)
 
 
+@pytest.mark.interpreted
 @pytest.mark.parametrize(
     "name",
     ["lost persistence", "TC not on disk", "missing equivocation check", "whole blocks in proofs"],
@@ -66,6 +67,7 @@ def test_a_known_fault_is_found_quickly(name: str, monkeypatch: pytest.MonkeyPat
     assert first_failure(1, 60) is not None
 
 
+@pytest.mark.interpreted
 def test_what_fails_is_shrunk_and_can_be_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
     PLANTS["vote after timeout"](monkeypatch)
     found = first_failure(1, 40)

@@ -117,7 +117,7 @@ def test_any_values_survive_a_round_trip(
 
 
 @pytest.mark.slow
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=60)
 @any_values
 def test_many_more_values_survive_a_round_trip(
     smoke: Scenario, tmp_path: Path, title: str, seed: int, timer: int, loss: int

@@ -18,6 +18,7 @@ import psutil
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from tests.engine.worlds import scenario_text, written
+from tests.support.paths import python_path
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 
@@ -51,7 +52,7 @@ def start(*words: object) -> subprocess.Popen[str]:
     return subprocess.Popen(
         command_line(*words),
         cwd=ROOT,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONPATH": python_path()},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,

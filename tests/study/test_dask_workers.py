@@ -18,6 +18,7 @@ from sim.study import dask_cluster
 from sim.study.runner import WorkerPool, resume_study, run_study
 from sim.study.workers import ExecutorLost
 from tests.study.studies import ROOT, study, wait_until
+from tests.support.paths import python_path
 
 distributed = pytest.importorskip("distributed", reason="needs the extra `cluster`")
 pytestmark = pytest.mark.filterwarnings("default::ResourceWarning", "default::DeprecationWarning")
@@ -42,7 +43,7 @@ def spawn(cluster, tmp_path):
 
         def start(name, package=ROOT):
             command = [sys.executable, *words.split(), name, cluster.scheduler_address]
-            environment = {**os.environ, "PYTHONPATH": str(package)}
+            environment = {**os.environ, "PYTHONPATH": python_path(package)}
             worker = stack.enter_context(subprocess.Popen(command, cwd=tmp_path, env=environment))
             stack.callback(worker.kill)
             return worker

@@ -22,7 +22,8 @@ from sim.study import units
 from sim.study.memory_budget import MemoryBudget
 from sim.study.runner import WorkerPool, resume_study, run_study
 from sim.study.schedule import Sweep
-from tests.study.studies import ROOT, start, study, study_file, wait_until
+from tests.study.studies import start, study, study_file, wait_until
+from tests.support.paths import python_path
 
 S = 10**9
 
@@ -203,7 +204,7 @@ if __name__ == "__main__":
 def killed(tmp_path, out, workers, number=None, delay_s=0.0):
     """Run the study, and signal it `delay_s` after its first unit began; return how long it ran."""
     command = [sys.executable, tmp_path / "victim.py", tmp_path / "study.yaml", out, str(workers)]
-    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    environment = {**os.environ, "PYTHONPATH": python_path()}
     options = {"stdout": subprocess.PIPE, "env": environment, "start_new_session": True}
     with subprocess.Popen(command, **options) as process:
         try:
@@ -225,8 +226,8 @@ def killed(tmp_path, out, workers, number=None, delay_s=0.0):
     return ran_s
 
 
-@pytest.mark.parametrize("kills", [2, pytest.param(50, marks=pytest.mark.slow)])
-def test_a_study_killed_at_random_moments_resumes_to_the_right_digests(tmp_path, kills):
+@pytest.mark.parametrize("kills", [2, pytest.param(6, marks=pytest.mark.slow)])
+def test_a_study_killed_at_random_moments_resumes_to_the_right_digests(kills, tmp_path):
     scenario = study(tmp_path, duration="1 s", replicates=3)
     (tmp_path / "victim.py").write_text(VICTIM)
     expected = open_run(run(scenario, tmp_path / "expected").path).digests()

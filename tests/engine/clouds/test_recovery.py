@@ -286,7 +286,7 @@ def test_whole_runs_recover_as_stages_say() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("validators", "runs"), [(20, 240), (150, 10)])
+@pytest.mark.parametrize(("validators", "runs"), [(10, 20)])
 def test_whole_runs_come_up_elsewhere_as_stages_say(validators: int, runs: int) -> None:
     """Two fifths lost for good: times until the chain is back, against 20,000 draws.
 

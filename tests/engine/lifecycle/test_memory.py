@@ -16,6 +16,8 @@ from sim.world.agents import payload as book
 from tests.engine.census import census
 from tests.engine.worlds import AGENTS, BASE, SECOND, crash, world
 
+pytestmark = pytest.mark.interpreted
+
 LONG: dict[str, Any] = {
     "duration": "1 h",
     "validators": {"count": 10},

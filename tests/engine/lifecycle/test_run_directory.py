@@ -22,7 +22,7 @@ from sim.monitor.verdict import EXIT_CODES
 from sim.record.folder.runs import Run, open_run
 from tests.engine.worlds import SECOND, on_disk, scenario, scenario_text, written
 from tests.study.studies import wait_until
-from tests.support.paths import ROOT
+from tests.support.paths import ROOT, python_path
 
 LONG: dict[str, Any] = {
     "duration": "10 min",
@@ -65,7 +65,7 @@ def running(folder: Path, *tick_ns: str) -> Iterator[tuple[subprocess.Popen[str]
     process = subprocess.Popen(
         [sys.executable, "-c", PROGRAM, str(path), str(folder / "results"), *tick_ns],
         cwd=ROOT,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONPATH": python_path()},
         stdout=subprocess.PIPE,
         text=True,
     )

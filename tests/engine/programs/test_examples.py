@@ -1,6 +1,6 @@
 """The shipped programs are safe within their fault models, and the search finds planted bugs.
 
-The tests that need a compiler or a library are slow. `.ci/portability go-and-rust` runs them.
+The tests that need a compiler or a library are slow. `.ci/run go-and-rust` runs them.
 """
 
 from collections.abc import Callable

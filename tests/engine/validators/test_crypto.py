@@ -26,6 +26,8 @@ from sim.settings.selection import Ids
 from sim.world.crypto.signer import RealSigner, Statement
 from tests.engine.worlds import BUSY, EAST, SECOND, WEST, Ran, ran, world
 
+pytestmark = pytest.mark.interpreted
+
 FAST = {"suite": "pycryptodome"}
 FORGER, VICTIM = 3, 0
 

@@ -7,6 +7,7 @@ import pytest
 import sim
 from sim.settings.errors import ScenarioErrors
 from tests.engine.worlds import SECOND, ran
+from tests.shared_runs import shared_run
 
 EMPTY_PRIMARY = """
 from sim.protocol.baselines.pbft import Pbft
@@ -34,8 +35,8 @@ def test_a_lost_hoster_halts_the_specified_design_but_not_the_repaired_one(tmp_p
 
 
 @pytest.mark.slow
-def test_two_lost_regions_halt_the_specified_design_and_each_option_helps(tmp_path):
-    run = sim.run("designs/lost_regions", out=tmp_path)
+def test_two_lost_regions_halt_the_specified_design_and_each_option_helps():
+    run = shared_run("designs/lost_regions")
     specified, _, fixed, both = (each.metrics["blocks_committed"] for each in run.results)
     assert specified == 14
     # Each of the forty must fail a turn before it is skipped, and the run ends before all have.
@@ -55,6 +56,7 @@ def test_other_protocols_refuse_leader_reputation(tmp_path):
         ran(tmp_path, protocol={"kind": "pbft"}, quorum=None, consensus=consensus)
 
 
+@pytest.mark.interpreted
 @pytest.mark.parametrize(
     "kept", ["()", "tuple(ref for ref in draw(next_tx) if ref.gateway != 2)"], ids=["all", "some"]
 )

@@ -1,6 +1,6 @@
 """The exported plans, judged by real programs: Helm, Kubernetes, pip, validators and Prometheus.
 
-`.ci/portability kubernetes` runs these tests. All servers listen on loopback only.
+`.ci/run kubernetes` runs these tests. All servers listen on loopback only.
 """
 
 from __future__ import annotations

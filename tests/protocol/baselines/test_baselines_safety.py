@@ -143,6 +143,7 @@ def test_a_flood_of_words_and_blocks_crowds_out_nobody() -> None:
     assert cluster.run(4 * SECOND).heights()[0] > before + 5
 
 
+@pytest.mark.interpreted
 @pytest.mark.parametrize("kind", NAMES)
 def test_memory_does_not_grow_with_the_chain(kind: str) -> None:
     cluster = Cluster(kind, 4).start()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import threading
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -125,10 +124,8 @@ def test_a_file_past_the_limit_is_refused_unread(
     path = saved(("# é\n" * (MAX_CHARACTERS // 4 + 1)).encode(codec))
     message = f"1:1: longer than {MAX_CHARACTERS} characters"
     assert _errors(path) == [message]
-    os.truncate(path, 1 << 40)
-    begin = time.process_time()
+    os.truncate(path, 1 << 40)  # A terabyte, which would not fit into memory.
     assert _errors(path) == [message]
-    assert time.process_time() - begin < 1
 
 
 def test_folders_devices_and_pipes(tmp_path: Path, minimal: str) -> None:

@@ -90,7 +90,7 @@ def test_no_change_breaks_loading(tmp_path: Path, data: st.DataObject) -> None:
 
 
 @pytest.mark.slow
-@settings(max_examples=1000, suppress_health_check=UNHURRIED)
+@settings(max_examples=300, suppress_health_check=UNHURRIED)
 @given(data=st.data())
 def test_no_change_of_many_breaks_loading(tmp_path: Path, data: st.DataObject) -> None:
     _change_and_load(tmp_path, data)

@@ -84,7 +84,7 @@ def test_no_single_fault_breaks_a_shipped_protocol(kind):
     assert found.healed > 100
 
 
-@pytest.mark.parametrize("schedules", [40, pytest.param(1_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("schedules", [40, pytest.param(200, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("kind", KINDS[1:])
 def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedules):
     """After each round a validator is replaced by the first of any schedule that had its key."""

@@ -19,7 +19,7 @@ from sim.search.fuzz.campaign import fuzz
 from sim.search.probe import INTERNAL_ERROR, probe
 from sim.settings.fields import to_plain
 from tests.search.fuzz.plants import PLANTS, planted
-from tests.support.paths import ROOT
+from tests.support.paths import ROOT, python_path
 
 LINES = 15
 """Most lines of YAML of a shrunk scenario, comments apart."""
@@ -57,7 +57,7 @@ def found_and_shrunk(name: str, out: Path) -> None:
         text=True,
         check=False,
         cwd=ROOT,
-        env={**os.environ, "PYTHONPATH": str(ROOT), "CRETO_SIM_COMPILED": "0"},
+        env={**os.environ, "PYTHONPATH": python_path(), "CRETO_SIM_COMPILED": "0"},
     )
     assert ran.returncode == (70 if monitor == INTERNAL_ERROR else 1), ran.stdout + ran.stderr
     if monitor == INTERNAL_ERROR:

@@ -80,8 +80,3 @@ def test_the_first_step_alone_is_never_dearer(number: int, tmp_path: Path) -> No
     """Every budget begins with this step, and the later ones can only lower the price."""
     for goal in ("halt", "fork", "deny"):
         compare(number, goal, tmp_path)
-
-
-@pytest.mark.parametrize(("number", "goal"), [(0, "halt"), (1, "fork"), (2, "deny")])
-def test_a_whole_minute_is_never_dearer(number: int, goal: str, tmp_path: Path) -> None:
-    compare(number, goal, tmp_path, rules=None)

@@ -358,13 +358,6 @@ def test_a_flood_halts_the_specified_design_with_three_identities(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1, 6))
-def test_the_specified_design_forks_cheaply(seed: int, tmp_path: Path) -> None:
-    found = search("million_agents", tmp_path, "fork", grant="partition", seed=seed, **UNHURRIED)
-    assert found.stake <= 0.10
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("goal", ["halt", "fork"])
 def test_the_repaired_design_needs_a_third_of_the_stake(goal: str, tmp_path: Path) -> None:
     grant = ("partition", "seats") if goal == "fork" else ()

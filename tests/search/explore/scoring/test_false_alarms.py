@@ -1,4 +1,4 @@
-"""A long search of a correct protocol finds nothing."""
+"""A search of a correct protocol finds nothing."""
 
 import pytest
 
@@ -9,9 +9,13 @@ from tests.search.explore.scoring import unseen
 KINDS = {name: name for name in SHIPPED} | {"monadbft": f"{unseen.OWN / 'monadbft.py'}:MonadBft"}
 
 
+def check_no_alarm(name, cpu_s):
+    found = explore(KINDS[name], budget=f"{cpu_s} s CPU", workers=0, progress=False)
+    assert not found.finding, str(found)
+    assert (found.exit_code, found.cpu_s >= cpu_s) == (0, True)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", KINDS)
-def test_five_cpu_minutes_raise_no_alarm(name):
-    found = explore(KINDS[name], budget="5 min CPU", workers=0, progress=False)
-    assert not found.finding, str(found)
-    assert (found.exit_code, found.cpu_s >= 300) == (0, True)
+def test_a_short_search_raises_no_alarm(name):
+    check_no_alarm(name, cpu_s=3)

@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 import sim
 
 AGENTS = {
@@ -18,7 +16,6 @@ AGENTS = {
 }
 DAILY = {"kind": "diurnal", "amplitude": "80 %", "peak": "20 h", "clock": "local"}
 SCENARIO = {
-    "seed": 7,
     "duration": "20 s",
     "validators": {
         "count": 24,
@@ -52,10 +49,11 @@ SCENARIO = {
 }
 
 
-@pytest.mark.slow
-def test_the_plan_returns_to_the_scenarios_own_block_interval(tmp_path: Path) -> None:
+def check_plan(seed: int, out: Path) -> None:
     options = {"keep_validators": True, "replicates": 1, "workers": 0, "progress": False}
-    plan = sim.plan(sim.load_scenario(SCENARIO), survive="region", out=tmp_path, **options)
+    plan = sim.plan(
+        sim.load_scenario(SCENARIO | {"seed": seed}), survive="region", out=out, **options
+    )
     assert plan.best is not None
     assert plan.best_scenario().consensus.min_block_interval_ns == 250_000_000
-    assert plan.best.cost.usd == pytest.approx(141_000, rel=0.2)
+    assert abs(plan.best.cost.usd / 141_000 - 1) <= 0.2, plan.best.cost.usd

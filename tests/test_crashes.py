@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 SUITE = """
 import os, resource
 
@@ -16,6 +18,7 @@ def test_crash():
 """
 
 
+@pytest.mark.integration
 def test_the_report_of_a_crashed_test_has_its_traceback(tmp_path):
     (tmp_path / "conftest.py").write_bytes(Path(__file__).with_name("crashes.py").read_bytes())
     (tmp_path / "test_some.py").write_text(SUITE, "utf-8")

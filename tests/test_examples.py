@@ -15,6 +15,8 @@ import typer
 import sim
 from sim.cli.main import app
 
+pytestmark = pytest.mark.integration
+
 ROOT = Path(__file__).parents[1]
 COMMANDS: Any = typer.main.get_command(app)
 READMES = [
@@ -120,6 +122,7 @@ LONG_WORK: dict[str, tuple[str, object]] = {
 """By command: what does its long work, and its stand-in. Other examples run to their end."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", COMMANDS.commands)
 def test_the_example_in_the_help_passes_validation(
     name: str, place: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
@@ -141,6 +144,7 @@ def test_the_example_in_the_help_passes_validation(
         COMMANDS.main(words, standalone_mode=False)
 
 
+@pytest.mark.slow
 def test_a_study_takes_a_path_and_a_number_of_workers(tmp_path: Path) -> None:
     smoke = ROOT / "scenarios/smoke.yaml"
     assert sim.run_study(smoke, tmp_path, workers=2).digest == sim.run(smoke, tmp_path).digest

@@ -69,6 +69,7 @@ def test_the_advice_installs_into_the_environment_that_runs(
     assert install_command("plotly", "pandas") == command.format("'plotly>=6.0' pandas")
 
 
+@pytest.mark.slow
 def test_every_module_can_be_imported_without_the_optional_libraries() -> None:
     code = f"""
 import importlib, pkgutil, sys

@@ -41,6 +41,7 @@ STORED = ("hidden_attackers", "halt_repairs", "retry_remedies")
 """`tests/notebooks` repeats these runs, and compares them with the stored ones."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", QUICK)
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / f"{name}.yaml")

@@ -64,6 +64,7 @@ def _forget_trees() -> Iterator[None]:
     _nodes.cache_clear()
 
 
+@pytest.mark.integration
 def test_protocol_imports_the_standard_library_and_itself_only() -> None:
     banned = {"asyncio", "random", "time", "datetime", "secrets", "socket", "threading"}
     for where, node in _all_nodes(PROTOCOL):
@@ -103,6 +104,7 @@ def test_lines_stay_readable() -> None:
     assert not long
 
 
+@pytest.mark.integration
 def test_functions_stay_readable() -> None:
     long = [
         f"{where}: {node.name}"
@@ -126,6 +128,7 @@ def test_no_floats_carry_time() -> None:
                 assert not isinstance(node.value.op, ast.Div), where
 
 
+@pytest.mark.integration
 def test_nothing_iterates_over_a_set() -> None:
     """Order of a set of bytes or str depends on PYTHONHASHSEED: sort it, or keep a dict."""
     for path in SOURCES:
@@ -153,6 +156,7 @@ def test_the_top_level_holds_what_was_agreed() -> None:
     assert {top for top in tops if not top.startswith(".")} <= TOP_LEVEL
 
 
+@pytest.mark.integration
 def test_no_path_of_a_machine_in_what_is_shipped() -> None:
     pattern = re.compile(r"(?<![\w.])/(?:home|root|Users|work|tmp)/\w")
     for path in [*SOURCES, *(ROOT / "scenarios").rglob("*.yaml"), ROOT / "README.md"]:
@@ -160,6 +164,7 @@ def test_no_path_of_a_machine_in_what_is_shipped() -> None:
         assert not pattern.search(text), f"{_name(path)}: {pattern.search(text)}"
 
 
+@pytest.mark.integration
 def test_no_modules_import_each_other_in_a_cycle() -> None:
     grimp = pytest.importorskip("grimp", reason="needs import-linter")
     found = grimp.build_graph("sim", exclude_type_checking_imports=True, cache_dir=None)
@@ -197,6 +202,7 @@ def test_the_folders_of_tests_mirror_the_packages() -> None:
     assert unmatched == SUITES_ACROSS_PACKAGES
 
 
+@pytest.mark.integration
 def test_an_assignment_states_one_fact() -> None:
     """Two values may form a pair, such as `low, high`, or a swap. Three may not."""
     packed = [

@@ -39,6 +39,7 @@ print(len(names), outcome.path.name, sim.open_run(outcome.path).state)
 """
 
 
+@pytest.mark.slow
 def test_everything_is_imported_and_runs_without_the_modules_of_unix(tmp_path: Path) -> None:
     ran = subprocess.run(
         [sys.executable, "-c", WITHOUT_UNIX, str(tmp_path)],
@@ -64,6 +65,7 @@ def test_windows_is_asked_for_memory_by_psutil(monkeypatch: pytest.MonkeyPatch) 
     assert found == (24 << 30, 890 << 20)
 
 
+@pytest.mark.integration
 def test_a_compiling_process_loads_scipy_first_and_does_not_read_standard_input() -> None:
     """On Windows, SciPy's Fortran runtime waits for any read of standard input while it loads."""
     script = (

@@ -6,7 +6,7 @@ A test belongs to the slowest tier that it is marked with, and is `quick` if it 
 from __future__ import annotations
 
 import os
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 
 import pytest
 
@@ -26,6 +26,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     if config.getoption("ci"):
         config.pluginmanager.register(CiRules())
+
+
+def slow_after(count: int, cases: Iterable[object]) -> list[object]:
+    """Mark all but the first `count` cases of a parametrized test as slow."""
+    slow = pytest.mark.slow
+    return [pytest.param(case, marks=slow if n >= count else ()) for n, case in enumerate(cases)]
 
 
 def tier_of(item: pytest.Item) -> str:

@@ -35,6 +35,7 @@ def stalled(tmp_path_factory):
     return run(tmp_path_factory.mktemp("stalled"), back="20 s")
 
 
+@pytest.mark.integration
 def test_the_waits_are_lower_bounds_of_those_in_a_longer_run(stalled, tmp_path):
     (short,) = stalled.results
     (long,) = run(tmp_path, back="20 s", duration="30 s").results
@@ -45,6 +46,7 @@ def test_the_waits_are_lower_bounds_of_those_in_a_longer_run(stalled, tmp_path):
     assert short.verdict not in ("met", "missed")
 
 
+@pytest.mark.integration
 def test_a_range_decides_the_limits_that_lie_outside_it(tmp_path):
     limits = [{"at_most": "80 %"}, {"at_most": "10 %"}, {"at_least": "10 %"}, {"at_least": "80 %"}]
     expect = [{"metric": "served_in_time", **limit} for limit in limits]
@@ -53,6 +55,7 @@ def test_a_range_decides_the_limits_that_lie_outside_it(tmp_path):
     assert [line.outcome for line in found.verdict.lines] == ["met", "missed", "met", "missed"]
 
 
+@pytest.mark.integration
 def test_frames_and_tables_give_both_ends_of_the_share(stalled):
     (result,) = stalled.results
     served_percent = result.metrics["transactions_served"] / 10
@@ -63,6 +66,7 @@ def test_frames_and_tables_give_both_ends_of_the_share(stalled):
     assert f"| {int(served_percent)} to 100 |" in stalled.to_markdown(["served_in_time"])
 
 
+@pytest.mark.integration
 def test_equal_bounds_are_equal_values_only_in_the_same_scenario(stalled, tmp_path):
     metrics = ["longest_commit_gap", "halted_since"]
     assert sim.compare(stalled, stalled, metrics=metrics).equal == 1
@@ -100,6 +104,7 @@ def cut_short_and_finished(folder, faults):
     return [Probe(scenario).run().metrics for scenario in scenarios]
 
 
+@pytest.mark.integration
 def test_the_ranges_hold_if_a_stall_ends_just_after_the_run(tmp_path):
     freeze = {"kind": "freeze", "nodes": {"ids": [2, 3]}}
     faults = [freeze | {"at": "1 s", "until": "5 s"}, freeze | {"at": "7 s", "until": "10.01 s"}]
@@ -116,6 +121,7 @@ def test_the_ranges_hold_if_a_stall_ends_just_after_the_run(tmp_path):
     assert share_ppm.most - share_ppm == pytest.approx(100_000, rel=0.1)
 
 
+@pytest.mark.slow
 def test_the_mean_wait_is_open_while_one_gateway_is_cut_off(tmp_path):
     cut = {"kind": "partition", "groups": [{"ids": [3]}], "at": "8 s", "until": "12 s"}
     short, finished = cut_short_and_finished(tmp_path, [cut])

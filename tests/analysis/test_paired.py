@@ -89,6 +89,7 @@ def study(tmp_path_factory):
     return sim.run_study(sim.load_scenario(settings), folder, workers=0, progress=False)
 
 
+@pytest.mark.integration
 def test_a_study_marks_a_lower_bound_in_its_frame_and_its_report(study):
     assert differences(Study(study), RECOVERY)["has_lower_bound"].to_list() == [True]
     (row,) = study_section(study, with_figures=False)["pairs"]
@@ -96,6 +97,7 @@ def test_a_study_marks_a_lower_bound_in_its_frame_and_its_report(study):
     assert text.startswith("> ")
 
 
+@pytest.mark.integration
 def test_the_picture_draws_only_the_change_that_is_certain(study):
     rows = [paired([5 * S], [between(least_s, 15)]) for least_s in (3, 6)]
     rows.append(paired([5 * S, 5 * S], [4 * S, 9 * S]))

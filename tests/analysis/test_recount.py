@@ -64,6 +64,7 @@ def differences(done: Any) -> list[str]:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WORLDS)
 def test_the_recount_finds_the_same_figures(name: str, tmp_path: Path) -> None:
     sections = {"duration": "6 s", "agents": AGENTS, "validators": SEVEN, **WORLDS[name]}
@@ -132,6 +133,7 @@ LOADS = {rate: load_of(rate) for rate in ("0.5 /s", "5 /s", "15 /s")}
 MESSAGES = {rate: load_of(rate, "messages") for rate in ("1 /s", "20 /s", "60 /s")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "steps",
     [

@@ -82,6 +82,7 @@ def said(answer) -> str:
     return " ".join(repr(answer).split())
 
 
+@pytest.mark.integration
 def test_the_fewest_are_those_of_a_brute_force_search(tmp_path):
     helped_by_the_graph = []
     for network in map(drawn, range(NETWORKS)):
@@ -125,6 +126,7 @@ def bridged(side: int, bridges: int) -> Hosted:
     return Hosted([16] * 2 * side + [4] * bridges, hosters, graph)
 
 
+@pytest.mark.integration
 def test_a_small_hoster_with_the_only_bridge_is_shown_and_run(tmp_path):
     scenario = bridged(3, 1)._replace(hosters=[*"ABCABD", "Tiny"]).scenario(tmp_path)
     found = sim.resilience(scenario, by="hoster", largest=1, out=tmp_path, workers=0)
@@ -142,6 +144,7 @@ def test_a_small_bridge_is_shown_even_if_a_large_hoster_halts_the_chain_too(tmp_
     assert "Tiny halts" in said(found)
 
 
+@pytest.mark.slow
 def test_two_small_hosters_that_split_the_graph_together_are_confirmed_by_a_run(tmp_path):
     scenario = bridged(4, 2).scenario(tmp_path)
     found = sim.resilience(scenario, by="hoster", largest=1, out=tmp_path, workers=0)
@@ -152,6 +155,7 @@ def test_two_small_hosters_that_split_the_graph_together_are_confirmed_by_a_run(
     )
 
 
+@pytest.mark.integration
 def test_with_too_many_combinations_the_answer_is_an_upper_bound(tmp_path):
     found = sim.resilience(bridged(20, 5).scenario(tmp_path), by="hoster", simulate=False)
     assert found.fewest("hoster") == [f"tiny{n}" for n in range(5)]

@@ -25,6 +25,7 @@ def flat(text: object) -> str:
     return " ".join(str(text).split())
 
 
+@pytest.mark.slow
 def test_a_run_of_five_equal_stakes_states_two_thirds_everywhere(tmp_path):
     halted = sim.load_scenario(FIVE).with_fault("crash", nodes={"ids": [3, 4]}, at="1 s")
     run = sim.run(halted, tmp_path, progress=False)
@@ -36,6 +37,7 @@ def test_a_run_of_five_equal_stakes_states_two_thirds_everywhere(tmp_path):
     assert run.results[0].metrics["quorum_weight_ppm"] == 800_000
 
 
+@pytest.mark.integration
 def test_the_answers_about_losses_state_two_thirds():
     scenario = sim.load_scenario(FIVE)
     trials = Trials(scenario)

@@ -26,6 +26,7 @@ ECLIPSE = Eclipse(kind="eclipse", nodes=RandomAgents(random=3), victims=AgentIds
 CENSOR = Censor(kind="censor", nodes=Ids(ids=(0,)), agents=AgentIds(ids=(7,)))
 
 
+@pytest.mark.slow
 def test_the_course_of_double_voting() -> None:
     outcome = shared_run(THREATS / "double_voting.yaml")
     seen = course(open_run(outcome.path))
@@ -43,6 +44,7 @@ def test_the_course_of_double_voting() -> None:
     assert seen.recovered_ns == 0
 
 
+@pytest.mark.slow
 def test_who_halts_the_chain_leaves_no_recovery() -> None:
     outcome = shared_run(THREATS / "level_then_silence.yaml")
     seen = course(open_run(outcome.path))
@@ -53,6 +55,7 @@ def test_who_halts_the_chain_leaves_no_recovery() -> None:
     assert seen.usual_gap_ns is not None
 
 
+@pytest.mark.integration
 def test_a_silence_that_ends_is_recovered_from(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,
@@ -70,6 +73,7 @@ def test_a_silence_that_ends_is_recovered_from(tmp_path: Path) -> None:
     assert row["detected_ns"] is row["punished_ns"] is row["excluded_ns"] is None
 
 
+@pytest.mark.slow
 def test_an_attack_is_not_punished_for_the_offences_of_others(tmp_path: Path) -> None:
     stakes = [100_000 * each for each in (14, 12, 11, 10, 9, 9, 8, 7, 6, 6, 5, 3)]
     regions = ["aws:us-east-1", "aws:us-west-2", "aws:eu-central-1"]
@@ -99,6 +103,7 @@ def test_an_attack_is_not_punished_for_the_offences_of_others(tmp_path: Path) ->
     assert card.table.rows[1][0].endswith(": amnesia crash (0, 1, 2)")
 
 
+@pytest.mark.slow
 def test_a_shared_validator_counts_for_the_attack_that_made_it_offend(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,
@@ -122,6 +127,7 @@ def test_a_shared_validator_counts_for_the_attack_that_made_it_offend(tmp_path: 
         assert row["punished_ns"] <= row["excluded_ns"] < 2 * SECOND
 
 
+@pytest.mark.integration
 def test_a_fault_that_is_over_has_no_part_in_a_later_halt(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,
@@ -136,6 +142,7 @@ def test_a_fault_that_is_over_has_no_part_in_a_later_halt(tmp_path: Path) -> Non
     assert silence["longest_gap_ns"] < 3 * SECOND < crashed["longest_gap_ns"]
 
 
+@pytest.mark.integration
 def test_a_chain_recovers_from_an_attack_that_begins_with_the_run(tmp_path: Path) -> None:
     silence = owned("silent", 1, 3, 5, end="2 s")
     done = on_disk(tmp_path, duration="5 s", validators={"count": 7}, adversaries=[silence])
@@ -173,6 +180,7 @@ def test_recovery_is_the_end_of_the_last_stall(
     assert (usual, *_recovery(waits, 100, end + 1, STALL * usual if usual else 50)) == expected
 
 
+@pytest.mark.slow
 def test_a_fault_does_not_get_the_recovery_time_of_a_later_one(tmp_path: Path) -> None:
     half = {"ids": [0, 1]}
     network = {
@@ -191,6 +199,7 @@ def test_a_fault_does_not_get_the_recovery_time_of_a_later_one(tmp_path: Path) -
     assert 1 < first == alone < 3
 
 
+@pytest.mark.integration
 def test_a_gap_that_began_under_an_earlier_fault_is_marked_as_shared(tmp_path: Path) -> None:
     late = {"kind": "partition", "groups": [{"ids": [2, 3]}], "at": "2 s", "until": "3 s"}
     done = on_disk(tmp_path, duration="4 s", faults=[crash([0, 1], "1 s", "2 s"), late])
@@ -200,6 +209,7 @@ def test_a_gap_that_began_under_an_earlier_fault_is_marked_as_shared(tmp_path: P
     assert Timeline(frame, [], has_alerts=False).card().table.rows[1][-2].endswith("*")
 
 
+@pytest.mark.integration
 def test_a_lasting_eclipse_of_one_agent_has_no_time_of_recovery(tmp_path: Path) -> None:
     lookups = {"by_id": {"arrivals": {"kind": "poisson", "rate": "5 /s"}}}
     network = {
@@ -237,6 +247,7 @@ def test_only_unserved_victims_leave_the_recovery_unknown(
     assert may_have_unserved_victims(attack, metrics, 5 * SECOND) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("back", "unknown"), [("4 s", ""), ("9 s", "offline"), ("20 s", "offline")]
 )

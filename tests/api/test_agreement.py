@@ -39,6 +39,7 @@ def test_a_share_is_accepted_and_the_same_bare_number_is_refused(fraction: float
         net.set({"weights.cap": fraction})
 
 
+@pytest.mark.integration
 def test_the_headroom_of_a_capacity_is_accepted_by_a_plan(monkeypatch, tmp_path) -> None:
     found = sim.open_capacity(sim.experiments.example("capacity"))
     monkeypatch.setattr("sim.api.planning.make_plan", lambda scenario, request, *rest: request)
@@ -64,6 +65,7 @@ def test_each_operation_on_a_result_is_a_method_and_a_function() -> None:
     assert {"report", "cost", "compare", "timeline", "diagnosis", "view"} <= functions
 
 
+@pytest.mark.integration
 def test_a_function_gives_what_the_method_gives(runs: list[sim.Result]) -> None:
     a, b, _ = runs
     assert sim.frame(str(a.path), "blocks").equals(a.frame("blocks"))
@@ -99,6 +101,7 @@ def test_to_pandas_names_the_missing_libraries(
             frame.to_pandas()
 
 
+@pytest.mark.slow
 def test_several_results_are_each_compared_with_the_first(runs: list[sim.Result]) -> None:
     a, b, c = runs
     found = sim.compare(a, b, str(c.path))
@@ -112,6 +115,7 @@ def test_several_results_are_each_compared_with_the_first(runs: list[sim.Result]
     assert f"C: {c.path}" in CliRunner().invoke(app, words).stdout
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("metrics", ["blocks_committed", ["blocks_committed"]])
 def test_the_metrics_may_follow_the_results(runs: list[sim.Result], metrics: list[str]) -> None:
     for results in (runs[:2], runs):
@@ -120,6 +124,7 @@ def test_the_metrics_may_follow_the_results(runs: list[sim.Result], metrics: lis
         assert found.confidence == 0.9
 
 
+@pytest.mark.integration
 def test_explain_gives_the_entry_of_the_reference() -> None:
     text = sim.explain("faults.crash")
     assert "kind: crash" in text
@@ -189,6 +194,7 @@ for cell in json.load(sys.stdin):
 """
 
 
+@pytest.mark.integration
 def test_classes_from_cells_run_in_workers_and_are_kept_with_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

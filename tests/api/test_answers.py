@@ -30,6 +30,8 @@ FILES = {
     "agents: {count: 80, workload: {messages: {arrivals: {kind: poisson, rate: 1 /s}}},\n"
     "  ingress: {servers: 1, service: 20 ms}}\n"
     "expect: [{metric: delivery_latency_p99, at_most: 250 ms}]\n",
+    "standby.yaml": "validators: {count: 4, placement: [aws:us-gov-west-1, aws:us-gov-east-1]}\n"
+    "consensus: {min_block_interval: 500 ms}\nclouds: {recovery: {standby: warm}}\n",
     "points.csv": "offered,committed,latency (ms)\n100,100,420\n200,200,430\n300,300,440\n",
 }
 CASES = {
@@ -38,14 +40,15 @@ CASES = {
     "curve": "curve lab.yaml --points 3 --replicates 1 --workers 0",
     "fit": "fit lab.yaml points.csv --cost delay --workers 0",
     "plan": "plan gateways.yaml --survive none --keep-validators --replicates 1 --workers 0",
-    "worst": "worst lab.yaml --goal fork --trials 1 --seeds 1 --small 4 --stake 60% --workers 0",
+    "worst": "worst lab.yaml --goal fork --trials 1 --seeds 1 --small 4 --stake 60% "
+    "--rules 1 --workers 0",
     "fuzz": "fuzz --protocol pbft --runs 2 --workers 0",
     "explore": "explore pbft --faults 1 --views 1 --workers 0",
     "flaws": "flaws fab --seeds 1 --budget 2s --workers 0",
     "phase": "phase --validators 4 --runs 1 --workers 0",
     "baselines": "baselines --sizes 4 --workers 0",
     "dht": "dht depth --nodes 1024 --lookups 100 --replicates 2 --workers 0",
-    "recovery": "recovery clouds/dr_two_regions_warm --draws 10 --workers 0",
+    "recovery": "recovery standby.yaml --draws 10 --workers 0",
     "published": "published comet/10 --set duration=8s --workers 0",
     "resilience": "resilience lab.yaml --no-simulate",
 }
@@ -87,6 +90,7 @@ def place(tmp_path, monkeypatch):
     return tmp_path
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", CASES)
 def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, monkeypatch):
     ran = invoke(*CASES[name].split(), "--json")
@@ -114,6 +118,7 @@ def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, mo
     assert sim.resume(folder, progress=False).exit_code == ran.exit_code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", UNSTORED)
 def test_an_answer_without_a_folder_has_all_its_parts(name, place, monkeypatch):
     answers, to_json = [], sim.Answer.to_json
@@ -140,6 +145,7 @@ def test_every_search_takes_the_same_options(name):
     assert {"workers", "budget", "progress"} <= {*inspect.signature(getattr(sim, name)).parameters}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["capacity", "curve", "fit", "plan", "worst"])
 def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name, place):
     cut = invoke(*CASES[name].split(), "--budget", "1 us", "--json")
@@ -162,16 +168,19 @@ def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name,
     assert read_search(resumed.path)["state"] == "complete"
 
 
+@pytest.mark.slow
 def test_a_campaign_that_is_cut_short_says_how_many_scenarios_were_asked_for(place):
     card = sim.fuzz(runs=100_000, budget="1 ms", workers=0, progress=False).card()
     assert re.fullmatch(r"fuzz, only [01] of 100,000 scenarios of seed 1", card.title)
 
 
+@pytest.mark.integration
 def test_a_flaw_that_is_missed_says_how_much_cpu_time_its_search_got(place):
     score = sim.flaws("fab", seeds=1, budget="1 ms", mended=True, workers=0, progress=False)
     assert f"got at least {score.searches[0].cpu_s:.1f} s of CPU time" in repr(score)
 
 
+@pytest.mark.integration
 def test_an_experiment_that_is_cut_short_leaves_no_frame_of_an_earlier_request(place):
     options = {"out": "shared", "workers": 0, "progress": False}
     assert (sim.baselines([4], **options).path / "baselines.parquet").exists()
@@ -179,12 +188,14 @@ def test_an_experiment_that_is_cut_short_leaves_no_frame_of_an_earlier_request(p
     assert [file.name for file in cut.path.glob("*.p*")] == ["so_far.parquet"]
 
 
+@pytest.mark.slow
 def test_paused_runs_count_in_the_cpu_time_of_a_search(place):
     long = sim.load_scenario("lab.yaml").set({"duration": "1 h"})
     cut = sim.resilience(long, largest=1, budget="1 s", workers=0, progress=False)
     assert read_search(cut.path)["cpu_s"] > 0
 
 
+@pytest.mark.slow
 def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
     words = "resilience lab.yaml --by validator --largest 1 --workers 0 --json"
     folder = json.loads(invoke(*words.split()).stdout)["path"]
@@ -195,6 +206,7 @@ def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
     assert len(shares) == sim.open(folder).frame().height
 
 
+@pytest.mark.integration
 def test_a_killed_search_resumes_without_repeating_its_runs(place):
     words = [sys.executable, "-m", "sim", *CASES["curve"].split(), "--points", "8"]
     with subprocess.Popen(words, stdout=subprocess.DEVNULL) as search:
@@ -211,6 +223,7 @@ def test_a_killed_search_resumes_without_repeating_its_runs(place):
     assert len(keys) == len(set(keys)) == sim.open(folder).frame().height + 1
 
 
+@pytest.mark.integration
 def test_resuming_asks_about_code_and_refuses_a_changed_file(place, monkeypatch, caplog):
     Path("own.py").write_text(
         "from sim.protocol.baselines.pbft import Pbft\n\n\nclass Own(Pbft):\n    pass\n"
@@ -230,6 +243,7 @@ def test_resuming_asks_about_code_and_refuses_a_changed_file(place, monkeypatch,
     assert "(not signed by you): about to execute" in resumed.stderr + caplog.text
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("text", ["{", "[]", '{"format": "creto-sim-search/1", "kind": 1}'])
 def test_a_damaged_folder_is_named(text, tmp_path):
     (tmp_path / "search.json").write_text(text)

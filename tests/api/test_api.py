@@ -64,6 +64,7 @@ def test_importing_the_package_loads_no_library() -> None:
     assert subprocess.check_output([sys.executable, "-c", code], cwd=root, text=True) == "set()\n"
 
 
+@pytest.mark.integration
 def test_a_result_has_what_the_engine_returns_also_when_opened_again() -> None:
     scenario = sim.load_scenario(TINY)
     outcome, result = engine_run(scenario), sim.run(scenario)
@@ -76,6 +77,7 @@ def test_a_result_has_what_the_engine_returns_also_when_opened_again() -> None:
         assert each.wall_ns > 0
 
 
+@pytest.mark.slow
 def test_the_card_says_why_a_run_halted_and_shows_text_as_text() -> None:
     net = sim.load_scenario(TINY).set(title="<script>$5</script>", duration="4 s")
     run = sim.run(net.with_fault("crash", nodes={"count": 2}, at="1 s"))
@@ -91,6 +93,7 @@ def test_the_card_says_why_a_run_halted_and_shows_text_as_text() -> None:
     assert sim.timeline(run).select("attack_s", "recovered_s").rows() == [(1.0, None)]
 
 
+@pytest.mark.integration
 def test_stop_saves_the_run_and_then_stops_the_caller() -> None:
     def stop_once(progress: Any) -> None:
         if progress.simulated_ns == 250_000_000:
@@ -106,6 +109,7 @@ def test_stop_saves_the_run_and_then_stops_the_caller() -> None:
     assert sim.resume_study(saved, workers=0).digest == sim.run(TINY).digest
 
 
+@pytest.mark.integration
 def test_run_study_returns_after_a_stop_except_under_ipython(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -122,6 +126,7 @@ def test_run_study_returns_after_a_stop_except_under_ipython(
         sim.run_study(many, **stopping())
 
 
+@pytest.mark.integration
 def test_a_script_without_a_main_guard_sweeps_in_its_own_process(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, tmp_path: Path
 ) -> None:
@@ -138,6 +143,7 @@ class _Terminal(io.StringIO):
         return True
 
 
+@pytest.mark.integration
 def test_progress_is_shown_on_a_terminal_and_not_in_a_pipe(
     capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -9,6 +9,7 @@ import sim
 WARM = "clouds/dr_two_regions_warm"
 
 
+@pytest.mark.integration
 def test_a_budget_claims_nothing_and_a_repetition_continues(tmp_path: Path) -> None:
     cut = sim.phase(4, runs=1, out=tmp_path, workers=0, progress=False, budget="0 s")
     assert cut.exit_code == 3
@@ -21,9 +22,15 @@ def test_a_budget_claims_nothing_and_a_repetition_continues(tmp_path: Path) -> N
     assert "at most 97.5 %" in repr(whole)
 
 
+@pytest.mark.integration
 def test_topologies_with_one_name_are_ranked_apart_and_own_files_are_kept(tmp_path: Path) -> None:
     (own := tmp_path / "scenario.yaml").write_text("mine")
-    found = sim.recovery(WARM, WARM, draws=10, out=tmp_path, progress=False)
+    four = {
+        "validators.count": 4,
+        "validators.placement": ["aws:us-gov-west-1", "aws:us-gov-east-1"],
+    }
+    small = sim.load_scenario(WARM, four)
+    found = sim.recovery(small, small, draws=10, out=tmp_path, workers=0, progress=False)
     assert found.values()["chosen"] == ["dr_two_regions_warm", "dr_two_regions_warm (2)"]
     assert own.read_text() == "mine"
 

@@ -79,6 +79,7 @@ def test_the_frame_of_a_study_has_typed_settings_and_metrics(study: sim.Result) 
     assert upper - mean == pytest.approx(12.706 * abs(stored[0] - stored[1]) / 2, rel=1e-4)
 
 
+@pytest.mark.integration
 def test_show_prints_the_frame_as_csv_and_json(study: sim.Result) -> None:
     for words, frame in (
         ((), study.frame(empty=True)),
@@ -126,6 +127,7 @@ def test_plots_draw_into_the_callers_axes(run: sim.Result, study: sim.Result) ->
     assert set(RUN_PLOTS) <= set(sim.plots.__all__)
 
 
+@pytest.mark.integration
 def test_the_data_of_plots_agree_with_the_metrics(run: sim.Result) -> None:
     metrics = run.results[0].metrics
     assert run.plot_data("latency")["count"].sum() == metrics["blocks_committed"]
@@ -157,6 +159,7 @@ def test_every_plot_is_saved_with_its_data(run: sim.Result, tmp_path: Path) -> N
     assert_frame_equal(pl.read_csv(files[3]), run.plot_data("consensus"))
 
 
+@pytest.mark.integration
 def test_each_listed_plot_of_a_study_has_data(study: sim.Result) -> None:
     names = study.plots()
     assert {"blocks_committed", "blocks_committed_differences", "verdicts", "latency"} <= {*names}
@@ -164,6 +167,7 @@ def test_each_listed_plot_of_a_study_has_data(study: sim.Result) -> None:
     assert study.plot("blocks_committed", kind="replicates").axes[0].lines
 
 
+@pytest.mark.integration
 def test_users_text_stays_text_in_a_figure_that_displays_by_itself() -> None:
     text = r"cost $5 to $\bad{"
     figure, (axes,) = new_figure(text)
@@ -174,6 +178,7 @@ def test_users_text_stays_text_in_a_figure_that_displays_by_itself() -> None:
     assert "_mine" in svg(figure)
 
 
+@pytest.mark.integration
 def test_a_comparison_says_when_versions_differ(run: sim.Result, tmp_path: Path) -> None:
     older = shutil.copytree(run.path, tmp_path / "older")
     manifest = {**run.manifest, "versions": {**run.manifest["versions"], "source": "0" * 64}}
@@ -186,6 +191,7 @@ def test_a_comparison_says_when_versions_differ(run: sim.Result, tmp_path: Path)
     assert json.loads(printed("compare", older, run.path, "--json")) == compared.frame().to_dicts()
 
 
+@pytest.mark.integration
 def test_a_comparison_is_b_minus_a_in_real_units(run: sim.Result, tmp_path: Path) -> None:
     calm = sim.run(run.scenario.without("adversaries").set({INTERVAL: "200 ms"}), tmp_path)
     row = sim.compare(run, calm, "block_latency_p50").frame().row(0, named=True)
@@ -210,6 +216,7 @@ def test_a_metric_for_a_table_and_a_scenario_for_a_result_are_named_as_such(
         sim.compare(run, run.scenario)
 
 
+@pytest.mark.integration
 def test_latencies_that_span_one_decade_have_plain_numbers_on_their_axis(tmp_path: Path) -> None:
     net = sim.load_scenario(NET).set({"duration": "6 s", "consensus.timer_base": "500 ms"})
     cut = net.with_fault("partition", groups=[{"ids": [0, 1]}], at="1 s", until="4 s")

@@ -36,6 +36,7 @@ def study(tmp_path_factory: pytest.TempPathFactory) -> sim.Result:
     return sim.sweep(network, grid, replicates=2, workers=0, progress=False, out=out)
 
 
+@pytest.mark.integration
 def test_numbers_lie_on_the_x_axis_and_protocols_are_series(study: sim.Result) -> None:
     axes = study.plot(METRIC).axes[0]
     assert axes.get_xlabel().startswith("validators count")
@@ -45,6 +46,7 @@ def test_numbers_lie_on_the_x_axis_and_protocols_are_series(study: sim.Result) -
     assert (grid.get_xlabel(), grid.get_ylabel()) == ("validators count", "protocol kind")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("chosen", [{"x": "protocol.kind"}, {"series": "count"}])
 def test_no_line_joins_names(study: sim.Result, chosen: dict[str, str]) -> None:
     axes = study.plot(METRIC, x=chosen.get("x"), series=chosen.get("series")).axes[0]
@@ -54,6 +56,7 @@ def test_no_line_joins_names(study: sim.Result, chosen: dict[str, str]) -> None:
     assert np.allclose(axes.lines[1].get_ydata(), means["mean"][3:].to_numpy() * 1e3)
 
 
+@pytest.mark.integration
 def test_a_wrong_axis_is_refused(study: sim.Result) -> None:
     with pytest.raises(RunError, match=r"does not name one axis.*validators\.count"):
         study.plot(METRIC, x="validator.count")
@@ -69,6 +72,7 @@ def test_classes_are_labelled_by_their_names() -> None:
     assert class_names(["a.py:P", "b.py:P", "a.py:P"]) == ["P (a)", "P (b)", "P (a)"]
 
 
+@pytest.mark.integration
 def test_a_table_has_the_means_with_their_units_and_intervals(study: sim.Result) -> None:
     head, _, first, *_ = study.to_markdown([METRIC]).splitlines()
     assert head == "| validators count | protocol kind | runs | median block latency (ms) |"
@@ -83,6 +87,7 @@ def test_a_table_has_the_means_with_their_units_and_intervals(study: sim.Result)
     assert rf"4 & simplex & 2 & {latex_cell} \\" in study.to_latex([METRIC])
 
 
+@pytest.mark.integration
 def test_the_commands_print_the_same_tables(study: sim.Result) -> None:
     folder = str(study.path)
     shown = CliRunner().invoke(app, ["show", folder, "--latex", "--metric", METRIC])
@@ -154,6 +159,7 @@ def texts_of(labels: list) -> list[str]:
     return [" ".join(label.get_text().split()) for label in labels]
 
 
+@pytest.mark.integration
 def test_a_lower_bound_is_drawn_as_no_value(starved: sim.Result) -> None:
     axes = starved.plot("commit_latency_p50").axes[0]
     curves = [line.get_ydata() for line in axes.lines if line.get_marker() in ("o", "s")]
@@ -172,6 +178,7 @@ def test_a_lower_bound_is_drawn_as_no_value(starved: sim.Result) -> None:
         assert sum(line.get_linestyle() == ":" for line in lines) == 4
 
 
+@pytest.mark.slow
 def test_labels_tell_points_apart_and_fit_the_figure(starved: sim.Result) -> None:
     for kind in ("curves", "heat_map", "differences", "replicates"):
         figure = starved.plot("commit_latency_p50", kind=kind)
@@ -183,6 +190,7 @@ def test_labels_tell_points_apart_and_fit_the_figure(starved: sim.Result) -> Non
     assert (labels[0], len(set(labels))) == ("simplex; 900; 1 kB", 12)
 
 
+@pytest.mark.slow
 def test_a_point_chooses_the_slice(starved: sim.Result) -> None:
     axes = starved.plot("commit_latency_p50", point=1).axes[0]
     assert axes.get_title("left").endswith("(clients size 100 B)")
@@ -192,6 +200,7 @@ def test_a_point_chooses_the_slice(starved: sim.Result) -> None:
         starved.plot("commit_latency_p50", point=12)
 
 
+@pytest.mark.slow
 def test_a_report_names_points_as_the_figures_do(starved: sim.Result, monkeypatch) -> None:
     monkeypatch.setattr("sim.export.report.page.can_draw", lambda: False)
     page = starved.report().read_text(encoding="utf-8")

@@ -85,6 +85,7 @@ def test_the_scenario_s_own_weights_and_quorum_decide(network, changes, fewest, 
     assert found.frame()["chain"][1] == largest
 
 
+@pytest.mark.integration
 def test_counters_make_no_groups_unless_they_are_asked_for(call):
     rows = [
         {"votePubkey": f"v{at}", "activatedStake": 10**6 + at, "asn": 100 + at % 2}
@@ -128,6 +129,7 @@ def test_distant_cities_of_one_name_are_two_areas(network):
     assert found.frame()["validators"].to_list() == [0, 2, 2]
 
 
+@pytest.mark.integration
 def test_the_answer_names_groups_and_lines_of_the_file(network):
     rows = "".join(f"{100 - n},h{n // 2},{n > 0}\n" for n in range(48))
     found = shares_of(f"stake,hoster,audited\n0.001,tiny,true\n{rows}")
@@ -145,6 +147,7 @@ def test_an_answer_that_needs_a_quorum_of_67_percent_says_so(network, stake, is_
     assert ("halts only after the loss of 2" in " ".join(repr(found).split())) == is_noted
 
 
+@pytest.mark.integration
 def test_a_lower_bound_stays_one_in_the_frame_and_the_picture(network):
     found = sim.resilience(network, by="hoster", simulate=False)
     found = replace(found, measured={(): LossMeasurement(3, 3, AtLeast(2 * 10**9), 10**10, False)})
@@ -165,6 +168,7 @@ def test_the_check_counts_values_as_the_groups_do_and_names_the_key_for_places(c
     assert "`columns: {latitude: HEADER, longitude: HEADER}`" in text
 
 
+@pytest.mark.slow
 def test_each_loss_is_the_run_of_that_fault(network):
     short = network.set(
         {"duration": "5 s", "consensus.timer_base": "300 ms", "consensus.leader": "round_robin"}
@@ -185,6 +189,7 @@ def test_each_loss_is_the_run_of_that_fault(network):
     assert names == ["no loss", "hoster: B", r"hoster: \$A\$", "hoster: C"]
 
 
+@pytest.mark.integration
 def test_a_spent_budget_claims_nothing_and_the_study_is_resumed(network):
     short = network.set({"duration": "5 s"})
     asked = {"by": "hoster", "largest": 1, "workers": 0}
@@ -198,6 +203,7 @@ def test_a_spent_budget_claims_nothing_and_the_study_is_resumed(network):
     assert sim.resilience(short, **asked).path.samefile(cut.path)
 
 
+@pytest.mark.integration
 def test_the_command_prints_the_answer_and_writes_the_data(call):
     result = call("resilience networks/hosted --no-simulate")
     assert result.exit_code == 0, result.output
@@ -209,10 +215,12 @@ def test_the_command_prints_the_answer_and_writes_the_data(call):
     assert (wrong.exit_code, "did you mean `hoster`?" in wrong.output) == (2, True)
 
 
+@pytest.mark.integration
 def test_the_shipped_network_survives_its_largest_hoster(call):
     assert sim.run("networks/hosted").verdict == "met"
 
 
+@pytest.mark.integration
 def test_new_puts_validators_without_places_into_the_places_of_the_latencies(call):
     Path("m.csv").write_text(",Home,no\nHome,1,40\nno,40,1\n")
     Path("plain.csv").write_text("name,power\n" + "".join(f"v{n},10\n" for n in range(4)))

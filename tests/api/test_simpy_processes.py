@@ -68,6 +68,7 @@ def test_peek_and_step_include_the_engines_events(loop: Any) -> None:
         env.step()
 
 
+@pytest.mark.integration
 def test_processes_see_the_run_and_leave_its_digest_unchanged(tmp_path: Path) -> None:
     scenario = sim.load_scenario(TINY).with_fault("crash", nodes={"ids": [1]}, at="1 s")
     commits, samples = [], []

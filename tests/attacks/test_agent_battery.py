@@ -77,6 +77,7 @@ def test_it_is_documented(kind: str, tmp_path: Path) -> None:
     assert inspect.getdoc(SETTINGS[kind])
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_threat_scenario_uses_it(kind: str) -> None:
     used = {item.kind for asked in threats() for item in (*asked.adversaries, *asked.faults)}
@@ -89,6 +90,7 @@ def test_it_can_be_pickled(kind: str, tmp_path: Path) -> None:
     assert pickle.loads(pickle.dumps(one)) == one
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_does_what_its_docstring_says(kind: str, struck: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]
@@ -97,6 +99,7 @@ def test_it_does_what_its_docstring_says(kind: str, struck: dict[str, Ran], tmp_
     assert case.moves(*figures), figures
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_is_deterministic(kind: str, struck: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]
@@ -112,6 +115,7 @@ def test_the_table_of_faults_says_when_it_was_on(kind: str, struck: dict[str, Ra
     assert {row["target"] for row in rows} <= {"agents", "registry", "dht"}
 
 
+@pytest.mark.integration
 def test_every_setting_survives_a_round_trip(tmp_path: Path) -> None:
     used: dict[str, None] = {}
     for number, sections in enumerate(one_of_each()):

@@ -23,6 +23,7 @@ WORLD: dict[str, Any] = {
 }
 
 
+@pytest.mark.integration
 def test_all_types_are_made_and_fit_the_wire(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -47,6 +48,7 @@ def test_all_types_are_made_and_fit_the_wire(
         assert decode(encode(message)) == message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_real_signatures_refuse_the_same(seed: int, tmp_path: Path) -> None:
     found = [

@@ -145,6 +145,7 @@ def test_every_attack_on_all_protocols_has_a_claim() -> None:
     assert set(ON_ANY) == set(ON_WORDS)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("protocol", PROTOCOLS[1:])
 def test_all_other_attacks_are_refused_for_a_baseline(protocol: str) -> None:
     for kind in sorted(set(CASES) - {*claims_of(protocol), "message_rules", "bad_chunks"}):
@@ -154,6 +155,7 @@ def test_all_other_attacks_are_refused_for_a_baseline(protocol: str) -> None:
             sim.load_scenario(sections)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("kind", "protocol", "broadcast"),
     list(zip(ON_ANY, PROTOCOLS[1:], [*BROADCASTS] * 2, strict=False)),
@@ -206,6 +208,7 @@ def test_an_attack_with_a_history_works_through_relays(
     assert case.moves(*figures), figures
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("broadcast", ["tree", "mesh", "coded"])
 def test_twins_relay_nothing_from_one_side_to_the_other(broadcast: str) -> None:
     check_attack("hotstuff", broadcast, "twins")

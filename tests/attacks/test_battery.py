@@ -73,6 +73,7 @@ def test_it_can_be_pickled(kind: str, tmp_path: Path) -> None:
     assert pickle.loads(pickle.dumps(attack)) == attack
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_does_what_its_docstring_says(
     kind: str, attacked: dict[str, Ran], tmp_path: Path
@@ -83,6 +84,7 @@ def test_it_does_what_its_docstring_says(
     assert case.moves(*figures), figures
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_is_deterministic(kind: str, attacked: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]
@@ -90,6 +92,7 @@ def test_it_is_deterministic(kind: str, attacked: dict[str, Ran], tmp_path: Path
     assert again.digests() == attacked[kind].digests()
 
 
+@pytest.mark.integration
 def test_every_setting_survives_a_round_trip(tmp_path: Path) -> None:
     found: set[type[Any]] = set()
     for sections in (one_of_each(), one_of_the_others()):

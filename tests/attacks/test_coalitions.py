@@ -259,6 +259,7 @@ def probed(folder: Path, when: dict[str, Any] | None) -> Probe:
     return attack
 
 
+@pytest.mark.integration
 def test_a_trigger_lets_through_what_it_says(tmp_path: Path) -> None:
     everything = probed(tmp_path / "all", None).votes
     assert len(everything) >= 15
@@ -279,6 +280,7 @@ def test_a_trigger_lets_through_what_it_says(tmp_path: Path) -> None:
         assert 0 < len(seen) < len(everything), when
 
 
+@pytest.mark.integration
 def test_chance_and_reputation_as_triggers(tmp_path: Path) -> None:
     everything = probed(tmp_path / "all", None).votes
     half = probed(tmp_path / "half", {"probability": "50 %"}).votes
@@ -371,6 +373,7 @@ def forging(folder: Path, attack: ValidatorAttack, **sections: Any) -> Replicate
     return made
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("signatures", ["modelled", "real"])
 def test_nothing_that_another_never_said_is_believed(signatures: str, tmp_path: Path) -> None:
     crypto = {"suite": "pycryptodome", "costs": "pycryptodome", "signatures": signatures}
@@ -462,6 +465,7 @@ def test_alarms_go_off_on_time_and_end_with_the_attack_and_with_a_crash(tmp_path
     assert clock.woken_ns == [tick * 100_000_000 for tick in ticks]
 
 
+@pytest.mark.integration
 def test_overlapping_attacks_compose_in_either_order(tmp_path: Path) -> None:
     """Proposals are censored and held back, whichever attack comes first."""
     censor = owned("censor", 3, 4, 5, 6, validators={"ids": [0]})

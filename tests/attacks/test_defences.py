@@ -51,6 +51,7 @@ def calm(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return flooded(tmp_path_factory.mktemp("calm"), None)
 
 
+@pytest.mark.slow
 def test_draws_by_weight_do_not_keep_a_validator_on_a_slow_link_behind() -> None:
     slow = {"kind": "throttle", "nodes": {"ids": [14]}, "at": "0 s", "bandwidth_left": "1 %"}
     down = {"kind": "crash", "nodes": {"ids": [14]}, "at": "1 s", "until": "3 s"}
@@ -62,12 +63,14 @@ def test_draws_by_weight_do_not_keep_a_validator_on_a_slow_link_behind() -> None
     assert height > probe.metrics["blocks_committed"] - 5 > 50
 
 
+@pytest.mark.integration
 def test_a_few_flooders_get_only_the_shares_of_their_connections(calm: Ran, tmp_path: Path) -> None:
     """The replies to their requests fill the leader's uplink, but its proposals pass them."""
     blocks = calm.metric("blocks_committed")
     assert flooded(tmp_path, "requests").metric("blocks_committed") > 0.8 * blocks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("what", ["forged_votes", "valid_votes", "blocks"])
 def test_fair_queueing_keeps_the_block_rate(what: str, calm: Ran, tmp_path: Path) -> None:
     blocks = calm.metric("blocks_committed")
@@ -78,6 +81,7 @@ def test_fair_queueing_keeps_the_block_rate(what: str, calm: Ran, tmp_path: Path
     assert set(named(defended, "peer_flooding")) <= set(ATTACKERS)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("what", ["valid_votes", "requests", "blocks"])
 def test_a_repeated_message_costs_what_a_new_one_does(
     what: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -89,6 +93,7 @@ def test_a_repeated_message_costs_what_a_new_one_does(
     assert ran(tmp_path, **short).rows("traffic") == traffic
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("verify", "factor"), [("1600 us", 1), ("800 us", 2)])
 def test_a_flooder_gets_its_share_of_a_slowed_cpu_too(
     verify: str, factor: int, tmp_path: Path
@@ -117,6 +122,7 @@ def test_a_flooder_gets_its_share_of_a_slowed_cpu_too(
     assert served["aws:us-east-1"] / served.total() == pytest.approx(0.36, abs=0.04)
 
 
+@pytest.mark.slow
 def test_a_flooded_validator_keeps_up_and_is_not_punished(tmp_path: Path) -> None:
     attack = {"kind": "invalid_signature_flood", "nodes": {"ids": ATTACKERS}, "every": "10 ms"}
     attack |= {"signatures": 44, "victims": {"ids": [6]}}
@@ -129,6 +135,7 @@ def test_a_flooded_validator_keeps_up_and_is_not_punished(tmp_path: Path) -> Non
     assert (defended.metric("victims_jailed"), defended.metric("victim_stake_slashed")) == (0, 0)
 
 
+@pytest.mark.integration
 def test_spam_above_the_quota_is_named_and_refused_unread(tmp_path: Path) -> None:
     spam = {"kind": "agent_spam", "agents": {"ids": [7, 41]}, "what": "transactions"}
     spam |= {"rate": "100 /s", "size": "1 MiB"}
@@ -143,6 +150,7 @@ def test_spam_above_the_quota_is_named_and_refused_unread(tmp_path: Path) -> Non
     assert 400 * 2**16 < read_bytes < 4 * 400 * 2**16
 
 
+@pytest.mark.integration
 def test_random_schedules_shut_out_no_honest_peer() -> None:
     found = campaign(range(20))
     assert set(found) == {"schedules", "blocks", "attackers"}
@@ -158,6 +166,7 @@ def test_forgers_are_shut_out_for_a_growing_time_and_named(tmp_path: Path) -> No
     assert named(run, "peer_shut_out") == [3]
 
 
+@pytest.mark.integration
 def test_senders_of_valid_floods_are_named_and_not_shut_out(tmp_path: Path) -> None:
     attack = {"kind": "peer_flood", "nodes": {"ids": [2, 3]}, "what": "valid_votes"}
     attack |= {"every": "300 us", "victims": {"ids": [0]}}
@@ -166,6 +175,7 @@ def test_senders_of_valid_floods_are_named_and_not_shut_out(tmp_path: Path) -> N
     assert (named(run, "peer_flooding"), named(run, "peer_shut_out")) == ([2, 3], [])
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("how", [{"kind": "star"}, {"kind": "gossip", "fanout": 3}])
 def test_only_attackers_are_blamed_for_any_message(how: dict[str, Any], tmp_path: Path) -> None:
     corrupt = {

@@ -42,6 +42,7 @@ def test_idle_peers_delay_a_broadcast_that_goes_to_all_at_once(calm_blocks, tmp_
     assert with_idle_peers(tmp_path, 14, {}).metric("blocks_committed") < calm_blocks / 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("deposit", [0, 10**5])
 @pytest.mark.parametrize("key", ["members_first", "small_stakes_last"])
 def test_idle_peers_neither_slow_the_members_nor_get_the_smallest_slashed(
@@ -71,6 +72,7 @@ def test_a_candidate_gets_broadcasts_and_a_stranger_only_what_it_asks_for(tmp_pa
     assert len(run.rows("commits", node=5)) > run.metric("blocks_committed") / 2
 
 
+@pytest.mark.integration
 def test_a_jailed_validator_returns_although_strangers_flood_every_member(tmp_path):
     strangers = {"ids": list(range(7, 13))}
     flood = {"kind": "invalid_signature_flood", "nodes": strangers, "every": "10 ms"}
@@ -115,6 +117,7 @@ def test_the_two_names_of_members_first_must_agree(tmp_path):
         scenario(tmp_path, consensus={"fair_queueing": fair})
 
 
+@pytest.mark.integration
 def test_strangers_get_no_batches(tmp_path):
     def batches(idle, fair):
         validators = {"candidates": {"placement": {WEST: idle}}} if idle else {}
@@ -127,6 +130,7 @@ def test_strangers_get_no_batches(tmp_path):
     assert batches(0, {}) == batches(3, MEMBERS_FIRST) == batches(3, {}) / 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("spammers", "least_ppm"), [({"share": "10 %"}, 850_000), ({"ids": list(range(16))}, 950_000)]
 )

@@ -103,6 +103,7 @@ def load_of(run: Any, station: str) -> float:
     return row["busy_ns"] / SECOND
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("what", "station"), [("requests", "uplink"), ("forgeries", "cpu")])
 def test_one_peer_gets_its_share_and_no_more(what: str, station: str, tmp_path: Path) -> None:
     run = pestered(tmp_path, what, peer_share="20 %")
@@ -113,6 +114,7 @@ def test_one_peer_gets_its_share_and_no_more(what: str, station: str, tmp_path: 
     assert run.commits_between(SECOND, 2 * SECOND) >= 10
 
 
+@pytest.mark.integration
 def test_a_message_above_its_limit_costs_no_verification(tmp_path: Path) -> None:
     run = pestered(tmp_path, "long_lists")
     (last,) = run.rows("traffic", kind="late_votes", reason="too_large", second=1)
@@ -146,6 +148,7 @@ def broken(run: Any) -> str:
     return row["proof"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("what", "station"), [("requests", "uplink"), ("forgeries", "cpu")])
 def test_the_monitor_notices_a_peer_above_its_share(
     what: str, station: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -154,6 +157,7 @@ def test_the_monitor_notices_a_peer_above_its_share(
     assert f"share of the {station}" in broken(pestered(tmp_path, what, peer_share="10 %"))
 
 
+@pytest.mark.integration
 def test_the_monitor_notices_that_a_large_message_is_verified(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -171,6 +175,7 @@ class ManyVotes(ValidatorAttack):
         return [Broadcast(LateVotes(tuple(votes[at : at + 4]))) for at in range(0, 600, 4)]
 
 
+@pytest.mark.integration
 def test_the_monitor_notices_a_store_without_a_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

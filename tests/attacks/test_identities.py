@@ -75,6 +75,7 @@ def test_seated_identities_replace_the_same_stakes_in_every_replicate() -> None:
     assert (len(first), owned / sum(first)) == (12, pytest.approx(0.1, abs=1e-6))
 
 
+@pytest.mark.integration
 def test_a_stored_run_with_newcomers_has_utilisations(tmp_path: Path) -> None:
     expect = [{"metric": "cpu_utilisation", "at_most": "90 %"}]
     scenario = network({"kind": "attendance_theft", "nodes": SIX}, expect=expect, duration="1 s")
@@ -110,6 +111,7 @@ def test_identities_below_the_minimum_stake_get_no_seat_and_a_warning(seated: bo
         assert "held less than `ledger.min_stake`" in str(probe.verdict)
 
 
+@pytest.mark.integration
 def test_identities_without_a_seat_flood_a_design_that_tells_them_nothing() -> None:
     """Release fcdf6e9e seated such identities, since this design had a lower minimum stake."""
     flood = {"kind": "invalid_signature_flood", "every": "6 ms", "victims": {"ids": [3]}}
@@ -179,6 +181,7 @@ def test_only_triggers_that_exclude_each_other_permit_two_attacks(
         assert "under conflicting attacks" in refusal(*in_turn(first, second, SIX))
 
 
+@pytest.mark.integration
 def test_candidates_can_provoke_and_cannot_be_under_conflicting_attacks() -> None:
     nodes = {"ids": [7, 8, 9]}
     more = {
@@ -195,6 +198,7 @@ def test_candidates_can_provoke_and_cannot_be_under_conflicting_attacks() -> Non
     assert "validator 7 is under" in refusal(attack, {"kind": "silent", "nodes": nodes}, **more)
 
 
+@pytest.mark.integration
 def test_a_veto_shuts_out_one_agent_and_a_censoring_leader_only_delays_it() -> None:
     sending = {"transactions": {"arrivals": {"kind": "poisson", "rate": "3 /s"}}}
     agents = {"count": 8, "workload": sending}

@@ -17,6 +17,8 @@ from tests.attacks.observed import ObservedRun, attack, network
 from tests.engine.worlds import MS, WEST
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 TIMER_NS = 300 * MS
 
 

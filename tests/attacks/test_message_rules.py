@@ -161,6 +161,7 @@ def test_the_message_of_another_is_replayed_to_chosen_peers() -> None:
     assert attack.receive(ME, MessageReceived(1, theirs), 0) is None
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("protocol", ["creto", "hotstuff"])
 def test_replayed_messages_verify_and_convict_nobody(protocol: str) -> None:
     replay = {"action": "replay", "amount": "100 ms"}
@@ -171,6 +172,7 @@ def test_replayed_messages_verify_and_convict_nobody(protocol: str) -> None:
     assert (probe.verdict.outcome, probe.metrics["offenders_accused"]) == ("met", 0)
 
 
+@pytest.mark.integration
 def test_a_message_that_is_held_at_the_end_of_the_attack_still_arrives() -> None:
     late = {"action": "delay", "amount": "100 ms", "from": ALL}
     probe = run(late, nodes=(0, 1), attack={"start": "500 ms", "end": "590 ms"})
@@ -178,6 +180,7 @@ def test_a_message_that_is_held_at_the_end_of_the_attack_still_arrives() -> None
     assert wait_ns(probe) > wait_ns(run(PASS, nodes=(0, 1)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("load", [BATCHED, AGENTS], ids=["clients", "agents"])
 def test_late_batches_hold_up_the_voters_that_lack_them(load: dict[str, Any]) -> None:
     late = {"message": "batch", "action": "delay", "amount": "200 ms", "to": {"weight": "50 %"}}
@@ -186,6 +189,7 @@ def test_late_batches_hold_up_the_voters_that_lack_them(load: dict[str, Any]) ->
     assert wait_ns(run(late, attack={"when": {"probability": "0 %"}}, **load)) == calm
 
 
+@pytest.mark.slow
 def test_pulls_and_acknowledgements_pass_the_rules() -> None:
     withheld = {"message": "batch", "action": "drop", "to": {"ids": [1]}}
     assert sent(run(withheld, **BATCHED), "pulled_batch") > 0
@@ -198,6 +202,7 @@ def test_pulls_and_acknowledgements_pass_the_rules() -> None:
     assert waits[1] > waits[0] + 200 * MS
 
 
+@pytest.mark.integration
 def test_relayed_proposals_pass_the_rules() -> None:
     consensus = {"timer_base": "1 s", "dissemination": {"kind": "tree", "fanout": 2}}
     more = {"consensus": consensus, "validators": {"count": 7}, "nodes": (0, 1, 2)}
@@ -216,6 +221,7 @@ def test_a_leader_that_drops_transactions_proposes_empty_blocks() -> None:
     assert sorted(held) == [1, 2, 3]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("preset", "rule", "spare"),
     [
@@ -243,6 +249,7 @@ def test_a_preset_is_its_rule(preset: dict[str, Any], rule: dict[str, Any], spar
     assert shipped.run().table_digests["blocks"] == ours.table_digests["blocks"]
 
 
+@pytest.mark.integration
 def test_the_wait_counts_only_honest_gateways_and_those_that_still_wait() -> None:
     calm = run(PASS)
     assert wait_ns(calm) == pytest.approx(calm.metrics["commit_latency_p50_ns"], rel=0.1)
@@ -283,6 +290,7 @@ LATE = {"action": "delay", "amount": "1 ms", "message": "proposals"}
 NO_VOTES = {"action": "drop", "message": "votes"}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("rules", "protocol", "idle"),
     [

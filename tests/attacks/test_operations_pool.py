@@ -30,6 +30,7 @@ def top_ups(*times_ms: int) -> list[dict[str, Any]]:
     return [{"kind": "top_up", "validator": 1, "amount": 1, "at": f"{ms} ms"} for ms in times_ms]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("ids", "count"), [([4], 8), ([4, 5, 6], 1), ([3], 8)])
 def test_honest_operations_displace_idle_ones(ids: list[int], count: int, tmp_path: Path) -> None:
     kind = f"{__name__}:FillOperations"

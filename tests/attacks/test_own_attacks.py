@@ -16,6 +16,7 @@ def attack(name: str, ids: list[int]) -> list[dict[str, Any]]:
     return [{"kind": f"tests.adversaries.own_attacks:{name}", "nodes": {"ids": ids}}]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("is_planted", [False, True])
 def test_stakeless_peers_can_hold_only_their_own_requests_for_blocks(
     is_planted: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -35,6 +36,7 @@ def test_stakeless_peers_can_hold_only_their_own_requests_for_blocks(
     assert (behind < 3) == (not is_planted)
 
 
+@pytest.mark.integration
 def test_late_votes_of_invented_views_enter_no_block(tmp_path: Path) -> None:
     sections = {"duration": "1 s", "validators": {"count": 7}}
     run = ran(tmp_path, **sections, adversaries=attack("InventedLateVotes", [0, 1]))
@@ -69,6 +71,7 @@ def hiding_a_certificate(name: str, ids: list[int]) -> Probe:
     return Probe(sim.load_scenario("designs/repaired", changes)).run()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "ids"), [("UseUpPulls", [3]), ("Strand", [3, 4, 5])])
 def test_hiding_a_certificate_from_half_costs_views_but_breaks_no_bound(
     name: str, ids: list[int]
@@ -78,12 +81,14 @@ def test_hiding_a_certificate_from_half_costs_views_but_breaks_no_bound(
     assert done.violations == ()
 
 
+@pytest.mark.integration
 def test_it_halts_a_chain_whose_validators_wait_to_be_told(monkeypatch: pytest.MonkeyPatch) -> None:
     nobody_asks_for_certificates(monkeypatch)
     (violation,) = hiding_a_certificate("Strand", [3, 4, 5]).violations
     assert violation.proof["why"] == "a view did not end in time"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("unbonded", [1, 1_000_000])
 def test_identities_without_stake_cannot_crowd_out_evidence(unbonded: int, tmp_path: Path) -> None:
     double = {"kind": "double_vote", "nodes": {"ids": [3]}, "start": "300 ms", "end": "400 ms"}
@@ -132,6 +137,7 @@ def test_a_vote_without_weight_causes_no_broadcast_of_evidence(tmp_path: Path) -
     assert {row["offender"] for row in run.rows("evidence")} == {0}
 
 
+@pytest.mark.integration
 def test_the_heaviest_peers_cannot_keep_a_validator_from_a_snapshot(tmp_path: Path) -> None:
     stake = {"kind": "listed", "amounts": [1_300_000] * 2 + [1_000_000] * 8}
     run = ran(
@@ -145,6 +151,7 @@ def test_the_heaviest_peers_cannot_keep_a_validator_from_a_snapshot(tmp_path: Pa
     assert run.metric("validators_rejoined") == 1
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("pull_after", [None, "100 ms"])
 def test_a_gateway_that_is_slow_to_half_stalls_the_chain_unless_voters_pull(
     pull_after: str | None, tmp_path: Path
@@ -162,6 +169,7 @@ def test_a_gateway_that_is_slow_to_half_stalls_the_chain_unless_voters_pull(
     assert (sum(row["transactions"] for row in late) > 50) == (pull_after is not None)
 
 
+@pytest.mark.integration
 def test_a_voter_that_is_slow_itself_does_not_fill_its_link_with_pulls(tmp_path: Path) -> None:
     network = {"bandwidth": "1 Gbit/s", "dissemination_share": "1 %"}
     slow = {"kind": "throttle", "nodes": {"ids": [3]}, "at": "0 s", "bandwidth_left": "10 %"}
@@ -173,6 +181,7 @@ def test_a_voter_that_is_slow_itself_does_not_fill_its_link_with_pulls(tmp_path:
     assert sent["pulled_batch"] < sent["transaction_batch"] / 4
 
 
+@pytest.mark.slow
 def test_blocks_that_a_stall_has_filled_are_not_named_as_the_limit(tmp_path: Path) -> None:
     slow = {"kind": "link_delay", "at": "0 s", "amount": "6 s", "until": "1 s"}
     scenario = {"duration": "8 s", "validators": {"count": 7, "placement": [WEST]}}
@@ -190,6 +199,7 @@ def test_blocks_that_a_stall_has_filled_are_not_named_as_the_limit(tmp_path: Pat
     assert "space for batches" not in " ".join(str(run).split())
 
 
+@pytest.mark.integration
 def test_blocks_that_take_a_timer_each_are_still_named_as_the_limit(tmp_path: Path) -> None:
     scenario = {"duration": "8 s", "validators": {"count": 4, "placement": [WEST]}}
     scenario["protocol"] = {"kind": "tendermint", "commit_wait": "500 ms"}
@@ -199,6 +209,7 @@ def test_blocks_that_take_a_timer_each_are_still_named_as_the_limit(tmp_path: Pa
     assert "space for transactions" in " ".join(str(run).split())
 
 
+@pytest.mark.integration
 def test_the_last_leader_of_an_epoch_can_choose_to_fail_views_of_the_next(tmp_path: Path) -> None:
     sections = {"duration": "4 s", "validators": {"count": 10}}
     consensus = {"timer_base": "200 ms", "leader": "weighted"}
@@ -206,6 +217,7 @@ def test_the_last_leader_of_an_epoch_can_choose_to_fail_views_of_the_next(tmp_pa
     assert run.metric("longest_commit_gap_ns") > 4 * 200 * MS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "least", "most"), [("block", 0.25, 1), ("vrf", 0.09, 0.2)])
 def test_a_grinder_leads_only_its_seventh_if_a_vrf_seeds_the_leaders(
     seed: str, least: float, most: float, tmp_path: Path
@@ -215,11 +227,13 @@ def test_a_grinder_leads_only_its_seventh_if_a_vrf_seeds_the_leaders(
     assert least < (proposers == 6).mean() < most
 
 
+@pytest.mark.integration
 def test_the_answer_says_that_a_victim_was_slashed_for_downtime(tmp_path: Path) -> None:
     run = sim.run("threats/framing_by_downtime", tmp_path, progress=False)
     assert "Stake was slashed for downtime" in " ".join(str(run).split())
 
 
+@pytest.mark.integration
 def test_the_answer_says_that_a_validator_is_still_without_its_snapshot(tmp_path: Path) -> None:
     scenario = {"duration": "3 s", "validators": {"count": 7, "placement": [WEST]}}
     scenario["faults"] = [{"kind": "crash", "nodes": {"ids": [6]}, "at": "0 s", "until": "2500 ms"}]

@@ -1,6 +1,7 @@
 """The repaired design withstands attacks on single steps of the argument for its liveness."""
 
 import polars as pl
+import pytest
 
 import sim
 from sim.engine.probe import Probe
@@ -58,10 +59,12 @@ def hiding_behind_joiners(*, behind, joiners, faulty):
     return repaired([STAKE] * count, changes)
 
 
+@pytest.mark.integration
 def test_one_claimant_without_the_tc_does_not_hide_its_holder():
     assert hiding_behind_joiners(behind=3, joiners=1, faulty=2).violations == ()
 
 
+@pytest.mark.slow
 def test_many_claimants_without_the_tc_do_not_hide_its_holder():
     assert hiding_behind_joiners(behind=7, joiners=5, faulty=6).violations == ()
 
@@ -73,6 +76,7 @@ def keeping_behind(changes, **settings):
     return repaired([LEAST_STAKE] + [STAKE] * 6, fast | changes)
 
 
+@pytest.mark.slow
 def test_withheld_blocks_and_false_claims_get_no_validator_jailed():
     jailing = {"ledger.min_signed": "10 %", "ledger.max_downtime_loss": None}
     done = keeping_behind({"duration": "8 s"} | jailing)
@@ -80,11 +84,13 @@ def test_withheld_blocks_and_false_claims_get_no_validator_jailed():
     assert blocks_behind(done, 0) < 28
 
 
+@pytest.mark.slow
 def test_views_end_in_time_when_attackers_keep_a_validator_behind_and_then_fall_silent():
     timers = {"consensus.timer_max": "2 s", "consensus.stable_from": "0 s"}
     assert keeping_behind({"duration": "13 s"} | timers, silent="6 s").violations == ()
 
 
+@pytest.mark.integration
 def test_false_claims_without_stake_do_not_keep_a_restarted_validator_behind():
     changes = {
         "duration": "8 s",
@@ -96,6 +102,7 @@ def test_false_claims_without_stake_do_not_keep_a_restarted_validator_behind():
     assert blocks_behind(repaired([LEAST_STAKE] + [STAKE] * 6, changes), 0) < 3
 
 
+@pytest.mark.slow
 def test_late_votes_of_small_seats_do_not_crowd_out_a_distant_validator():
     changes = {
         "duration": "3 s",
@@ -109,6 +116,7 @@ def test_late_votes_of_small_seats_do_not_crowd_out_a_distant_validator():
     assert by_epoch(done, 15, "uptime")[-1] > 800_000
 
 
+@pytest.mark.slow
 def test_an_offender_whose_stake_no_longer_burns_cannot_fill_blocks_with_evidence():
     kind = "tests.adversaries.own_attacks:AccuseThemselves"
     changes = {
@@ -121,6 +129,7 @@ def test_an_offender_whose_stake_no_longer_burns_cannot_fill_blocks_with_evidenc
     assert done.tables("blocks").collect()["evidence"].tail(20).sum() == 0
 
 
+@pytest.mark.integration
 def test_an_operation_without_effect_does_not_block_the_return_from_jail():
     below_minimum = {"kind": "unbond", "validator": 0, "amount": STAKE - 1, "at": "100 ms"}
     changes = {
@@ -138,6 +147,7 @@ def test_an_operation_without_effect_does_not_block_the_return_from_jail():
     assert is_member[-1]
 
 
+@pytest.mark.integration
 def test_a_validator_catches_up_on_a_slow_link_if_an_answer_fits_into_a_timer():
     """The link has 6 Mbit/s. The default of 64 blocks would take it two timers."""
     throttle = {"kind": "throttle", "nodes": {"ids": [0]}, "bandwidth_left": "0.1 %", "at": "1 s"}
@@ -156,6 +166,7 @@ def bytes_sent(done, kind):
     return rows.collect()["bytes"].sum()
 
 
+@pytest.mark.integration
 def test_a_source_without_stake_cannot_slow_a_download_after_an_outage():
     """During the outage, the attacker is the only peer that reaches validator 0."""
     sides = [{"ids": [0]}, {"ids": [1, 2, 3]}]
@@ -169,6 +180,7 @@ def test_a_source_without_stake_cannot_slow_a_download_after_an_outage():
     assert blocks_behind(repaired([LEAST_STAKE] + [STAKE] * 3, changes), 0) < 3
 
 
+@pytest.mark.integration
 def test_peers_without_stake_cannot_hold_up_a_snapshot():
     changes = {
         "duration": "30 s",
@@ -181,6 +193,7 @@ def test_peers_without_stake_cannot_hold_up_a_snapshot():
     assert blocks_behind(repaired([LEAST_STAKE] + [STAKE] * 3, changes), 0) < 3
 
 
+@pytest.mark.slow
 def test_a_validator_that_can_fetch_blocks_is_not_lured_into_waiting_for_a_snapshot():
     """Validator 1 has just installed a snapshot. With the attackers, it has 35 % of the weight."""
     stakes = [400_000, LEAST_STAKE, 2_000_000, 2_000_000, 2_100_000, 1_625_000, 1_625_000]
@@ -198,6 +211,7 @@ def test_a_validator_that_can_fetch_blocks_is_not_lured_into_waiting_for_a_snaps
     assert repaired(stakes, changes).violations == ()
 
 
+@pytest.mark.slow
 def test_rival_sources_do_not_keep_a_validator_on_a_slow_link_behind():
     """The link has 6 Mbit/s, which carries the blocks of an epoch within a timer."""
     throttle = {"kind": "throttle", "nodes": {"ids": [0]}, "bandwidth_left": "0.1 %", "at": "1 s"}
@@ -230,6 +244,7 @@ def test_peers_without_stake_cannot_fill_blocks_with_evidence_from_before_genesi
     assert done.tables("blocks").collect()["evidence"].sum() == 0
 
 
+@pytest.mark.integration
 def test_passing_on_fetched_blocks_with_forged_late_votes_gets_no_validator_shut_out():
     """After their restarts, validator 4 asks an attacker for blocks, and validator 2 asks it."""
     changes = {
@@ -244,6 +259,7 @@ def test_passing_on_fetched_blocks_with_forged_late_votes_gets_no_validator_shut
     assert blocks_behind(done, 2) < 3
 
 
+@pytest.mark.integration
 def test_empty_answers_do_not_halt_the_chain_after_requests_were_lost():
     """The attackers have 29 % of the stake. Once they fall silent, the quorum needs validator 0."""
     lost = {"kind": "drop", "from": {"ids": [0]}, "to": {"ids": [1, 2, 3, 4]}, "end": "6 s"}
@@ -259,6 +275,7 @@ def test_empty_answers_do_not_halt_the_chain_after_requests_were_lost():
     assert repaired([STAKE] * 7, changes).violations == ()
 
 
+@pytest.mark.slow
 def test_two_small_seats_nearby_do_not_keep_a_restarted_validator_behind():
     """No message is lost. The honest peers are on another continent."""
     (outrunning,) = attack("OutrunHonestSources", [1, 2], serving="71500 ms", delay="5 ms")

@@ -29,6 +29,8 @@ from tests.attacks.observed import (
 )
 from tests.engine.worlds import MS, WEST
 
+pytestmark = pytest.mark.integration
+
 DELAY_NS = 70 * MS
 EARLY_NS = END_NS - 400 * MS
 """What is said before this time has arrived when the run ends, with all its copies."""

@@ -80,6 +80,7 @@ def hoster(name: str | list[str]) -> dict[str, Any]:
 # -- one coalition --------------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("first", "second"),
     [
@@ -99,11 +100,13 @@ def test_twins_in_two_entries_fork_the_chain(first: dict[str, Any], second: dict
     assert attacker_warnings(scenario) == []
 
 
+@pytest.mark.integration
 def test_twins_of_two_coalitions_do_not_fork_it() -> None:
     red = owned("twins", 0, 1, sides=SIDES, coalition="red")
     assert not forks(network(red, owned("twins", 2, 3, sides=SIDES)))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "other", [owned("stake_grinding", 4), owned("twins", 4, start="2950 ms", cut=False)]
 )
@@ -111,6 +114,7 @@ def test_an_attacker_without_a_second_copy_stays_on_one_side(other: dict[str, An
     assert forks(network(owned("twins", 0, 1, 2, 3), other))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("kind", "settings"),
     [
@@ -132,6 +136,7 @@ def test_an_attack_in_two_entries_runs_as_in_one(kind: str, settings: dict[str, 
     assert changed == {"faults"}  # It names the entries.
 
 
+@pytest.mark.integration
 def test_the_entries_of_an_own_attack_share_its_state(tmp_path: Path) -> None:
     (tmp_path / "mine.py").write_text(SHARED_COUNT, encoding="utf-8")
     kind = f"{tmp_path / 'mine.py'}:SilentOnceAllHaveVoted"
@@ -149,6 +154,7 @@ def test_attacks_of_different_kinds_spare_each_other_unless_their_coalitions_dif
     assert dropped_for(coalition="blue") == [1, 2, 3, 4]
 
 
+@pytest.mark.integration
 def test_an_accomplice_with_another_attack_does_not_convict_an_equivocating_leader() -> None:
     attacks = owned("equivocate", 0, twin_share="60 %"), owned("stake_grinding", 1)
     seven = {"count": 7, "placement": ["aws:eu-west-1"]}
@@ -156,6 +162,7 @@ def test_an_accomplice_with_another_attack_does_not_convict_an_equivocating_lead
     assert probe.metrics["timeouts"] > 0 == probe.metrics["offenders_punished"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("accomplice", "is_halted"), [("silent", True), ("stake_grinding", False)])
 def test_attackers_who_talk_only_to_accomplices_halt_the_chain_if_those_are_silent_too(
     accomplice: str, is_halted: bool
@@ -178,6 +185,7 @@ def test_validators_that_could_be_corrupted_are_no_accomplices() -> None:
     assert coalition_of(scenario, 1).members == (1, 2, 3)
 
 
+@pytest.mark.integration
 def test_a_validator_joins_the_coalition_when_it_runs_the_malicious_version() -> None:
     rollout = owned("rollout", 5, name="next", at="300 ms", downtime="100 ms")
     rollout["strategy"] = {"kind": "rolling"}
@@ -246,6 +254,7 @@ def test_a_side_without_an_honest_validator_gets_a_warning() -> None:
 # -- the stated stake -----------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 def test_sixty_identities_get_their_share_of_a_small_total_and_halt_the_chain(
     tmp_path: Path,
 ) -> None:
@@ -312,6 +321,7 @@ def test_a_share_that_whole_validators_cannot_fill_gets_a_warning(key: str) -> N
 # -- labels ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 def test_a_hoster_forks_the_chain_between_two_other_hosters(tmp_path: Path) -> None:
     file = tmp_path / "validators.csv"
     file.write_text(HOSTERS, encoding="utf-8")
@@ -340,6 +350,7 @@ def test_sides_may_both_name_the_attackers(tmp_path: Path) -> None:
     assert attack_of(probe, 0).sides_at(0) == ((2,), (3,))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("kind", "key", "settings"),
     [

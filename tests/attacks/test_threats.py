@@ -23,12 +23,14 @@ def threats() -> tuple[Scenario, ...]:
     return tuple(map(load_scenario, FILES))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_the_threat_has_the_expected_answer(path: Path) -> None:
     outcome = shared_run(path)
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_the_threat_survives_a_round_trip(path: Path, tmp_path: Path) -> None:
     scenario = load_scenario(path)

@@ -69,6 +69,7 @@ def spans(done: Ran, node: int, index: int = 0) -> list[tuple[int, int | None]]:
     return [(begin, ends[i] if i < len(ends) else None) for i, begin in enumerate(begins)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_an_attack_does_nothing_while_its_trigger_does_not_hold(kind: str, tmp_path: Path) -> None:
     waiting = attacked(tmp_path / "waiting", kind, when={"views": {"from": 100_000}})
@@ -81,6 +82,7 @@ def test_an_attack_does_nothing_while_its_trigger_does_not_hold(kind: str, tmp_p
     assert first_second[0].equals(first_second[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_an_attack_is_shown_from_when_its_trigger_holds(kind: str, tmp_path: Path) -> None:
     done = attacked(tmp_path, kind, when={"views": {"from": 4}})
@@ -92,6 +94,7 @@ def test_an_attack_is_shown_from_when_its_trigger_holds(kind: str, tmp_path: Pat
     assert proposed_ns[3] <= seen.attack_ns <= proposed_ns[3] + 300 * MS
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ON_AGENTS)
 def test_an_attack_on_agents_ends_with_its_trigger(kind: str, tmp_path: Path) -> None:
     ((begin_ns, end_ns),) = spans(
@@ -120,6 +123,7 @@ def test_a_flood_pauses_and_resumes_with_its_trigger(tmp_path: Path) -> None:
     assert 0 < sum(end - begin for begin, end in windows) < 600 * MS
 
 
+@pytest.mark.integration
 def test_twins_cut_the_network_only_while_their_trigger_holds(tmp_path: Path) -> None:
     twins = owned("twins", 0, sides=[{"ids": [1, 2]}, {"ids": [3]}])
     done = ran(
@@ -139,6 +143,7 @@ def test_twins_cut_the_network_only_while_their_trigger_holds(tmp_path: Path) ->
     assert {1} <= blocked <= {1, 2}
 
 
+@pytest.mark.integration
 def test_silence_is_shown_from_the_level_that_sets_it_off(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,

@@ -37,6 +37,7 @@ def test_halves_are_drawn_anew_each_turn() -> None:
     assert halves(others, 7, 3) == drawn[3]
 
 
+@pytest.mark.integration
 def test_the_copies_are_cores_of_one_identity(tmp_path: Path) -> None:
     sides = [{"ids": [4, 5, 6]}, {"ids": [7, 8, 9]}]
     attack = owned("twins", 0, 1, 2, 3, sides=sides)
@@ -63,6 +64,7 @@ def test_the_copies_are_cores_of_one_identity(tmp_path: Path) -> None:
     assert not set(seen[4]) & set(seen[7])
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("seed", [1, 2])
 def test_the_guilty_are_convicted_when_the_sides_meet_and_nobody_else(
     seed: int, tmp_path: Path
@@ -78,6 +80,7 @@ def test_the_guilty_are_convicted_when_the_sides_meet_and_nobody_else(
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_below_the_limit_no_schedule_of_partitions_breaks_anything(
     seed: int, tmp_path: Path
@@ -89,6 +92,7 @@ def test_below_the_limit_no_schedule_of_partitions_breaks_anything(
     assert {row["offender"] for row in held.rows("evidence")} <= {0, 1, 2}
 
 
+@pytest.mark.integration
 def test_without_a_cut_the_copies_agree(tmp_path: Path) -> None:
     """Where the sides hear each other both copies follow one chain.
 
@@ -100,6 +104,7 @@ def test_without_a_cut_the_copies_agree(tmp_path: Path) -> None:
     assert seen.commits_between(SECOND, 6 * SECOND) >= 20
 
 
+@pytest.mark.integration
 def test_a_twin_that_crashes_comes_back_twice(tmp_path: Path) -> None:
     crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "2 s", "until": "3 s"}
     attack = owned("twins", 0, 1, 2, turn="600 ms")
@@ -114,6 +119,7 @@ def test_a_twin_that_crashes_comes_back_twice(tmp_path: Path) -> None:
     assert made.monitors.finish(8 * SECOND) == ()
 
 
+@pytest.mark.integration
 def test_real_signatures_change_nothing_under_any_attack(tmp_path: Path) -> None:
     """What attacks sign, also twice or for their own use, verifies in both ways of signing."""
     fast = {"suite": "pycryptodome", "costs": "pycryptodome"}
@@ -127,6 +133,7 @@ def test_real_signatures_change_nothing_under_any_attack(tmp_path: Path) -> None
     assert real.digests() == plain.digests()
 
 
+@pytest.mark.integration
 def test_accusations_spare_the_honest_in_every_case(tmp_path: Path) -> None:
     """Over budget too: whoever is accused in a split above the limit is a member."""
     case = CASES["twins"]
@@ -145,6 +152,7 @@ def test_sides_that_are_given_leave_the_members_on_both(tmp_path: Path) -> None:
     assert twins.sides_at(0) == twins.sides_at(10 * SECOND) == ((4, 5), (6,))
 
 
+@pytest.mark.slow
 def test_old_keys_can_halt_who_still_judges_their_epoch(tmp_path: Path) -> None:
     """Unbonding that is shorter than the four epochs judged leaves keys with nothing at stake.
 
@@ -173,6 +181,7 @@ def test_old_keys_can_halt_who_still_judges_their_epoch(tmp_path: Path) -> None:
         assert [row["monitor"] for row in done.rows("violations")] == ["agreement"] * halted
 
 
+@pytest.mark.integration
 def test_a_transaction_ends_once_though_two_branches_commit_it(tmp_path: Path) -> None:
     """Safety is violated and agents are at work: the run goes on, and no message is lost."""
     done = ran(

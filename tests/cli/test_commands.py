@@ -78,6 +78,7 @@ def _process(*args: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.integration
 def test_help_imports_nothing_heavy(here: Path) -> None:
     code = (
         "import sys\n"
@@ -122,6 +123,7 @@ def test_the_completion_script_is_printed(monkeypatch: pytest.MonkeyPatch) -> No
     assert "_CRETO_SIM_COMPLETE=complete_bash" in script
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "command",
     ["run", "resume", "check", "show", "compare", "list", "verify", "bench", "calibrate", "schema"],
@@ -133,6 +135,7 @@ def test_every_command_has_help_with_an_example(call: Callable[..., Result], com
     assert command in call("--help").stdout
 
 
+@pytest.mark.integration
 def test_the_help_fits_a_screen_and_leads_with_the_everyday_commands(
     call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -180,6 +183,7 @@ def test_a_wrong_count_is_refused(call: Callable[..., Result], text: str, said: 
     assert (result.exit_code, said in result.stderr) == (2, True)
 
 
+@pytest.mark.slow
 def test_the_help_of_each_command_has_its_options_and_no_python_types(
     call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -199,6 +203,7 @@ def test_the_help_gives_choices_ranges_and_defaults(call: Callable[..., Result])
     assert "From 0.5 to 0.9999. Default: 0.95." in " ".join(call("show", "--help").stdout.split())
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "args",
     [
@@ -242,6 +247,7 @@ def test_a_wrong_scenario_gives_all_errors_and_writes_nothing(
     assert not (here / "results").exists()
 
 
+@pytest.mark.integration
 def test_run_prints_the_path_first_and_last(call: Callable[..., Result], here: Path) -> None:
     result = call("run", "small")
     lines = result.stdout.splitlines()
@@ -256,6 +262,7 @@ def test_run_prints_the_path_first_and_last(call: Callable[..., Result], here: P
     assert "\x1b" not in result.stdout
 
 
+@pytest.mark.integration
 def test_options_of_run_take_effect(call: Callable[..., Result], here: Path) -> None:
     result = call(
         *("run", "scenarios/small.yaml", "--seed", 8, "--replicates", 2, "--detail", "rounds"),
@@ -272,6 +279,7 @@ def test_options_of_run_take_effect(call: Callable[..., Result], here: Path) -> 
     assert not (here / "results").exists()
 
 
+@pytest.mark.integration
 def test_exit_codes_follow_the_verdict(call: Callable[..., Result]) -> None:
     missed = call("run", "small", "--set", "expect.1.at_least=1000000", "-q")
     assert missed.exit_code == 1
@@ -308,6 +316,7 @@ def test_a_full_disk_is_reported_in_one_line(
     assert result.stderr == "creto-sim: results/small: No space left on device\n"
 
 
+@pytest.mark.integration
 def test_what_does_not_fit_into_memory_is_refused(
     call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch, here: Path
 ) -> None:
@@ -326,6 +335,7 @@ def test_what_does_not_fit_into_memory_is_refused(
     assert not (here / "results").exists()
 
 
+@pytest.mark.integration
 def test_ctrl_c_leaves_a_run_that_says_so(here: Path) -> None:
     command = [sys.executable, "-m", "sim", "run", "small", "--set", "duration=10 h"]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -381,6 +391,7 @@ def test_show_prints_what_loads_again(call: Callable[..., Result], here: Path) -
     )
 
 
+@pytest.mark.integration
 def test_list_gives_every_question(call: Callable[..., Result], here: Path) -> None:
     (here / "scenarios" / "worse.yaml").write_text("title: 5\n")
     result = call("list")
@@ -390,11 +401,13 @@ def test_list_gives_every_question(call: Callable[..., Result], here: Path) -> N
     assert call("list", ROOT / "scenarios").exit_code == 0
 
 
+@pytest.mark.integration
 def test_schema_prints_the_committed_schema(call: Callable[..., Result]) -> None:
     committed = (ROOT / "sim" / "scenario" / "schema.json").read_text(encoding="utf-8")
     assert call("schema").stdout == committed
 
 
+@pytest.mark.integration
 def test_calibrate_writes_a_table_that_scenarios_take(
     call: Callable[..., Result], here: Path
 ) -> None:
@@ -407,6 +420,7 @@ def test_calibrate_writes_a_table_that_scenarios_take(
     assert [path.name for path in here.glob(".mine*")] == []
 
 
+@pytest.mark.integration
 def test_verify_runs_it_again(call: Callable[..., Result], here: Path) -> None:
     path = call("run", "small", "-q", "--set", "duration=500 ms").stdout.strip()
     result = call("verify", path)
@@ -418,6 +432,7 @@ def test_verify_runs_it_again(call: Callable[..., Result], here: Path) -> None:
     ]
 
 
+@pytest.mark.integration
 def test_verify_finds_what_was_changed(call: Callable[..., Result], here: Path) -> None:
     path = call("run", "small", "-q", "--set", "duration=500 ms").stdout.strip()
     scenario = here / path / "scenario.yaml"
@@ -436,6 +451,7 @@ def test_verify_finds_what_was_changed(call: Callable[..., Result], here: Path) 
     assert "file and manifest differ: point 0, replicate 0, table 'blocks'" in result.stdout
 
 
+@pytest.mark.integration
 def test_python_m_sim_is_the_command(here: Path) -> None:
     assert "Usage" in _process("--help").stdout
     assert _process("check", "small").returncode == 0

@@ -19,6 +19,8 @@ from sim.cli.main import app
 from sim.export.report.page import render
 from tests.monitor.test_accountability import FORK, TWINS
 
+pytestmark = pytest.mark.integration
+
 SCREEN_LINES = 30
 OCCASIONAL_LINES = 2
 """The file that a scenario's name refers to, and the advice to compile."""
@@ -104,6 +106,7 @@ def main(in_a_folder: None) -> list[str]:
     return ran(like_the_main_job())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("columns", "terminal"), [(80, False), (80, True), (100, True)])
 def test_the_shape_of_the_main_job_fits_a_screen(
     columns: int, terminal: bool, main: list[str]
@@ -142,6 +145,7 @@ def test_the_result_opens_with_the_answer_and_ends_as_programs_expect(main: list
     assert main[-2].endswith(f"run digest {run.digest[:16]}")
 
 
+@pytest.mark.slow
 def test_run_show_the_card_and_the_report_give_the_same_figures(main: list[str]) -> None:
     run = sim.open_run(main[-1])
     metrics = run.results[0].metrics
@@ -170,6 +174,7 @@ def test_transactions_that_no_quorum_has_confirmed_are_named_beside_the_committe
     assert remark("transactions_committed", dict.fromkeys(metrics, 9)) == ""
 
 
+@pytest.mark.slow
 def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     expect = [{"metric": "blocks_committed", "at_least": least} for least in (1, 2, 500, 600)]
     lines = ran({"duration": "500 ms", "validators": {"count": 4}, "expect": expect})
@@ -180,6 +185,7 @@ def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     assert sum(bool(re.match("(met|missed): blocks committed at least", e)) for e in shown) == 4
 
 
+@pytest.mark.slow
 def test_a_met_expectation_is_printed_if_it_says_what_was_not_tested() -> None:
     lines = ran({**FORK, "adversaries": [TWINS]})
     assert "verdict: met" in lines
@@ -220,6 +226,7 @@ SPAM = {
 }
 
 
+@pytest.mark.slow
 def test_spam_does_not_read_as_service() -> None:
     lines = ran(SPAM)
     text, run = flowing(lines), sim.open_run(lines[-1])

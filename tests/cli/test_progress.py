@@ -137,6 +137,7 @@ def test_the_line_is_one_line_however_long() -> None:
     assert len(plain) <= 40
 
 
+@pytest.mark.integration
 def test_a_terminal_moves_while_nothing_is_heard() -> None:
     made, text = _console(80, terminal=True)
     with progress.run_progress(made) as report:
@@ -145,6 +146,7 @@ def test_a_terminal_moves_while_nothing_is_heard() -> None:
     assert "\x1b" in text.getvalue()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["no terminal", "dumb"])
 def test_where_nothing_moves_there_is_a_plain_line_now_and_then(
     kind: str, monkeypatch: pytest.MonkeyPatch

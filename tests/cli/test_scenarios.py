@@ -35,6 +35,7 @@ def _own(path: Path, title: str) -> None:
     path.write_text(STARTER.read_text(encoding="utf-8").replace("My first network", title), "utf-8")
 
 
+@pytest.mark.integration
 def test_every_scenario_that_ships_is_found_by_name(call: Callable[..., Result]) -> None:
     names = [f.relative_to(SHIPPED).with_suffix("").as_posix() for f in SHIPPED.rglob("*.yaml")]
     assert len(names) > 100
@@ -47,6 +48,7 @@ def test_every_scenario_that_ships_is_found_by_name(call: Callable[..., Result])
     assert result.stdout.startswith("million_agents_dht (ships with creto-sim): ok: ")
 
 
+@pytest.mark.integration
 def test_a_file_of_the_user_wins_over_one_that_ships(
     call: Callable[..., Result], tmp_path: Path
 ) -> None:
@@ -61,6 +63,7 @@ def test_a_file_of_the_user_wins_over_one_that_ships(
     assert str(scenarios.find("smoke.yaml")) == "smoke.yaml"
 
 
+@pytest.mark.integration
 def test_unknown_names_bring_the_nearest(call: Callable[..., Result], tmp_path: Path) -> None:
     _own(tmp_path / "scenarios" / "harbour.yaml", "Harbour")
     for name, nearest in (
@@ -85,6 +88,7 @@ def test_every_command_looks_in_the_same_places(call: Callable[..., Result], com
     assert "did you mean threats/double_voting" in result.stderr
 
 
+@pytest.mark.slow
 def test_list_shows_the_projects_own_and_then_what_ships(
     call: Callable[..., Result], tmp_path: Path
 ) -> None:
@@ -101,6 +105,7 @@ def test_list_shows_the_projects_own_and_then_what_ships(
     assert "the shipped folders are baselines, clouds" in call("list", "nonesuch").stderr
 
 
+@pytest.mark.integration
 def test_the_checkout_is_listed_once(
     call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -124,6 +129,7 @@ def test_the_wheel_includes_the_scenarios() -> None:
     assert wheel["sources"]["scenarios"] == "sim/scenarios"
 
 
+@pytest.mark.integration
 def test_new_writes_a_notebook(call: Callable[..., Result], tmp_path: Path) -> None:
     assert "jupyter lab attacks.ipynb" in call("new", "attacks", "--notebook").stdout
     for words in (("--notebook",), ("mine.ipynb",)):
@@ -152,6 +158,7 @@ def test_new_tells_editors_where_the_schema_is(
     assert first == f"# yaml-language-server: $schema={in_package.as_uri()}"
 
 
+@pytest.mark.integration
 def test_new_writes_what_runs_in_seconds(call: Callable[..., Result], tmp_path: Path) -> None:
     result = call("new", "mine.yaml")
     assert result.exit_code == 0

@@ -48,6 +48,7 @@ def test_parts_get_room_by_their_rank(fixed: int, first: int, second: int) -> No
     assert printed[-1].startswith(f"Add --all to see {15 - first} first") == (first < 15)
 
 
+@pytest.mark.slow
 def test_met_expectations_make_room_and_missed_ones_never_do(tmp_path: Path) -> None:
     met = [{"metric": "blocks_committed", "at_most": 1_000 + n} for n in range(50)]
     missed = [{"metric": "blocks_committed", "at_least": 1_000 + n} for n in range(50)]
@@ -58,6 +59,7 @@ def test_met_expectations_make_room_and_missed_ones_never_do(tmp_path: Path) -> 
     assert len(starting(shown(run.path, "--all"), "met: ")) == 50
 
 
+@pytest.mark.slow
 def test_a_sweep_fits_a_screen_and_names_every_point_that_missed(tmp_path: Path) -> None:
     intervals = [f"{ms} ms" for ms in (*range(20, 32), *range(100, 130))]
     sweep = {"grid": {"consensus.min_block_interval": intervals}}

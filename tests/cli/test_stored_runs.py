@@ -147,12 +147,14 @@ def test_a_file_that_differs_from_its_latest_run_is_remarked_on(
     assert bool(said) == bool(remark)
 
 
+@pytest.mark.integration
 def test_list_qualifies_a_met_run_that_served_few() -> None:
     jammed = {"clients": {"rate": "500 /s"}, "consensus.max_block_transactions": 1}
     sim.run(sim.load_scenario("mine.yaml", jammed | {"request_deadline": "200 ms"}), "jam")
     assert " met, but poor service " in call("list", "jam").stdout
 
 
+@pytest.mark.integration
 def test_every_parameter_for_a_run_follows_the_rule() -> None:
     tried = set()
     for name, command in get_command(app).commands.items():
@@ -180,6 +182,7 @@ def test_show_prints_the_scenario_unless_an_option_asks_for_a_result() -> None:
     assert (rows.exit_code, rows.stdout) == (0, call("show", NEW, "--csv").stdout)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("typed", "offered"),
     [

@@ -74,6 +74,7 @@ def _process(*args: str, reads: bool = True, **environment: str) -> tuple[int, b
 # -- terminals ------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("environment", "title"),
     [
@@ -92,12 +93,14 @@ def test_what_a_terminal_cannot_show_is_replaced(
     assert told.splitlines()[1].startswith(title + b": 4 validators")
 
 
+@pytest.mark.integration
 def test_what_is_read_again_is_whole_whatever_the_terminal(here: Path) -> None:
     _, told, _ = _process("show", "small", PYTHONIOENCODING="ascii")
     (here / "again.yaml").write_bytes(told)
     assert load_scenario(here / "again.yaml") == load_scenario(here / "small.yaml")
 
 
+@pytest.mark.slow
 def test_a_closed_pipe_ends_the_printing_and_not_the_run(here: Path) -> None:
     code, _, complaints = _process("run", "small", reads=False)
     assert (code, complaints) == (0, "")
@@ -109,6 +112,7 @@ def test_a_closed_pipe_ends_the_printing_and_not_the_run(here: Path) -> None:
         assert (code, complaints) == (0, "")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("columns", ["20", "80"])
 def test_narrow_terminals_are_enough(
     call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch, columns: str
@@ -123,6 +127,7 @@ def test_narrow_terminals_are_enough(
 # -- folders --------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_folders_may_have_any_name(call: Callable[..., Result], here: Path) -> None:
     out = "out [b] *"
     # By its whole path, so that all of the folders' names are in it.
@@ -146,6 +151,7 @@ def test_folders_may_have_any_name(call: Callable[..., Result], here: Path) -> N
     assert "small" in call("list", here).stdout
 
 
+@pytest.mark.slow
 def test_names_that_are_no_text_here_are_reported_or_taken(here: Path) -> None:
     latin = {"LC_ALL": "C", "PYTHONUTF8": "0"}
     (here / "größe.yaml").write_text(SMALL, encoding="utf-8")
@@ -164,6 +170,7 @@ def test_names_that_are_no_text_here_are_reported_or_taken(here: Path) -> None:
 # -- names ----------------------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 def test_scenarios_in_other_scripts_have_folders_of_their_own(
     call: Callable[..., Result], here: Path
 ) -> None:

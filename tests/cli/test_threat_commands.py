@@ -21,6 +21,7 @@ def call(*args: object, columns: int = 80) -> Result:
     return CliRunner().invoke(app, [str(arg) for arg in args], env={"COLUMNS": str(columns)})
 
 
+@pytest.mark.slow
 def test_the_timeline_of_runs(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,
@@ -43,6 +44,7 @@ def test_the_timeline_of_runs(tmp_path: Path) -> None:
     assert "first alerts" in wide.stdout
 
 
+@pytest.mark.integration
 def test_no_timeline_of_a_run_that_was_stopped_at_once(tmp_path: Path) -> None:
     attack = [owned("silent", 1, start="500 ms", end="6 s")]
     path = written(tmp_path, scenario_text(duration="8 s", adversaries=attack), "stopped")
@@ -58,6 +60,7 @@ def test_no_timeline_of_a_run_that_was_stopped_at_once(tmp_path: Path) -> None:
     assert "no replicate has ended, the run is interrupted" in told.stderr
 
 
+@pytest.mark.integration
 def test_the_timeline_of_a_folder_runs_it_first(tmp_path: Path) -> None:
     folder = tmp_path / "threats"
     attack = [owned("silent", 3, start="500 ms")]
@@ -90,6 +93,7 @@ def test_what_has_no_timeline_is_reported(
     assert words in told.output
 
 
+@pytest.mark.slow
 def test_the_phase_diagram_is_simulated_and_drawn(tmp_path: Path) -> None:
     told = call("phase", "--validators", "4", "--runs", "1", "--out", tmp_path)
     assert told.exit_code == 0, told.output

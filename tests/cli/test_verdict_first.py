@@ -26,6 +26,7 @@ def _in_a_folder_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.integration
 def test_repetitions_follow_the_verdict_and_count_in_the_cpu_time(monkeypatch) -> None:
     """Each repetition prints a mark, and takes 100 s on the clock of CPU time."""
     marks = []
@@ -46,17 +47,20 @@ def test_repetitions_follow_the_verdict_and_count_in_the_cpu_time(monkeypatch) -
     assert stated_s >= 100 * len(marks) + own_s - 0.05
 
 
+@pytest.mark.integration
 def test_a_run_that_is_not_repeated_announces_nothing() -> None:
     lines = ran(FOUR | {"duration": "300 ms"})
     assert [line for line in lines if line.startswith("verdict")] == ["verdict: met"]
 
 
+@pytest.mark.integration
 def test_a_suggested_command_is_whole_on_a_narrow_screen(monkeypatch) -> None:
     monkeypatch.setattr("sim.analysis.diagnosis.experiments._AUTOMATIC_S", 0.001)
     lines = ran(HALTING, columns=40)
     assert f"creto-sim show {lines[-1]} --causes tests it." in lines
 
 
+@pytest.mark.slow
 def test_met_never_stands_alone_above_a_run_that_served_nobody_in_time() -> None:
     """No commit takes as little as a millisecond, and the scenario expects only safety."""
     hollow = {"duration": "1 s", "clients": {"rate": "100 /s"}, "request_deadline": "1 ms"}

@@ -36,6 +36,7 @@ def test_no_old_import_path_hides_a_module():
     assert [f for f in files if f.with_suffix(".py").exists() or (f / "__init__.py").exists()] == []
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("release", "commit"), [(name, name) for name in since("fcdf6e9e")], indirect=["release"]
 )
@@ -81,6 +82,7 @@ def test_each_way_to_use_an_old_path_is_noticed(text):
     assert not set(old_paths_in(text.replace("engine", "engine.judging")))
 
 
+@pytest.mark.integration
 def test_the_project_uses_no_old_import_path():
     """A forwarding module holds copies of the names, so a patch of it would change nothing."""
     used = {

@@ -18,6 +18,8 @@ from tests.release.facts import differences, read
 from tests.release.interface import promised
 from tests.release.keys import keys_of
 
+pytestmark = pytest.mark.integration
+
 STORED = Path(__file__).parents[1] / "release" / "stored"
 RULE = "a default changes only with a new schema version: see sim/docs/upgrading.md"
 
@@ -102,6 +104,7 @@ def test_a_run_without_the_later_tables_is_viewed_billed_and_compared(name, tmp_
     assert old.frame(metrics=["served_in_time"])["served_in_time_percent"].to_list() == [None]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("commit", "version"), [("fcdf6e9e", "0.1.0"), ("96e2b87a", "0.5.0"), ("c250e0f8", "0.6.0")]
 )

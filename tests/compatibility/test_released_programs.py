@@ -52,7 +52,7 @@ PAGES = {
     "c250e0f8": (*_GUIDES, "contributing/add-an-attack", "guide/experiments", "model/machines"),
 }
 """The pages that use the Python API, except those whose examples the next release kept."""
-API_PAGES = ("how-to/use-the-python-api", "guide/python")
+API_PAGES = ("how-to/use-the-python-api",)
 """These run on every commit, and the others with the slow tests."""
 SAMPLE = (
     "seven_nodes",
@@ -122,6 +122,7 @@ def pages(release: Path) -> list[str]:
     return [page.read_text("utf-8") for page in sorted(release.rglob("*.md"))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", ["2e66ae2", "38c7d23"], indirect=True)
 def test_the_python_examples_run(release):
     blocks = re.findall(r"(?ms)^```python\n(.*?)^```", "\n".join(pages(release)))
@@ -132,6 +133,7 @@ def test_the_python_examples_run(release):
         exec(compile(code, "example", "exec"), names)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("release", "page"),
     [
@@ -179,6 +181,7 @@ def test_the_imports_of_all_examples_work(release):
         exec(statement, {})
 
 
+@pytest.mark.slow
 def test_every_scenario_is_accepted(release):
     files = sorted(release.glob("scenarios/**/*.yaml"))
     assert len(files) > 100
@@ -186,6 +189,7 @@ def test_every_scenario_is_accepted(release):
         assert sim.load_scenario(file).points(), file
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SAMPLE)
 def test_a_scenario_runs(release, name, tmp_path):
     scenario = sim.load_scenario(f"scenarios/{name}.yaml", ["duration=2s"])
@@ -195,6 +199,7 @@ def test_a_scenario_runs(release, name, tmp_path):
     assert run.summary["replicates"][0]["metrics"]["blocks_committed"] > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", since("38c7d23"), indirect=True)
 @pytest.mark.parametrize("name", ["disorder", "minimmit", "waves"])
 def test_a_user_defined_class_runs(release, name, tmp_path):
@@ -204,6 +209,7 @@ def test_a_user_defined_class_runs(release, name, tmp_path):
     assert run.summary["replicates"][0]["metrics"]["blocks_committed"] > 0
 
 
+@pytest.mark.slow
 def test_a_study_takes_the_workers_of_the_first_release(release, tmp_path):
     from sim.study.sweep import Workers, run_study
 

@@ -17,6 +17,8 @@ import pytest
 import sim
 from tests.compatibility.test_released_data import assert_files_are_read, printed
 
+pytestmark = pytest.mark.integration
+
 RUNS_INSIDE = {"fcdf6e9e": 15, "96e2b87a": 13, "c250e0f8": 12}
 """The number of runs in the archive of each release."""
 SEARCHES = ("capacity", "curve", "explore", "fit", "fuzz", "plan", "worst", "unfinished")
@@ -50,7 +52,9 @@ def test_a_folder_opens_with_the_values_and_frames_that_were_printed(answers, na
     assert then["values"].items() <= now["values"].items()
     for frame, rows in then["frames"].items():
         for row, row_now in zip(rows, now["frames"][frame], strict=True):
-            assert row.items() <= row_now.items(), frame
+            # Some columns are recomputed, and `sum` rounds differently from Python 3.12 on.
+            close = {k: pytest.approx(v, rel=1e-12) for k, v in row.items() if isinstance(v, float)}
+            assert {key: row_now[key] for key in row} == row | close, frame
     title = found.card().title
     assert " ".join(title.split()) in printed("show", then["path"])
     assert "</html>" in found.report("report.html").read_text("utf-8")

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from sim.experiments.bench import measure_consensus
 
 
+@pytest.mark.integration
 def test_the_bench_counts_deliveries_of_every_block() -> None:
     speed = measure_consensus(2, validators=7, warm_up_s=1)
     assert speed.blocks > 0

@@ -56,6 +56,7 @@ def test_every_module_is_there_and_has_an_entry_of_its_own() -> None:
     assert len({cache.entry_of(module) for module in cache.MODULES}) == len(cache.MODULES)
 
 
+@pytest.mark.integration
 def test_the_whole_protocol_is_compiled() -> None:
     protocol = {
         f"sim.protocol.{path.stem}"
@@ -79,6 +80,7 @@ def finals(module: str) -> list[str]:
     ]
 
 
+@pytest.mark.integration
 def test_nothing_interpreted_leaves_a_constant_in_machine_code() -> None:
     """mypyc writes `Final` values into whoever imports them: theirs must be in the digest."""
     assert "MASK" in finals("sim.world.chance"), "the search finds nothing"
@@ -91,6 +93,7 @@ def test_nothing_interpreted_leaves_a_constant_in_machine_code() -> None:
             assert not written_in, f"{module} takes {sorted(written_in)} from {origin}"
 
 
+@pytest.mark.slow
 def test_nothing_interpreted_inherits_from_what_is_compiled() -> None:
     """Python refuses such a class when machine code runs."""
     for path in sorted(cache.PACKAGE.rglob("*.py")):
@@ -194,6 +197,7 @@ def test_a_process_can_choose_the_sources_until_machine_code_is_loaded(
     assert late.find_spec(cache.MODULES[1]) is not None
 
 
+@pytest.mark.integration
 def test_explore_keeps_the_machine_code_of_exactly_the_protocols_that_it_can_copy() -> None:
     shipped = [kind for kind in kinds_of(Protocol) if not is_own(kind) and kind != "program"]
     copied = [kind for kind in shipped if SmallNetwork({"kind": kind}, 4, 1, 1).symmetric]
@@ -287,6 +291,7 @@ def test_a_process_decides_by_what_is_there(tmp_path: Path) -> None:
     assert ended.stdout.strip() == "interpreted", ended.stderr
 
 
+@pytest.mark.integration
 def test_no_compiled_module_binds_a_global_name_anew() -> None:
     """Machine code reads each global name once: see `shortcuts.h`."""
     for module in cache.MODULES:

@@ -120,6 +120,7 @@ def test_a_longer_but_lighter_branch_leaves_the_fork_open() -> None:
     assert answers.winner(branches) is answers.winner(branches[::-1]) is None
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("margin_ppm", "gives_way"), [(100_000, True), (10**12, False)])
 def test_a_validator_gives_way_only_beyond_the_margin(margin_ppm: int, gives_way: bool) -> None:
     rule = {"on_safety_violation": "reconcile", "fork_margin_ppm": margin_ppm}
@@ -176,6 +177,7 @@ def test_the_small_copy_keeps_the_part_that_stake_has_in_raw_scores() -> None:
     assert weights.stake_ppm / (weights.stake_ppm + scores) == pytest.approx(0.4 / 60.4, rel=1e-3)
 
 
+@pytest.mark.integration
 def test_an_operation_that_the_maximum_stake_forbids_is_not_taken_for_censored() -> None:
     calm = small_network(full_network(CODED), 4).calm
     job = Job(scenario=calm, goal="censor", blocks=2 * EPOCH, epoch_blocks=EPOCH)
@@ -183,11 +185,13 @@ def test_an_operation_that_the_maximum_stake_forbids_is_not_taken_for_censored()
     assert not outcome.reached
 
 
+@pytest.mark.slow
 def test_a_victim_that_is_slashed_without_jail_counts_as_framed(tmp_path: Path) -> None:
     prices = sim.price_attacks(CODED, "frame", small=4, seeds=1, out=tmp_path)
     assert prices["stake"].item() < 0.1
 
 
+@pytest.mark.integration
 def test_the_scenario_under_fire_has_the_faults_of_the_main_one() -> None:
     ours, main = map(
         sim.load_scenario, ("designs/as_coded_under_fire", "million_agents_under_fire")

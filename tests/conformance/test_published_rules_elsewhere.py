@@ -81,6 +81,7 @@ def test_jailing_an_offender_does_not_raise_the_share_of_offenders() -> None:
     assert chain.state.weights.weights[0] == 0
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("latency", "when"), [("99 ms", ""), ("100 ms", "missed vote"), ("500 ms", "first epoch")]
 )

@@ -33,12 +33,14 @@ def test_every_data_file_names_its_command_commit_and_hardware() -> None:
         assert all(origin.values())
 
 
+@pytest.mark.integration
 def test_the_pages_show_the_stored_figures() -> None:
     texts = page_texts(stored_frames())
     different = [page.name for page, text in texts.items() if text != page.read_text("utf-8")]
     assert not different, f"run {COMMAND} pages"
 
 
+@pytest.mark.integration
 def test_other_data_gives_other_pages() -> None:
     frames = stored_frames()
     frames["findings"] = frames["findings"].with_columns(pl.col("identities") + 1)

@@ -14,6 +14,7 @@ def explain(*words: str) -> tuple[int, str]:
     return result.exit_code, " ".join(result.output.split())
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "found"),
     [
@@ -38,6 +39,7 @@ def test_a_name_with_several_meanings_shows_each() -> None:
     assert [entry.category for entry in look_up("faults")] == ["scenario key", "table"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "parts"),
     [
@@ -57,6 +59,7 @@ def test_an_entry_is_printed(name: str, parts: list[str]) -> None:
     assert not [part for part in parts if part not in text]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "remedy"),
     [

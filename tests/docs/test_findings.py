@@ -32,6 +32,7 @@ def test_every_scenario_was_met(is_repaired: bool) -> None:
     assert FINDINGS[is_repaired].stored().select("scenario", "verdict").rows() == expected
 
 
+@pytest.mark.slow
 def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
     for row in (findings.THEIR_FLAWS | findings.OUR_FLAWS).values():
         for cell, name in zip(row, findings.DESIGNS.values(), strict=True):

@@ -11,9 +11,14 @@ from tests.docs.examples import PAGES, renew_page, run_examples
 from tests.docs.excerpts import first_missing
 
 FURTHER_LIBRARIES = {"guide/other-tools": ("duckdb", "pandas", "pyarrow")}
+LONG = {page for page in PAGES if page.startswith(("first-study", "guide/"))} - {"guide/python"}
 
 
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.integration
+@pytest.mark.replay
+@pytest.mark.parametrize(
+    "page", [pytest.param(page, marks=pytest.mark.slow if page in LONG else ()) for page in PAGES]
+)
 def test_the_examples_of_the_page_run(page: str, tmp_path: Path) -> None:
     for library in FURTHER_LIBRARIES.get(page, ()):
         if find_spec(library) is None:
@@ -60,6 +65,7 @@ def test_an_excerpt_must_be_in_the_output(excerpt: str, missing: str | None) -> 
     assert first_missing(excerpt, "committed 12 blocks in 1.5 s\nverdict: met\n") == missing
 
 
+@pytest.mark.integration
 def test_a_stale_output_fails_until_it_is_renewed(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     text = "```bash\necho made 1,024 blocks in $$ ns\n```\n```text\nmade {} blocks in [...]\n```\n"

@@ -49,11 +49,13 @@ def keys() -> list[DocumentedKey]:
     return [key for key in distinct.values() if key.name not in NAME_A_FILE]
 
 
+@pytest.mark.integration
 def test_the_generated_pages_are_current(pages: dict[str, str]) -> None:
     stale = [name for name, text in pages.items() if text != (MANUAL / name).read_text("utf-8")]
     assert not stale, f"run `{COMMAND}` and commit the result"
 
 
+@pytest.mark.slow
 def test_every_field_of_the_settings_is_on_a_page(pages: dict[str, str]) -> None:
     text = "".join(pages.values())
     names = {yaml_key(item.name) for kind in classes_in(Scenario) for item in fields(kind)}
@@ -61,12 +63,14 @@ def test_every_field_of_the_settings_is_on_a_page(pages: dict[str, str]) -> None
     assert not [name for name in sorted(names) if f"| `{name}` |" not in text]
 
 
+@pytest.mark.slow
 def test_every_key_has_an_example_that_is_valid(keys: list[DocumentedKey]) -> None:
     errors = {key.path: validate(merged(base(), example_of(key)))[1] for key in keys}
     assert len(errors) > 1000
     assert not {path: found for path, found in errors.items() if found}, REMEDY
 
 
+@pytest.mark.slow
 def test_the_printed_examples_load_as_the_page_says(
     keys: list[DocumentedKey], tmp_path: Path
 ) -> None:
@@ -94,6 +98,7 @@ def test_every_command_is_in_a_group_of_the_help() -> None:
     assert list(PROGRAM.commands) == [name for names in GROUPS.values() for name in names]
 
 
+@pytest.mark.slow
 def test_the_released_program_prints_the_tables_and_metrics(pages: dict[str, str]) -> None:
     command = [sys.executable, "-X", "utf8", "-m", "sim.record.reference"]
     printed = subprocess.run(command, capture_output=True, check=True, encoding="utf-8").stdout

@@ -20,6 +20,7 @@ from tests.shared_runs import shared_run
 HEALTHY = ("faults=[]", "adversaries=[]", "network.rules=[]", "expect=[{safety: held}]")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "duration"), [("smoke", "10 s"), ("seven_nodes", "60 s"), ("thousand_agents", "30 s")]
 )
@@ -54,6 +55,7 @@ FIRES = {
 """Rules that a threat scenario must make fire, among others."""
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", FIRES)
 def test_a_threat_fires_its_alerts(name: str) -> None:
     rows = open_run(shared_run(THREATS / f"{name}.yaml").path).table("alerts").collect()
@@ -61,6 +63,7 @@ def test_a_threat_fires_its_alerts(name: str) -> None:
     assert (rows["fired_ns"] % SECOND == 0).all()
 
 
+@pytest.mark.integration
 def test_gateways_and_regions_that_are_gone_are_reported(tmp_path: Path) -> None:
     done = ran(
         tmp_path,
@@ -118,6 +121,7 @@ def by(frame: pl.DataFrame, column: str, of: str) -> dict[str, int]:
     return {str(name): int(count) for name, count in grouped.rows()}
 
 
+@pytest.mark.integration
 def test_validators_counters_are_those_of_the_tables(counted: Ran) -> None:
     # Alerts count a block once a quorum has it.
     blocks = counted.frame("blocks").filter(pl.col("quorum_committed_ns") >= 0)
@@ -135,6 +139,7 @@ def test_validators_counters_are_those_of_the_tables(counted: Ran) -> None:
     assert summed(counted, "consensus_lost") == {"": lost["messages"].sum()}
 
 
+@pytest.mark.integration
 def test_agents_counters_are_those_of_the_tables(counted: Ran) -> None:
     traffic = counted.frame("traffic").filter(lane="agents")
     assert summed(counted, "agent_messages") == {
@@ -151,6 +156,7 @@ def test_agents_counters_are_those_of_the_tables(counted: Ran) -> None:
     assert summed(counted, "lookups") == {"": lookups["lookups"].sum()}
 
 
+@pytest.mark.slow
 def test_alerting_changes_nothing_else(tmp_path: Path) -> None:
     off = ran(tmp_path / "off", **{**BUSY, "alerts": {"enabled": False}})
     on = ran(tmp_path / "on", **BUSY)
@@ -207,6 +213,7 @@ def test_rules_that_ship_are_changed_left_out_and_added_to(tmp_path: Path) -> No
     assert load_scenario(path).alerts == asked.alerts
 
 
+@pytest.mark.integration
 def test_a_changed_threshold_is_what_fires(tmp_path: Path) -> None:
     attack = {"validators": {"count": 7}, "adversaries": [owned("silent", 1, 2, start="1 s")]}
     plain = ran(tmp_path / "a", **attack)

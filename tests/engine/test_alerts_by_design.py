@@ -25,6 +25,7 @@ from tests.attacks.effects import owned
 from tests.attacks.test_threats import THREATS
 from tests.engine.test_drills import DRILLS, ELSEWHERE, NEVER
 from tests.engine.worlds import AGENTS, EAST, SECOND, WEST, crash
+from tests.tiers import slow_after
 
 SCENARIOS = THREATS.parent
 DESIGNS = ("repaired", "as_coded", "lost_hoster", "erasure_codes")
@@ -266,7 +267,10 @@ def test_every_rule_has_a_trouble() -> None:
     assert files == {*DESIGNS, "lost_regions", "on_target", "as_coded_under_fire"}
 
 
-@pytest.mark.parametrize("design", [*DESIGNS, *CHAINS, *DAGS])
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    "design", [*slow_after(1, DESIGNS), *slow_after(1, CHAINS), *slow_after(1, DAGS)]
+)
 def test_the_rules_on_validators_fire(design: str) -> None:
     troubles = OF_ANY_PROTOCOL | (OF_THE_MAIN_PROTOCOL if design in DESIGNS else {})
     silent = set()
@@ -294,6 +298,7 @@ def test_the_rules_on_agents_clouds_and_compliance_fire(design: str) -> None:
     assert silent == WITHOUT_SUBJECT.get(design, set()) - _OWN
 
 
+@pytest.mark.integration
 def test_a_fixed_quorum_reports_the_weight_of_a_silent_validator() -> None:
     stakes = [100_000 * each for each in (14, 12, 11, 10, 9, 9, 8, 7, 6, 6, 5, 3)]
     silence = {
@@ -313,6 +318,7 @@ def test_stake_that_is_burned_for_downtime_is_reported() -> None:
     assert not silent_rules(troubled("repaired", absent), ["stake_slashed"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("design", [*DESIGNS, *CHAINS, *DAGS])
 def test_a_healthy_network_of_any_design_is_silent(design: str) -> None:
     probe = Probe(troubled(design, {"duration": "6 s"})).run()

@@ -48,6 +48,7 @@ def test_no_region_gets_the_rich(stake: dict[str, object], tmp_path: Path) -> No
     assert 350_000 < unavailable_ppm(asked.validators, asked.weights, (), asked.faults) < 500_000
 
 
+@pytest.mark.integration
 def test_delays_between_nodes_leave_the_last_mile_alone(tmp_path: Path) -> None:
     agents = {
         "count": 500,

@@ -43,6 +43,7 @@ def busy(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return on_disk(tmp_path_factory.mktemp("busy"), **BUSY)
 
 
+@pytest.mark.integration
 def test_a_fresh_process_agrees_under_another_hash_seed(busy: Ran, tmp_path: Path) -> None:
     path = written(tmp_path, scenario_text(**BUSY))
     other = "0" if os.environ.get("PYTHONHASHSEED") == "4242" else "4242"
@@ -62,6 +63,7 @@ def test_the_busy_scenario_exercises_its_features(busy: Ran) -> None:
     assert busy.dropped().keys() >= {"receiver_down", "duplicate"}
 
 
+@pytest.mark.integration
 def test_another_seed_is_another_run(busy: Ran, tmp_path: Path) -> None:
     other = on_disk(tmp_path, **BUSY | {"seed": 2})
     assert other.digest != busy.digest
@@ -69,6 +71,7 @@ def test_another_seed_is_another_run(busy: Ran, tmp_path: Path) -> None:
     assert {"blocks", "commits", "traffic", "validators"} <= changed
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("tick_ns", [7_000_001, 10_000_000_000])
 def test_looking_at_the_progress_changes_nothing(
     busy: Ran, tmp_path: Path, tick_ns: int, monkeypatch: pytest.MonkeyPatch
@@ -82,6 +85,7 @@ def test_looking_at_the_progress_changes_nothing(
     assert again.digest == busy.digest
 
 
+@pytest.mark.integration
 def test_results_say_nothing_of_where_and_when(busy: Ran, tmp_path: Path) -> None:
     """Replicate 0 of a longer series is the run that stood alone, in another directory."""
     series = on_disk(tmp_path / "elsewhere", **BUSY | {"replicates": 2})
@@ -90,6 +94,7 @@ def test_results_say_nothing_of_where_and_when(busy: Ran, tmp_path: Path) -> Non
     assert second.digest != first.digest
 
 
+@pytest.mark.integration
 def test_a_replicate_depends_on_its_number_and_seed_only(tmp_path: Path) -> None:
     """Points of a sweep share each replicate's chance: the same replicate of the same world."""
     plain = on_disk(tmp_path / "plain", **BUSY | {"replicates": 3})
@@ -107,6 +112,7 @@ def test_the_manifest_holds_the_digest(busy: Ran) -> None:
     assert open_run(busy.outcome.path).digest == busy.digest
 
 
+@pytest.mark.integration
 def test_the_written_scenario_runs_to_the_same_digest(busy: Ran, tmp_path: Path) -> None:
     resolved = load_scenario(busy.outcome.path / "scenario.yaml")
     assert run(resolved, tmp_path).digest == busy.digest

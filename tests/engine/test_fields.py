@@ -35,6 +35,8 @@ from tests.engine.worlds import AGENTS, BUSY, EAST, WEST, scenario
 from tests.faults.effects import one_of_each as one_of_each_fault
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 Field = tuple[type[Any], str]
 HOSTED = ROOT / "scenarios/networks/hosted_validators.csv"
 
@@ -524,6 +526,7 @@ def excused(kind: type[Any], name: str) -> bool:
     return name == "kind" or name in NOT_THE_ENGINE_S.get(kind.__name__, ())
 
 
+@pytest.mark.slow
 def test_every_field_of_a_scenario_is_read(tmp_path: Path) -> None:
     kinds = reachable(Scenario)
     assert len(kinds) > 60
@@ -573,6 +576,7 @@ def test_every_parameter_of_the_protocol_is_read(tmp_path: Path) -> None:
     assert names(unread_fields(tmp_path, kinds, read_elsewhere, worlds)) == ""
 
 
+@pytest.mark.slow
 def test_every_parameter_of_the_agent_model_is_read(tmp_path: Path) -> None:
     kinds = reachable(agent_parameters.AgentParameters)
     assert len(kinds) > 10

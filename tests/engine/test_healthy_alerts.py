@@ -117,6 +117,7 @@ SHAPES: dict[str, dict[str, Any]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", SHAPES)
 def test_a_healthy_network_fires_no_alert(shape: str, tmp_path: Path) -> None:
     done = ran(tmp_path, **SHAPES[shape])
@@ -125,6 +126,7 @@ def test_a_healthy_network_fires_no_alert(shape: str, tmp_path: Path) -> None:
     assert done.frame("alerts").select("rule", "series", "fired_ns", "value").rows() == []
 
 
+@pytest.mark.integration
 def test_a_proposal_that_the_end_of_its_epoch_overtakes_is_no_alert(tmp_path: Path) -> None:
     """Validator 0 hears three of the others late, and learns from the rest that an epoch ended."""
     late = {"kind": "delay", "from": {"ids": [1, 2, 3]}, "to": {"ids": [0]}, "amount": "80 ms"}
@@ -147,6 +149,7 @@ def test_a_slow_chain_still_reports_a_stall(tmp_path: Path) -> None:
     assert done.rows("alerts", rule="commits_slow")
 
 
+@pytest.mark.integration
 def test_a_slow_chain_still_reports_high_latency(tmp_path: Path) -> None:
     """Most seconds have no block, which must not restart the wait of the two latency rules."""
     slow = {

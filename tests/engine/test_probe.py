@@ -22,6 +22,7 @@ CASES: dict[str, dict[str, Any]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_a_probe_has_the_results_of_a_run_and_writes_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, case: str
@@ -39,6 +40,7 @@ def test_a_probe_has_the_results_of_a_run_and_writes_nothing(
     assert probe.tables("blocks").collect().equals(blocks.collect())
 
 
+@pytest.mark.slow
 def test_a_later_replicate_in_two_stretches_is_that_of_a_run(tmp_path: Path) -> None:
     asked = scenario(tmp_path, duration="2 s", replicates=2, agents=AGENTS)
     first, second = run(asked, tmp_path).results
@@ -46,6 +48,7 @@ def test_a_later_replicate_in_two_stretches_is_that_of_a_run(tmp_path: Path) -> 
     assert probe.table_digests == second.tables != first.tables
 
 
+@pytest.mark.integration
 def test_a_probe_stops_at_the_first_look_at_which_its_condition_holds(tmp_path: Path) -> None:
     probe = Probe(scenario(tmp_path, agents=AGENTS))
     seen = []

@@ -29,12 +29,14 @@ def success(data: pl.DataFrame, **point: int) -> float:
     return float(rows["found"].sum() / rows["lookups"].sum())
 
 
+@pytest.mark.integration
 def test_every_lookup_has_an_outcome(attack: pl.DataFrame) -> None:
     outcomes = attack.select("found", "not_found", "timed_out", "poisoned").sum_horizontal()
     assert (outcomes == attack["lookups"]).all()
     assert success(attack, malicious_percent=0) == 1
 
 
+@pytest.mark.slow
 def test_one_recursive_path_among_poisoners_is_as_theory_says(attack: pl.DataFrame) -> None:
     for percent in (10, 20, 30, 40, 50):
         single = attack.filter(style=RECURSIVE, malice=POISON, paths=1, malicious_percent=percent)
@@ -43,6 +45,7 @@ def test_one_recursive_path_among_poisoners_is_as_theory_says(attack: pl.DataFra
         assert success(single) == pytest.approx(p, abs=4.5 * sigma)
 
 
+@pytest.mark.slow
 def test_a_silent_owner_is_all_that_stops_a_recursive_path(attack: pl.DataFrame) -> None:
     """Whoever is silent is gone round, except for the one node that holds the record."""
     for percent in (10, 30, 50):
@@ -53,6 +56,7 @@ def test_a_silent_owner_is_all_that_stops_a_recursive_path(attack: pl.DataFrame)
         assert of["timeouts"].sum() > 0
 
 
+@pytest.mark.slow
 def test_more_paths_find_more_and_cost_more(attack: pl.DataFrame) -> None:
     for style in (RECURSIVE, ITERATIVE):
         point = {"style": style, "malice": POISON, "malicious_percent": 50}
@@ -62,6 +66,7 @@ def test_more_paths_find_more_and_cost_more(attack: pl.DataFrame) -> None:
         assert rpcs[0] < rpcs[1] < rpcs[2]
 
 
+@pytest.mark.integration
 def test_sessions_are_in_equilibrium() -> None:
     chance = Chance(3, 0)
     bundle = dht.equilibrium(dht.world(20_000, chance, dht.network()), chance)
@@ -79,6 +84,7 @@ def test_sessions_are_in_equilibrium() -> None:
     assert mean_interval(lengths, 0.99999).covers(off / 1e9)
 
 
+@pytest.mark.slow
 def test_older_tables_hold_more_dead_contacts() -> None:
     data = dht.churn(StudySize(nodes=5_000, lookups=100, replicates=1))
     one = data.filter(paths=1, style=RECURSIVE).sort("refresh_min")
@@ -98,6 +104,7 @@ def test_rings_keep_lookups_for_the_own_region_inside() -> None:
     assert flat.sort(keys)["own_lookups"].equals(rings.sort(keys)["own_lookups"])
 
 
+@pytest.mark.integration
 def test_the_command_writes_data_and_curves(tmp_path: Path) -> None:
     pytest.importorskip("matplotlib")
     sizes = ["--nodes", "2000", "--lookups", "200", "--replicates", "2", "--workers", "0"]
@@ -112,6 +119,7 @@ def test_the_command_writes_data_and_curves(tmp_path: Path) -> None:
     assert result.exit_code == 2
 
 
+@pytest.mark.integration
 def test_short_tables_and_curves_of_the_other_studies(attack: pl.DataFrame, tmp_path: Path) -> None:
     pytest.importorskip("matplotlib")
     shown = dht_plots.SHORT_TABLES["attack"](attack)
@@ -147,6 +155,7 @@ def test_k_replaces_the_bucket_sizes_of_the_depth_study() -> None:
     assert row["depth"] / row["lookups"] == pytest.approx(row["expected_micro"] / 1e6, rel=0.05)
 
 
+@pytest.mark.integration
 def test_sessions_timeouts_and_alpha_act_on_the_churn_study(monkeypatch) -> None:
     monkeypatch.setattr(dht, "PATHS", (1,))
     monkeypatch.setattr(dht, "REFRESH_MINUTES", (60,))

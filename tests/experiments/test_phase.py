@@ -38,6 +38,7 @@ def holds(cells: tuple[DiagramCell, ...]) -> None:
         assert low <= cell.hits * 1_000_000 // cell.runs <= high
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outcome", OUTCOMES)
 def test_a_coarse_grid_agrees_with_theory_in_every_cell(outcome: Outcome) -> None:
     counts = (1, 2, 3, 5)
@@ -65,6 +66,7 @@ def test_the_full_grid_agrees_with_theory_in_every_cell(
     assert len(cells) == 3 * (validators - 1)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("outcome", OUTCOMES)
 def test_count_and_line_agree_beyond_one_validator_for_any_number(outcome: Outcome) -> None:
     """What the diagram shows for a few is a theorem about counts: check it for up to 200."""

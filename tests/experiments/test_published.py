@@ -25,6 +25,7 @@ def test_every_deployment_is_a_scenario() -> None:
         assert f"/{scenario.validators.count}" in one.name
 
 
+@pytest.mark.integration
 def test_batches_of_orphans_are_not_counted() -> None:
     dead = "faults=[{kind: crash, at: 0 s, nodes: {ids: [9]}}]"
     changes = [dead, "duration=10 s", "consensus.timer_base=1 s"]
@@ -33,6 +34,7 @@ def test_batches_of_orphans_are_not_counted() -> None:
     assert found["block"] < found["plain block"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["2-chain/10", "3-chain/10"])
 def test_the_model_without_quirks_agrees_with_the_engine(name: str) -> None:
     scenario = load_scenario(FOLDER / f"{NAMED[name].system}.yaml")
@@ -41,6 +43,7 @@ def test_the_model_without_quirks_agrees_with_the_engine(name: str) -> None:
     assert modelled == pytest.approx({each: simulated[each] for each in modelled}, rel=0.1)
 
 
+@pytest.mark.integration
 def test_repeated_proposals_lose_the_backlog_of_a_timeout() -> None:
     one = NAMED["3-chain/20-1"]
     scenario = load_scenario(FOLDER / "three_chain.yaml", one.set)
@@ -64,6 +67,7 @@ def printed_rows(name: str, out: Path, *options: str) -> list[list[str]]:
     return [line.split() for line in result.output.splitlines() if line.strip().startswith(name)]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["comet/10", pytest.param("2-chain/10", marks=pytest.mark.slow)])
 def test_the_command_prints_the_stored_latencies(name: str, tmp_path: Path) -> None:
     stored = MEASUREMENTS["published"].stored().filter(deployment=name).to_dicts()

@@ -22,6 +22,7 @@ STORM = {
 }
 
 
+@pytest.mark.integration
 def test_each_remedy_gets_a_run_and_a_panel() -> None:
     remedies = {"as it is": {}, "no retries": {"agents.retries.limit": 0}}
     data = sim.experiments.measure_remedies(sim.load_scenario(STORM), remedies)

@@ -78,6 +78,7 @@ def test_each_target_has_one_row_that_fits_the_terminal(capsys):
         assert sum(line.startswith(f" {target.title} *") for line in lines) == 1
 
 
+@pytest.mark.slow
 def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_path):
     own = "--limit agents=200 --limit recovery-time=off --limit Recovery_Point=off --workers 0"
     assert exit_code_of(f"mine.yaml {own}", monkeypatch) == 0
@@ -95,6 +96,7 @@ def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_pat
     assert len(list(tmp_path.glob("results/mine/2*"))) == 1
 
 
+@pytest.mark.integration
 def test_the_regions_that_are_lost_are_the_scenarios_own():
     found = sim.targets("mine.yaml", workers=0, progress=False)
     recovery = found.frame().filter(target="multi-region recovery")
@@ -103,6 +105,7 @@ def test_the_regions_that_are_lost_are_the_scenarios_own():
     assert found.exit_code == sim.open("results/targets").exit_code == 1
 
 
+@pytest.mark.slow
 def test_a_run_that_was_deleted_is_made_again():
     def judged():
         found = sim.targets("mine.yaml", limits=ONLY_RUNS, workers=0, progress=False)
@@ -113,6 +116,7 @@ def test_a_run_that_was_deleted_is_made_again():
     assert judged().equals(before)
 
 
+@pytest.mark.slow
 def test_stored_runs_are_judged_and_a_second_one_only_adds_readings(monkeypatch):
     one_hop = sim.load_scenario("mine.yaml", {"agents.directory.routing": {"kind": "one_hop"}})
     first, second = (sim.run(each, progress=False).path for each in (one_hop, "mine.yaml"))
@@ -125,6 +129,7 @@ def test_stored_runs_are_judged_and_a_second_one_only_adds_readings(monkeypatch)
     ]
 
 
+@pytest.mark.slow
 def test_without_agents_their_targets_stay_open(monkeypatch, tmp_path):
     assert exit_code_of("--scenario mine.yaml --skip-agents --workers 0", monkeypatch) == 1
     rows = pl.read_parquet("results/targets/scorecard.parquet")
@@ -151,6 +156,7 @@ def test_wrong_options_are_refused_before_any_work(options, said, monkeypatch, c
     assert not (tmp_path / "results").exists()
 
 
+@pytest.mark.integration
 def test_the_code_in_a_stored_run_needs_consent_before_its_regions_are_lost(monkeypatch, capsys):
     own = ROOT / "scenarios/own/minimmit.yaml"
     run = sim.run(sim.load_scenario(own, {"duration": "1 s"}), progress=False)
@@ -166,6 +172,7 @@ def test_the_changed_design_meets_every_simulated_target():
     assert rows["verdict"].to_list() == ["met"] * 4
 
 
+@pytest.mark.integration
 def test_a_daily_cycle_is_judged_at_its_peak_and_billed_at_its_mean():
     """Each gateway serves 100 messages per second, and gets 14 at midnight and 126 at noon."""
     day = {"kind": "diurnal", "rate": "1.4 /s", "amplitude": "80 %", "peak": "12 h"}
@@ -181,6 +188,7 @@ def test_a_daily_cycle_is_judged_at_its_peak_and_billed_at_its_mean():
     assert (row["verdict"], "peak" in row["reason"]) == ("open", True)
 
 
+@pytest.mark.integration
 def test_the_title_shows_that_settings_were_changed(monkeypatch, capsys):
     off = "--limit recovery_time=off --limit recovery_point=off"
     exit_code_of(f"mine.yaml --set validators.count=5 --skip-agents {off}", monkeypatch)

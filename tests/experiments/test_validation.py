@@ -39,6 +39,7 @@ def test_a_row_holds_within_its_band_and_not_beyond() -> None:
     assert list(frame([]).columns) == list(COLUMNS)
 
 
+@pytest.mark.integration
 def test_stations_meet_their_laws_and_no_others() -> None:
     found = components.stations(40_000)
     assert judged(found)["holds"].all()
@@ -55,6 +56,7 @@ def test_the_tail_that_is_cut_is_the_only_delay_that_is_off() -> None:
     assert plots.draw_delays(found).axes
 
 
+@pytest.mark.integration
 def test_the_registry_meets_its_laws() -> None:
     found = components.registry()
     assert judged(found)["holds"].all()
@@ -62,6 +64,7 @@ def test_the_registry_meets_its_laws() -> None:
     assert plots.draw_registry(found).axes
 
 
+@pytest.mark.integration
 def test_a_block_takes_the_papers_delays_and_messages() -> None:
     found = systems.steps((6,))
     assert judged(found)["holds"].all()
@@ -71,12 +74,14 @@ def test_a_block_takes_the_papers_delays_and_messages() -> None:
     assert plots.draw_steps(found, systems.clique((4, 7))).axes
 
 
+@pytest.mark.integration
 def test_columns_and_one_process_a_message_give_the_same_rows() -> None:
     found = systems.compare_with_reference()
     assert (found["rows"] == found["equal"]).all()
     assert found.filter(table="samples")["rows"][0] > 3_000
 
 
+@pytest.mark.integration
 def test_figures_say_n_and_seed() -> None:
     said = []
     for figure in (plots.draw_races(components.races(40)), plots.draw_all(components.registry())):

@@ -24,6 +24,8 @@ from tests.engine.worlds import EAST, SECOND, WEST, on_disk
 from tests.support.paths import ROOT
 from tests.support.programs import output_of, program
 
+pytestmark = pytest.mark.integration
+
 SCENARIOS = ROOT / "scenarios"
 BEGUN = datetime(2026, 3, 1, tzinfo=UTC)
 BEGUN_S = int(BEGUN.timestamp())
@@ -61,6 +63,7 @@ def recorded(
     return asked, done, figures(done), fires
 
 
+@pytest.mark.slow
 def test_the_text_is_openmetrics(recorded: tuple[Scenario, Run, Figures, int]) -> None:
     asked, _, found, _ = recorded
     families = parsed(exposition(found, BEGUN))
@@ -72,6 +75,7 @@ def test_the_text_is_openmetrics(recorded: tuple[Scenario, Run, Figures, int]) -
     assert found.ends_ns[-1] == asked.duration_ns // 10**9 * 10**9
 
 
+@pytest.mark.slow
 def test_everything_that_rules_and_panels_ask_for_is_there(
     recorded: tuple[Scenario, Run, Figures, int],
 ) -> None:
@@ -125,6 +129,7 @@ def check_alerts(
     assert "SUCCESS" in output_of(promtool, "test", "rules", folder / "test.yaml")
 
 
+@pytest.mark.slow
 def test_exported_rules_fire_when_they_fired_in_the_run(
     recorded: tuple[Scenario, Run, Figures, int], tmp_path: Path
 ) -> None:
@@ -152,6 +157,7 @@ FORKS, BLOCKS = 'creto_forks_total{kind="finality"}', "creto_blocks_committed_to
 TIMEOUTS = "creto_view_timeouts_total"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("series", "alert", "seconds"),
     [
@@ -177,6 +183,7 @@ def test_rules_survive_restarts(
     check_alerts(tmp_path, load_scenario("seven_nodes"), series, firing)
 
 
+@pytest.mark.slow
 def test_compliance_is_reported_second_by_second(tmp_path: Path) -> None:
     """An erasure that a region in an outage holds up, a breach told after 4 s, a log that cannot be
     written for a while: each shows while it lasts."""
@@ -218,6 +225,7 @@ def test_compliance_is_reported_second_by_second(tmp_path: Path) -> None:
     assert found["personal_reads", "processed"][-1] == reads
 
 
+@pytest.mark.slow
 def test_services_of_the_clouds_are_reported_region_by_region(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,

@@ -84,6 +84,7 @@ def test_it_is_documented(kind: str, tmp_path: Path) -> None:
     assert "Shows in" in " ".join(words)
 
 
+@pytest.mark.slow
 def test_a_scenario_uses_each() -> None:
     used = {fault.kind for path in FILES for fault in load_scenario(path).faults}
     assert not set(KINDS) - used, "not used under scenarios/faults or scenarios/threats"
@@ -97,6 +98,7 @@ def test_it_can_be_pickled(kind: str, tmp_path: Path) -> None:
         assert again == fault
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_does_what_its_docstring_says(
     kind: str, faulty: dict[str, Ran], calm: dict[str, Ran]
@@ -116,6 +118,7 @@ def test_it_is_on_the_record_and_harms_nobody_honest(kind: str, faulty: dict[str
     assert done.rows("violations") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_is_deterministic(kind: str, faulty: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]
@@ -123,6 +126,7 @@ def test_it_is_deterministic(kind: str, faulty: dict[str, Ran], tmp_path: Path) 
     assert again.digests() == faulty[kind].digests()
 
 
+@pytest.mark.integration
 def test_every_setting_survives_a_round_trip(tmp_path: Path) -> None:
     whole = scenario(tmp_path, **one_of_each())
     path = tmp_path / "case.yaml"

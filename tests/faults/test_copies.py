@@ -78,6 +78,7 @@ def told(folder: Path, fault: Settings, *others: Settings, **sections: Any) -> l
     return [line.replace(fault["kind"], "KIND") for line in lines]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_copy_gets_the_same_warnings_and_errors(kind: str, tmp_path: Path) -> None:
     (tmp_path / "synchronous.py").write_text(SYNCHRONOUS, "utf-8")
@@ -107,6 +108,7 @@ def test_a_copy_is_refused_where_the_original_is(tmp_path: Path) -> None:
     assert "`agents` cannot be paused" in told(tmp_path, copy, agents=AGENTS)[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kind",
     [each if each in WORDS else pytest.param(each, marks=pytest.mark.slow) for each in KINDS],

@@ -16,12 +16,14 @@ FILES = [*FAULTS, *sorted((SCENARIOS / "threats").glob("*.yaml"))]
 COMMENT = "# yaml-language-server: $schema=../../sim/scenario/schema.json"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", FAULTS, ids=lambda path: path.stem)
 def test_the_question_has_the_expected_answer(path: Path) -> None:
     outcome = shared_run(path)
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("path", FAULTS, ids=lambda path: path.stem)
 def test_the_scenario_survives_a_round_trip(path: Path, tmp_path: Path) -> None:
     scenario = load_scenario(path)

@@ -197,6 +197,7 @@ def test_whom_a_fault_by_rates_strikes(tmp_path: Path) -> None:
     assert len(struck) > 1
 
 
+@pytest.mark.slow
 def test_every_begin_and_end_is_on_the_record(tmp_path: Path) -> None:
     fault = {"kind": "kms_outage", "name": "keys", "nodes": {"ids": [6]}, "at": "0 s", **EVERY}
     done = ran(tmp_path, **SEVEN | {"duration": "20 s"}, faults=[fault | {"until": "18 s"}])
@@ -297,6 +298,7 @@ def test_a_version_that_does_not_come_up_stays_down_until_it_is_called_off() -> 
     assert RolloutProgress(rollout(bad=BadVersion()), range(3)).noticed_ns is None
 
 
+@pytest.mark.integration
 def test_restarts_are_faults_of_the_wave_only(tmp_path: Path) -> None:
     """While one is restarted the others go on; all come back with what they had committed."""
     fault = {

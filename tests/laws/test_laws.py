@@ -17,6 +17,7 @@ from tests.laws.lawbook import RUNS, examine, laws
 from tests.laws.pairs import coverage, refusal_of
 from tests.laws.plants import PLANTS
 from tests.laws.reach import Reach
+from tests.tiers import slow_after
 
 SEED = 1
 QUICK = (1, 12, 29)
@@ -30,6 +31,7 @@ EFFECTS = {
 """For each feature of operation, a table and the values of a row that shows it at work."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", QUICK)
 def test_a_few_scenarios_break_no_law(number: int, tmp_path: Path) -> None:
     found = examine(SEED, number, tmp_path)
@@ -37,23 +39,27 @@ def test_a_few_scenarios_break_no_law(number: int, tmp_path: Path) -> None:
     assert not found.breaches
 
 
-@pytest.mark.parametrize("first", SAMPLE[::AT_ONCE])
+@pytest.mark.integration
+@pytest.mark.parametrize("first", slow_after(1, SAMPLE[::AT_ONCE]))
 def test_a_sample_of_scenarios_breaks_no_law(first: int, tmp_path: Path) -> None:
     arguments = f"--seed {SEED} --first {first} --scenarios {AT_ONCE}".split()
     assert campaign([*arguments, "--out", str(tmp_path)]) == 0
 
 
+@pytest.mark.slow
 def test_planted_causes_are_found_among_decoys(tmp_path: Path) -> None:
     arguments = ["--seed", str(SEED), "--scenarios", "8", "--out", str(tmp_path)]
     assert planted_causes.campaign(arguments) == 0
 
 
+@pytest.mark.integration
 def test_every_feature_alone_is_valid_and_recognised(tmp_path: Path) -> None:
     for name in FEATURES:
         assert not refusal_of([name], tmp_path)
         assert name in features_of(with_features(rng_of(SEED, 0, "alone"), [name]))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", OPERATING)
 def test_a_feature_of_operation_is_drawn_freely_and_takes_effect(name: str, tmp_path: Path) -> None:
     table, row = EFFECTS[name]
@@ -64,6 +70,7 @@ def test_a_feature_of_operation_is_drawn_freely_and_takes_effect(name: str, tmp_
     assert any(len(case.table(table).filter(**row)) for case in cases)
 
 
+@pytest.mark.integration
 def test_a_validator_is_not_down_while_it_runs_at_its_standby_site(tmp_path: Path) -> None:
     case = Case(with_features(rng_of(SEED, 0, "alone"), ["standby sites"]), tmp_path)
     stay = case.stays[0]
@@ -97,6 +104,7 @@ def test_every_law_has_a_plant() -> None:
     assert set(PLANTS) == set(laws())
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", PLANTS)
 def test_a_law_catches_its_plant_and_holds_without_it(name: str, tmp_path: Path) -> None:
     plant, number = PLANTS[name]
@@ -109,6 +117,7 @@ def test_a_law_catches_its_plant_and_holds_without_it(name: str, tmp_path: Path)
     assert "Traceback" not in breaches[name]
 
 
+@pytest.mark.integration
 def test_a_breach_leaves_a_file_that_repeats_its_run(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

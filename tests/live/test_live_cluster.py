@@ -62,6 +62,7 @@ def assert_one_chain(cluster: Cluster, height: int) -> None:
             assert other[level] == first[level]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "amnesia"),
     [("pycryptodome", False), (None, True)],
@@ -88,6 +89,7 @@ def test_a_crashed_validator_comes_back_and_catches_up(name: str | None, amnesia
     asyncio.run(scene())
 
 
+@pytest.mark.integration
 def test_a_validator_whose_blocks_are_pruned_comes_back_with_a_snapshot() -> None:
     state = StateSyncParameters(application_bytes=300_000, chunk_bytes=100_000)
     short = consensus(
@@ -112,6 +114,7 @@ def test_a_validator_whose_blocks_are_pruned_comes_back_with_a_snapshot() -> Non
     asyncio.run(scene())
 
 
+@pytest.mark.integration
 def test_with_leader_reputation_a_crashed_leader_loses_its_turns() -> None:
     repaired = rules(epoch_blocks=8, leader=consensus().leader, leader_window=5, seed_by_vrf=True)
 
@@ -128,6 +131,7 @@ def test_with_leader_reputation_a_crashed_leader_loses_its_turns() -> None:
     asyncio.run(scene())
 
 
+@pytest.mark.integration
 def test_two_down_of_four_halt_the_chain_and_their_return_heals_it() -> None:
     async def scene() -> None:
         async with Cluster(plan()) as cluster:
@@ -147,6 +151,7 @@ def test_two_down_of_four_halt_the_chain_and_their_return_heals_it() -> None:
     asyncio.run(scene())
 
 
+@pytest.mark.integration
 def test_a_run_ends_when_its_time_is_over() -> None:
     limit_ns = 300 * MS
     outcome = run_cluster(plan(limit_ns=limit_ns), height=1 << 60)
@@ -156,6 +161,7 @@ def test_a_run_ends_when_its_time_is_over() -> None:
     assert limit_ns <= outcome.elapsed_ns < limit_ns + 5 * S
 
 
+@pytest.mark.integration
 def test_a_halted_cluster_ends_in_time_as_well() -> None:
     async def scene() -> None:
         async with Cluster(plan(limit_ns=600 * MS)) as cluster:
@@ -214,6 +220,7 @@ async def until(condition: Callable[[], bool]) -> None:
             await asyncio.sleep(0.01)
 
 
+@pytest.mark.integration
 def test_who_cannot_greet_is_hung_up_on() -> None:
     async def scene() -> None:
         async with Cluster(plan(suite="pycryptodome")) as cluster:
@@ -245,6 +252,7 @@ def test_who_cannot_greet_is_hung_up_on() -> None:
 VOTE = Vote(1, 1, bytes(32), 1)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("content", "reason"),
     [
@@ -288,6 +296,7 @@ def test_malformed_input_closes_the_connection_and_harms_nothing(
     asyncio.run(scene())
 
 
+@pytest.mark.integration
 def test_a_forged_vote_reaches_the_core_as_unverified() -> None:
     seen: list[tuple[int, Rejected]] = []
 
@@ -368,6 +377,7 @@ def test_views_without_payload_time_out_and_the_chain_goes_on() -> None:
     asyncio.run(scene())
 
 
+@pytest.mark.integration
 def test_the_bytes_on_the_wire_are_those_that_the_simulator_charges() -> None:
     weighed = {"frames": 0, "charged": 0, "written": 0}
 
@@ -417,6 +427,7 @@ def test_a_plan_without_bounds_is_refused(changes: dict[str, Any]) -> None:
         plan(**changes)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("content", [b"\xff", encode(VoteMessage(Vote(1, 3, bytes(32), 2, b"?")))])
 def test_a_peer_that_sends_a_malformed_or_forged_message_is_shut_out(content: bytes) -> None:
     seen: list[tuple[int, Rejected]] = []

@@ -82,6 +82,7 @@ def test_a_field_that_its_class_does_not_take_is_refused() -> None:
         record(Vote, root=NUMBER)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", list(BY_KIND), ids=lambda kind: kind.__name__)
 @FEW
 @given(data=st.data())
@@ -96,6 +97,7 @@ def test_what_is_encoded_is_decoded(kind: type, data: Any) -> None:
     assert encode(decoded) == encoded
 
 
+@pytest.mark.integration
 @FEW
 @given(state=STATES)
 def test_what_survives_a_crash_is_read_back(state: PersistentState) -> None:
@@ -104,6 +106,7 @@ def test_what_survives_a_crash_is_read_back(state: PersistentState) -> None:
         decode(encode(state, STATE) + b"\0", STATE)
 
 
+@pytest.mark.integration
 @QUIET
 @given(message=MESSAGES, data=st.data())
 def test_changed_bytes_are_refused_or_say_something_else(message: Message, data: Any) -> None:
@@ -120,6 +123,7 @@ def test_changed_bytes_are_refused_or_say_something_else(message: Message, data:
     assert repr(decoded) != repr(message)
 
 
+@pytest.mark.slow
 @QUIET
 @given(message=MESSAGES, data=st.data())
 def test_cut_and_lengthened_messages_are_refused(message: Message, data: Any) -> None:
@@ -138,6 +142,7 @@ def test_noise_is_refused_or_is_a_message(data: bytes) -> None:
     assert encode(message) == data
 
 
+@pytest.mark.integration
 @QUIET
 @given(message=MESSAGES)
 def test_the_edge_can_list_the_signatures_of_whatever_was_decoded(message: Message) -> None:
@@ -147,6 +152,7 @@ def test_the_edge_can_list_the_signatures_of_whatever_was_decoded(message: Messa
         assert isinstance(signature, bytes)
 
 
+@pytest.mark.slow
 @QUIET
 @given(messages=st.lists(MESSAGES, min_size=1, max_size=4), verified=st.booleans())
 def test_the_core_answers_whatever_was_decoded(messages: list[Message], verified: bool) -> None:

@@ -146,6 +146,7 @@ def test_both_drivers_draw_the_same_leaders_from_a_seed() -> None:
     assert live[0] != live[1]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("golden_leaders")
 @pytest.mark.parametrize("signatures", ["modelled", "real"])
 def test_simpy_commits_the_golden_chain(signatures: str) -> None:
@@ -157,6 +158,7 @@ def test_simpy_commits_the_golden_chain(signatures: str) -> None:
     assert traces == [golden()] * 4
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("golden_leaders")
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_other_delays_make_the_same_chain(seed: int) -> None:
@@ -165,6 +167,7 @@ def test_other_delays_make_the_same_chain(seed: int) -> None:
     assert [trace(chain) for chain in chains] == [golden()] * 4
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("golden_leaders")
 @pytest.mark.parametrize("suite", [None, "pycryptodome"], ids=["modelled", "real"])
 def test_sockets_commit_the_golden_chain(suite: str | None) -> None:
@@ -176,6 +179,7 @@ def test_sockets_commit_the_golden_chain(suite: str | None) -> None:
     assert sum(script.asked) >= HEIGHT
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("golden_leaders")
 def test_the_golden_chain_has_all_that_could_differ() -> None:
     """Transactions, operations and epoch ends are in the trace, or parity would say little."""

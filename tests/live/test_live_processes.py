@@ -36,6 +36,7 @@ def live(*arguments):
     return CliRunner().invoke(app, ["live", *map(str, arguments)])
 
 
+@pytest.mark.integration
 def test_a_small_case_is_near_its_simulation_which_can_be_saved(tmp_path):
     far = ("--set", "consensus.timer_base=2s", "--set", "clients={rate: 100 /s}")
     told = live(FILE, "--set", "duration=3s", *far, "--save", tmp_path / "twin.yaml")
@@ -64,6 +65,7 @@ def test_wrong_arguments_are_refused_together(tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_the_start_of_an_own_protocol_runs_as_it_is_and_is_saved_anywhere(tmp_path, monkeypatch):
     monkeypatch.setattr("sim.live.comparison._busy_s", iter((0, 0, 10**6)).__next__)
     CliRunner().invoke(app, ["new", "--protocol", str(tmp_path / "mine.py")])
@@ -84,6 +86,7 @@ def test_ed25519_signatures_hold_for_their_message_only():
 OTHERS = ("hotstuff", "simplex", "streamlet", "tendermint")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kind", ["creto", "pbft", *(pytest.param(each, marks=pytest.mark.slow) for each in OTHERS)]
 )
@@ -101,6 +104,7 @@ def test_who_crashes_is_silent_and_then_catches_up(kind):
     assert all(len(each.stored_ns) == each.counts["sign"] > 0 for each in reports)
 
 
+@pytest.mark.slow
 def test_an_own_protocol_runs_on_two_addresses_once_they_are_no_longer_cut(tmp_path):
     hosts = tmp_path / "hosts"
     shell = f"""sh -c 'echo Welcome; exec "$0" "$@"' {sys.executable}"""
@@ -120,6 +124,7 @@ def test_an_own_protocol_runs_on_two_addresses_once_they_are_no_longer_cut(tmp_p
     assert all(each.commits[0][0] > SECOND for each in reports)
 
 
+@pytest.mark.integration
 def test_an_error_in_an_own_protocol_is_reported_with_its_line(tmp_path):
     code = "from sim.protocol.rules import Rules\nclass P(Rules):\n  def upon(self):\n    1 / 0\n"
     code += "    self.commit(None)\n"
@@ -184,6 +189,7 @@ KILLS = [
 QUICK = (("spinning", "command", "SIGKILL"), ("spinning", "host", "SIGKILL"), KILLS[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("state", "whom", "how"),
     [pytest.param(*each, marks=[pytest.mark.slow] * (each not in QUICK)) for each in KILLS],

@@ -128,6 +128,7 @@ async def running(scenario, folder, count=4):
             await network.kill(me)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("protocol", ["creto", "pbft", "own"])
 def test_validators_restart_from_snapshot_and_log(protocol, tmp_path, monkeypatch):
     monkeypatch.setattr(journals, "LOG_BYTES", 10_000)
@@ -163,6 +164,7 @@ def test_validators_restart_from_snapshot_and_log(protocol, tmp_path, monkeypatc
     assert outcome.results[0].metrics["transactions_committed"] > 0
 
 
+@pytest.mark.slow
 def test_a_validator_that_has_lost_its_disk_rejoins_from_a_peers_snapshot(tmp_path, caplog):
     scenario = scenario_in(tmp_path, EPOCHS, "consensus.store_blocks=16")
     caplog.set_level("INFO", "creto-sim.validator")
@@ -195,6 +197,7 @@ def recorded(tmp_path_factory):
     return scenario, folder
 
 
+@pytest.mark.integration
 def test_collected_records_are_a_run_that_compares_with_the_simulation(recorded, tmp_path):
     scenario, folder = recorded
     settings = ["--set", "signatures={kind: ed25519}", "--set", "record.detail=blocks"]
@@ -223,6 +226,7 @@ def collected(recorded, tmp_path_factory):
     return str(collect(*recorded, tmp_path_factory.mktemp("collected")).path)
 
 
+@pytest.mark.integration
 def test_a_collected_run_claims_no_expectations(collected):
     told = CliRunner().invoke(app, ["show", collected])
     text = " ".join(told.output.split())
@@ -231,6 +235,7 @@ def test_a_collected_run_claims_no_expectations(collected):
     assert "met all" not in text
 
 
+@pytest.mark.integration
 def test_the_report_of_a_collected_run_does_not_offer_to_verify_it(collected):
     pytest.importorskip("matplotlib", reason="extra: report")
     page = render(sim.open_run(collected))
@@ -239,6 +244,7 @@ def test_the_report_of_a_collected_run_does_not_offer_to_verify_it(collected):
     assert "creto-sim verify" not in page
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "words", ["verify", "replay", "replay --from 0s --to 1s", "metrics", "cost"]
 )
@@ -247,6 +253,7 @@ def test_commands_that_need_a_simulation_refuse_a_collected_run(collected, words
     assert (told.exit_code, "collected from real validators" in told.output) == (2, True)
 
 
+@pytest.mark.integration
 def test_a_record_that_ends_early_is_named(recorded, tmp_path, caplog):
     scenario, folder = recorded
     shutil.copytree(folder / "data", tmp_path / "data")
@@ -259,6 +266,7 @@ def test_a_record_that_ends_early_is_named(recorded, tmp_path, caplog):
     assert re.match(r"the record of validator 2 ends at [\d.]+ s of 600.0 s", warning)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("kind", "key", "found"),
     [("signed", "digest", "validator 1 signed two different"), ("committed", "block", "height 1")],
@@ -314,6 +322,7 @@ def test_bad_frames_and_requests_end_only_their_connection(tmp_path):
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_a_validator_reports_missed_votes_and_burned_stake_under_a_fixed_quorum(tmp_path):
     settings = EPOCHS, "quorum.adaptive=false", "ledger.min_signed=50 %"
     leaders = "consensus.leader=round_robin", "consensus.timer_base=200 ms"

@@ -12,6 +12,7 @@ from sim.protocol.words import Word, phases_of
 from sim.search.explore.rounds.network import SmallNetwork, Step
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["hotstuff", "pbft", "simplex", "streamlet", "tendermint"])
 def test_all_messages_of_a_troubled_run_come_back_and_damaged_ones_harm_nobody(kind):
     small, sent, chance = SmallNetwork({"kind": kind}, 4, 3), {}, random.Random(1)

@@ -25,6 +25,7 @@ def forked(twins: dict[str, Any], **more: Any) -> Probe:
     return Probe(sim.load_scenario({**FORK, "adversaries": [TWINS | twins], **more})).run()
 
 
+@pytest.mark.integration
 def test_an_expected_fork_whose_sides_never_meet_is_met_and_says_what_was_not_tested() -> None:
     probe = forked({})
     assert probe.verdict.outcome == "met"
@@ -35,6 +36,7 @@ def test_an_expected_fork_whose_sides_never_meet_is_met_and_says_what_was_not_te
     )
 
 
+@pytest.mark.integration
 def test_sides_that_a_partition_keeps_apart_after_the_attack_have_not_met() -> None:
     cut = {"kind": "partition", "groups": [{"ids": [0, 1, 2]}], "at": "250 ms", "until": "1 s"}
     verdict = forked({"end": "300 ms"}, faults=[cut]).verdict
@@ -42,6 +44,7 @@ def test_sides_that_a_partition_keeps_apart_after_the_attack_have_not_met() -> N
     assert "accountability was not tested" in verdict.lines[0].found
 
 
+@pytest.mark.integration
 def test_sides_that_meet_and_convict_have_tested_accountability() -> None:
     probe = forked({"end": "300 ms"}, consensus={**FORK["consensus"], "epoch_blocks": 100})
     assert probe.verdict.outcome == "met"
@@ -49,6 +52,7 @@ def test_sides_that_meet_and_convict_have_tested_accountability() -> None:
     assert probe.metrics["offenders_accused"] == 2
 
 
+@pytest.mark.integration
 @pytest.mark.interpreted
 def test_validators_that_meet_and_accuse_nobody_break_accountability(
     monkeypatch: pytest.MonkeyPatch,

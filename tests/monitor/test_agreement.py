@@ -128,6 +128,7 @@ def test_in_what_a_single_one_reports() -> None:
     assert safety_line((found,)).outcome == "violated"
 
 
+@pytest.mark.integration
 @pytest.mark.interpreted
 def test_in_a_run_whose_validators_believe_forged_certificates(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -183,6 +184,7 @@ def test_a_run_whose_validator_is_restored_from_another_history(
     assert safety_line(found).outcome == "violated"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("answer", ["halt", "reconcile"])
 def test_a_sound_run_stays_safe(tmp_path: Path, answer: str) -> None:
     """Short epochs with tails, one that lies, one that forgets all and syncs again."""

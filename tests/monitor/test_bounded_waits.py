@@ -78,6 +78,7 @@ def test_a_campaign_has_attacks_that_never_stop():
     assert not any("end" in attack for each in lasting for attack in each["adversaries"])
 
 
+@pytest.mark.integration
 def test_random_attacks_break_the_bounds_only_with_a_planted_fault(monkeypatch):
     assert list(failures(1, range(15), of_rules=True)) == []
     nobody_asks_for_certificates(monkeypatch)

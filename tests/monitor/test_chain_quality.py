@@ -8,6 +8,8 @@ from sim.protocol import pacemaker
 from sim.protocol.duties import backup
 from sim.protocol.duties.leading import Leading
 
+pytestmark = pytest.mark.integration
+
 OWN = """
 from sim.attacks.base import ValidatorAttack, message_of
 from sim.protocol.effects import Broadcast, Send

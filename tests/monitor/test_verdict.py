@@ -263,6 +263,7 @@ def test_the_two_sided_interval_of_five_in_ten() -> None:
     assert (low, high) == (187_086, 812_914)
 
 
+@pytest.mark.integration
 @given(st.integers(1, 40), st.integers(0, 40))
 def test_the_bound_is_the_least_whole_ppm_that_holds(runs: int, failures: int) -> None:
     failures = min(failures, runs - 1)

@@ -303,6 +303,7 @@ def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
 # In whole runs: what the driver signs is what the monitor sees.
 
 
+@pytest.mark.integration
 def test_a_run_in_which_nobody_asks_for_a_tc(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -320,6 +321,7 @@ def test_a_run_in_which_nobody_asks_for_a_tc(
     assert '"rule": "vote_against_rule"' in row["proof"]
 
 
+@pytest.mark.integration
 def test_a_run_in_which_timeouts_hide_the_lock(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -333,6 +335,7 @@ def test_a_run_in_which_timeouts_hide_the_lock(
     assert '"rule": "timeout_below_lock"' in row["proof"]
 
 
+@pytest.mark.integration
 def test_amnesia_is_exempt_in_a_run(tmp_path: Path) -> None:
     blink = crash([0, 1, 2, 3], "1010 ms", "1020 ms", "amnesia_crash")
     alive = [{"liveness": {"commit_within": "2500 ms"}}]

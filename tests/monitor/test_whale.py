@@ -49,6 +49,7 @@ CASES = [
 ]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("protocol", "situation"), CASES)
 def test_a_whale_breaks_no_invariant_and_its_commits_have_rows(
     protocol: str, situation: str

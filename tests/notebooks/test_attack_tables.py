@@ -30,6 +30,7 @@ def with_newcomers() -> sim.Scenario:
     )
 
 
+@pytest.mark.integration
 def test_newcomers_are_counted_with_the_weight_of_their_seats() -> None:
     table = sim.experiments.measure_attacks([with_newcomers()])
     assert table.select("attackers", "validators").row(0) == (7, 14)
@@ -41,6 +42,7 @@ def test_newcomers_are_counted_with_the_weight_of_their_seats() -> None:
     assert [text.startswith(">") for text in words(gap.texts)] == [True, False]
 
 
+@pytest.mark.slow
 def test_the_notebook_of_weights_counts_newcomers(tmp_path: Path) -> None:
     rules = {"weights.combine": ["additive", "stake_multiplied"]}
     study = sim.sweep(with_newcomers(), rules, out=tmp_path, workers=0)
@@ -50,6 +52,7 @@ def test_the_notebook_of_weights_counts_newcomers(tmp_path: Path) -> None:
     assert multiplied == pytest.approx(10, abs=0.5)
 
 
+@pytest.mark.slow
 def test_the_longest_gap_is_a_lower_bound_only_if_the_chain_has_stopped(tmp_path: Path) -> None:
     halted, calm = (sim.run(each, tmp_path) for each in (with_newcomers(), NETWORK))
     assert halted.frame(metrics=["longest_commit_gap"])["lower_bounds"][0] == "longest_commit_gap_s"
@@ -81,6 +84,7 @@ def test_only_incidents_that_a_playbook_contains_wait_for_containment() -> None:
     assert set(CONTAINED_CAUSES) == {cause for cause in PLAYBOOKS if "contain" in PLAYBOOKS[cause]}
 
 
+@pytest.mark.integration
 def test_an_attack_by_agents_is_drawn() -> None:
     agents = {
         "count": 40,

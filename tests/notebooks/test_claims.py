@@ -8,6 +8,8 @@ import pytest
 import sim
 from tests.notebooks.cells import run_cells
 
+pytestmark = pytest.mark.integration
+
 EUROPE = {"aws:eu-central-1", "aws:eu-west-2", "az:uksouth", "az:germanywestcentral"}
 
 
@@ -16,6 +18,7 @@ def _in_an_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.slow
 def test_the_main_run():
     book = run_cells("main_run")
     metrics = book["run"].frame().row(0, named=True)
@@ -71,6 +74,7 @@ def test_the_price_of_a_halt():
     assert 5 < book["estimates"].filter(pl.col("weight_percent") > 33)["stake_percent"][0] < 10
 
 
+@pytest.mark.slow
 def test_the_fork():
     book = run_cells("forks")
     assert len(book["leaves"]) == 2
@@ -92,6 +96,7 @@ def test_finding_agents():
         assert row["poisoned_percent"] == pytest.approx(expected_percent, rel=0.25)
 
 
+@pytest.mark.slow
 def test_the_retry_storm():
     book = run_cells("retry_storm")
     unchanged, backoff, jitter, budget, deadline, queue = book["summary"].sort("point").to_dicts()

@@ -33,6 +33,7 @@ def test_every_exported_name_resolves_and_completes() -> None:
     assert dir(experiments) == sorted(experiments.__all__)
 
 
+@pytest.mark.integration
 def test_the_first_lengths_of_the_healing_experiment_give_the_stored_rows() -> None:
     found = experiments.measure_healing(1, [10**9])
     assert found.equals(stored("healing").filter(cut_ns=10**9))
@@ -54,6 +55,7 @@ def test_conflicting_histories_are_drawn_apart_under_their_partition() -> None:
     assert [patch.get_label() for patch in axis.patches] == ["twins 0: 1 s to 9 s"]
 
 
+@pytest.mark.integration
 def test_the_halt_limit_follows_the_quorum_and_the_caption_names_each_seed(tmp_path: Path) -> None:
     network = sim.load_scenario(
         {
@@ -88,6 +90,7 @@ def test_attacks_are_measured_only_where_there_is_one() -> None:
         experiments.measure_attacks(["smoke"])
 
 
+@pytest.mark.integration
 def test_the_capacity_has_a_tick_at_each_trial_and_forecasts_in_per_cent() -> None:
     found = open_capacity(experiments.example("capacity"))
     axis = Figure().subplots()
@@ -108,6 +111,7 @@ def test_depths_have_error_bars_and_a_legend_outside() -> None:
     assert len(figure.axes[1].containers) == len(figure.legends[0].texts) == 5
 
 
+@pytest.mark.integration
 def test_protocols_have_their_own_markers_and_plain_numbers() -> None:
     figure = experiments.plot_protocols(stored("baselines"))
     figure.draw_without_rendering()

@@ -8,6 +8,8 @@ import pytest
 import sim
 from tests.notebooks.cells import run_cells
 
+pytestmark = pytest.mark.integration
+
 HUNT = "find_the_attackers"
 OBSERVABLE = (
     "votes",
@@ -55,6 +57,7 @@ class OperatorsView:
         return self._run.frame(name, **place)
 
 
+@pytest.mark.slow
 def test_the_example_is_solved_without_the_truth():
     book = run_cells(HUNT)
     blind = run_cells(HUNT, OperatorsView(book["run"]), until_tag="truth")
@@ -83,6 +86,7 @@ def test_in_the_main_run_only_selective_senders_escape():
     assert set(escaped["kind"]) == {"selective_send"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "trouble",
     [
@@ -98,6 +102,7 @@ def test_a_validator_that_misses_proposals_is_no_selective_sender(trouble, tmp_p
     assert book["lapses"].filter(validator=20)["most_lapses"].item() == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "at"), [(6, "5548 ms"), (10, "6096 ms")])
 def test_connections_that_return_late_after_a_partition_accuse_nobody(seed, at, tmp_path):
     network = {"seed": seed, "duration": "30 s", "validators": {"count": 36, "placement": REGIONS}}
@@ -124,12 +129,14 @@ def slow_and_withheld(scenario, out):
     return [run_cells(HUNT, sim.run(each, out), until_tag="truth") for each in both]
 
 
+@pytest.mark.slow
 def test_a_slow_link_is_told_from_withholding_if_the_quorum_waits_for_it(tmp_path):
     slow, withheld = slow_and_withheld(placed(12, 12, 12), tmp_path)
     assert (slow["accused"], slow["unwell"]) == (set(), {3})
     assert withheld["accused"] == {3}
 
 
+@pytest.mark.slow
 def test_a_link_that_turns_slow_late_in_the_run_accuses_nobody(tmp_path):
     link = {"from": {"ids": [3]}, "to": WEST, "amount": "600 ms"}
     scenario = placed(12, 12, 12).set(duration="40 s").with_fault("link_delay", at="25 s", **link)
@@ -137,6 +144,7 @@ def test_a_link_that_turns_slow_late_in_the_run_accuses_nobody(tmp_path):
     assert (book["accused"], book["unwell"]) == (set(), {3})
 
 
+@pytest.mark.slow
 def test_a_slow_link_for_which_nobody_waits_looks_like_withholding(tmp_path):
     """In both runs, the west learns of that validator's views only when they are over."""
     for book in slow_and_withheld(placed(14, 14, 8), tmp_path):
@@ -148,6 +156,7 @@ def test_a_slow_link_for_which_nobody_waits_looks_like_withholding(tmp_path):
         assert book["accused"] == {3}
 
 
+@pytest.mark.slow
 def test_under_short_views_only_the_crashed_validators_of_a_distant_region_are_unwell(tmp_path):
     scenario = (
         placed(26, 1, 9)
@@ -158,6 +167,7 @@ def test_under_short_views_only_the_crashed_validators_of_a_distant_region_are_u
     assert (book["accused"], book["unwell"]) == (set(), {2, 30})
 
 
+@pytest.mark.slow
 def test_a_delay_below_the_block_interval_is_told_from_slow_clocks_and_disks(tmp_path):
     slow_blocks = {"timer_base": "2 s", "min_block_interval": "1 s"}
     scenario = (

@@ -39,10 +39,12 @@ def test_published_figures_are_near_the_closed_forms() -> None:
             assert abs(expected_growth(attack, byzantine)[0] - published) <= 0.013
 
 
+@pytest.mark.integration
 def test_without_attackers_every_block_is_committed() -> None:
     assert growth("forking", 0, 300)[0] == BAMBOO["forking"][0] == BAMBOO["silence"][0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("b", [4, 10])
 def test_forking_costs_the_two_blocks_above_the_lock(b: int) -> None:
     check("forking", b, 900)

@@ -165,6 +165,7 @@ def test_empty_blocks():
     assert {block.payload for block, _ in Timed(Bullshark, 20).commits()} == {()}
 
 
+@pytest.mark.integration
 def test_garbage_collection():
     """A block that only arrives when it is `gc_depth` rounds below the last commit is left out."""
 

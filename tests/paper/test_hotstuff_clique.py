@@ -22,6 +22,7 @@ from sim.experiments.validation.systems import (
 )
 
 
+@pytest.mark.integration
 @pytest.mark.interpreted
 @pytest.mark.parametrize("n", [4, 7, 16, 31])
 def test_a_decision_takes_what_the_formula_says(

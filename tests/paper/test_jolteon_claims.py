@@ -100,6 +100,7 @@ def test_block_latency_is_five_message_delays() -> None:
     assert sum(wait == 5 * DELTA_NS for wait, _, _ in waits) > len(waits) // 4
 
 
+@pytest.mark.integration
 def test_the_happy_path_is_linear_and_the_view_change_quadratic() -> None:
     """[J] a round costs n - 1 proposals and at most n votes; a timeout is multicast by everyone."""
     for count in (4, 7, 13):
@@ -214,6 +215,7 @@ def test_after_a_view_change_the_leader_shows_the_tc() -> None:
         assert block.justify.view >= block.tc.high_qc_view
 
 
+@pytest.mark.integration
 def test_votes_go_to_the_next_leader_only() -> None:
     """[J] linear: a vote of round r is sent to the leader of round r + 1."""
     network = steady()

@@ -43,6 +43,7 @@ def crashed(*ids: int) -> list[dict]:
     return [{"kind": "crash", "nodes": {"ids": list(ids)}, "at": "0 s"}]
 
 
+@pytest.mark.integration
 def test_a_block_is_proposed_every_two_delays_and_is_final_after_five() -> None:
     blocks = committed(ran()).drop_nulls("quorum_committed_ns").head(15)
 
@@ -54,6 +55,7 @@ def test_a_block_is_proposed_every_two_delays_and_is_final_after_five() -> None:
     assert delays(blocks["quorum_committed_ns"] - blocks["proposed_ns"]) == {5}
 
 
+@pytest.mark.integration
 def test_a_crashed_leader_costs_one_view_and_no_block() -> None:
     probe = ran(faults=crashed(2), duration="3 s")
     views = committed(probe)["view"].to_list()
@@ -62,12 +64,14 @@ def test_a_crashed_leader_costs_one_view_and_no_block() -> None:
     assert set(entered["view"]) == {5, 9, 13}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("down", "commits"), [((0, 1), True), ((0, 1, 2), False)])
 def test_seven_validators_tolerate_two_crashes(down, commits) -> None:
     probe = ran(faults=crashed(*down), duration="4 s", **{"validators.count": 7})
     assert (committed(probe).height > 0) == commits
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("doubled", "forks"), [([0], False), ([0, 1], True)])
 def test_it_takes_two_twins_among_four_to_fork(doubled, forks) -> None:
     first, *rest = (each for each in range(4) if each not in doubled)
@@ -89,6 +93,7 @@ def test_the_votes_in_timeouts_certify_a_block_whose_votes_were_lost() -> None:
     assert kinds(probe) & {"timeout", "reproposal"} == {"timeout"}
 
 
+@pytest.mark.integration
 def test_a_block_without_a_certificate_is_proposed_again() -> None:
     probe = scripted({"phase": ["Vote", "Backup"], "view": 2})
     assert committed(probe)["view"].to_list()[:3] == [1, 2, 4]

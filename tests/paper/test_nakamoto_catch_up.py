@@ -33,11 +33,13 @@ def test_the_table_follows_from_its_formula(q: float, z: int) -> None:
     assert round(nakamoto(q, z), 7) == TABLE[q, z]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("q", "z"), TABLE)
 def test_a_steady_honest_chain_is_caught_as_in_the_table(q: float, z: int) -> None:
     assert within(caught_up(q, z, TRIALS, poisson=True), TABLE[q, z])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("q", "z"), [(0.1, 2), (0.3, 5)])
 def test_two_poisson_processes_race_as_rosenfeld_says(q: float, z: int) -> None:
     assert within(caught_up(q, z, TRIALS, poisson=False), rosenfeld(q, z))

@@ -100,6 +100,7 @@ def test_a_batch_takes_six_delays_or_four_with_optimistic_tips(optimistic, delay
     assert [ended - 2 for _, ended in cluster.cuts()] == [delays]
 
 
+@pytest.mark.integration
 def test_lanes_grow_in_a_partition_and_few_cuts_order_the_backlog():
     """[A] 6.2: two validators are f + 1, so each half certifies its lanes."""
 
@@ -346,6 +347,7 @@ def test_alpenglow_block_time():
     assert [at for at, _ in paced.proposed.values()][:6] == [0, 4, 8, 12, 17, 21]
 
 
+@pytest.mark.integration
 def test_alpenglow_constant_timer():
     cluster = votor(3 * TIMER, down=leaders(Alpenglow, 10)[1:3])
     assert cluster.rounds(leaders(Alpenglow, 10)[5])[:2] == [TIMER + 3] * 2

@@ -104,6 +104,7 @@ def test_views_restart_and_old_votes_do_not_count() -> None:
     assert stale, "a slow vote of the old epoch is refused, not counted"
 
 
+@pytest.mark.integration
 def test_memberships_may_be_disjoint_from_one_epoch_to_the_next() -> None:
     network = hand_over().run(10_000 * MS)
     first = {e.epoch: e for e in network.seen(EpochChanged, 0)}
@@ -123,11 +124,13 @@ def walk(network: Network, node: int) -> list[Block]:
     return list(tree.path(tree.final.id, 0, 1 << 30))
 
 
+@pytest.mark.integration
 def test_a_validator_that_left_still_follows_the_chain() -> None:
     network = hand_over().run(10_000 * MS)
     assert min(network.heights(range(4))) > max(network.heights()) - 30
 
 
+@pytest.mark.integration
 def test_the_level_moves_at_an_epoch_and_every_certificate_fits_its_epoch() -> None:
     never = STEADY.byzantine_ppm
     quorum = QuorumParameters(

@@ -191,6 +191,7 @@ steps = st.lists(
 )
 
 
+@pytest.mark.integration
 @given(steps)
 def test_a_rule_abiding_validator_cannot_be_convicted(run: list[tuple[str, int, bool]]) -> None:
     """Drive the voter's own rules (vote once a view, never after a timeout, adopt high QCs)

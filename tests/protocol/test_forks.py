@@ -367,6 +367,7 @@ def brute_choice(blocks: list[Block], certified: dict[bytes, int], final: Block)
     return min(ranked)[2]
 
 
+@pytest.mark.integration
 @given(st.data())
 def test_fork_choice_is_the_definition_on_random_trees(data: st.DataObject) -> None:
     t = tree()

@@ -36,6 +36,7 @@ MAKE_UP_BLOCKS = (
 studies that drive a block tree by itself."""
 
 
+@pytest.mark.integration
 def test_nothing_gets_around_the_gate() -> None:
     """Its types are names for a type checker: who calls one, says that something is verified."""
     names = [name for name in vars(gate) if name.startswith("Verified")]
@@ -134,6 +135,7 @@ def garbled(block: Block) -> Block:
     return copy
 
 
+@pytest.mark.integration
 def test_what_a_sync_peer_garbles_is_not_served_on() -> None:
     """A restarted validator is answered by a liar first; what it serves itself verifies."""
     liar, restarted = 0, 3

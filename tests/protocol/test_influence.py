@@ -29,6 +29,7 @@ def test_every_field_of_a_block_is_searched_or_fixed() -> None:
     assert sorted([*MUTATORS, *FIXED]) == sorted(each.name for each in fields(Block))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "name"), list(enumerate(SITUATIONS, 1)))
 def test_no_field_gives_influence(seed: int, name: str) -> None:
     game = Game(SITUATIONS[name], seed)
@@ -38,6 +39,7 @@ def test_no_field_gives_influence(seed: int, name: str) -> None:
         assert not found.influence(), f"{field}: {found}"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", PLANTS)
 def test_a_planted_bug_is_found(name: str) -> None:
     """The sound rules are searched as hard: in one game for each situation."""

@@ -78,6 +78,7 @@ def with_downtime(stakes: Sequence[int], **stake_changes: Any) -> History:
 # Absence
 
 
+@pytest.mark.integration
 @settings(max_examples=60)
 @given(
     stakes=st.lists(st.integers(STAKE // 4, 4 * STAKE), min_size=10, max_size=10),

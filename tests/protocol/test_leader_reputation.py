@@ -37,11 +37,13 @@ def failed_views(blocks: int, schedule: str) -> int:
     return sum(each.reason == "timeout" for each in entered)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("schedule", SCHEDULES)
 def test_a_dead_leader_costs_about_one_view(schedule):
     assert 2 <= failed_views(5, schedule) <= 4
 
 
+@pytest.mark.integration
 def test_without_reputation_dead_leaders_cost_views_for_ever():
     assert failed_views(0, "weighted") > 30
 

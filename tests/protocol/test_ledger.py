@@ -408,6 +408,7 @@ content = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.integration
 @settings(max_examples=60)
 @given(st.lists(st.tuples(content, st.integers(0, 511), st.integers(0, 2)), max_size=20))
 def test_supply_is_conserved_and_apply_is_pure_on_any_chain(

@@ -80,6 +80,7 @@ def test_every_kind_of_message_has_a_limit() -> None:
     assert set(LIMITS.by_kind) == set(get_args(CoreMessage | StateSyncMessage))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("message", LARGEST, ids=lambda message: type(message).__name__)
 def test_the_largest_honest_message_nearly_fills_its_limit(message: Any) -> None:
     assert refusal(message) is None

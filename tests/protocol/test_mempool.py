@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -65,6 +66,7 @@ def test_a_full_block_leaves_out_others_in_turn() -> None:
     assert len(first) == 6
 
 
+@pytest.mark.integration
 @given(
     st.lists(st.tuples(st.integers(0, 2), st.integers(0, 40), st.integers(0, 6)), max_size=60),
     st.integers(1, 12),

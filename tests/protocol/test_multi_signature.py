@@ -110,6 +110,7 @@ def test_a_conflict_is_seen_after_the_certificate_too() -> None:
     assert collector.late == []  # a vote for another block earns no attendance here
 
 
+@pytest.mark.integration
 @given(
     st.lists(st.integers(1, 1000), min_size=1, max_size=12),
     st.sampled_from([0, 1, 2]),

@@ -90,6 +90,7 @@ class Cut:
         return network.now_ns - healed_ns
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [1, 10, 100, 1_000])
 @pytest.mark.parametrize(("n", "down"), [(4, 0), (4, 1), (7, 0), (7, 2), (10, 0), (10, 3)])
 def test_the_wait_after_a_cut_is_bounded_whatever_its_length(
@@ -125,6 +126,7 @@ def worst_of(n: int, down: int, runs: range) -> tuple[float, float]:
     return max(waits) / parameters.timer_base_ns, bound_ns / parameters.timer_base_ns
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("n", "down"), SIZES)
 def test_no_moment_of_a_cut_breaks_the_bound(n: int, down: int) -> None:
     worst, bound = worst_of(n, down, range(12))
@@ -173,6 +175,7 @@ def test_a_new_order_of_turns_doubles_that_at_most(n: int, down: int) -> None:
     assert max(found) == 4 * down
 
 
+@pytest.mark.slow
 def test_leaders_by_weight_lose_what_the_formula_says_on_average() -> None:
     weights = (20, 30, 10, 25, 15)
     for gone in (0, 1, 3):

@@ -207,6 +207,7 @@ rules = st.builds(
 )
 
 
+@pytest.mark.integration
 @given(rules, st.lists(signal, min_size=1, max_size=25))
 def test_steps_down_are_single_and_a_cooldown_apart(
     p: QuorumParameters, run: list[EpochSignals]
@@ -224,6 +225,7 @@ def test_steps_down_are_single_and_a_cooldown_apart(
         assert len(new.window) <= p.window_epochs
 
 
+@pytest.mark.integration
 @given(rules, st.lists(signal, max_size=5), signal, st.data())
 def test_worse_signals_never_lower_an_unguarded_level(
     p: QuorumParameters, past: list[EpochSignals], last: EpochSignals, data: st.DataObject
@@ -244,6 +246,7 @@ def test_worse_signals_never_lower_an_unguarded_level(
     assert next_level(state, worse, p)[0].level >= next_level(state, last, p)[0].level
 
 
+@pytest.mark.integration
 @given(rules, st.lists(signal, min_size=1, max_size=10))
 def test_guard_never_lets_the_level_rise_beyond_its_room(
     p: QuorumParameters, run: list[EpochSignals]

@@ -12,6 +12,7 @@ from tests.protocol.schedule_play import Schedule, Setup, Step, Terms, draw, run
 from tests.protocol.schedules import first_failure, main, search
 
 
+@pytest.mark.slow
 def test_no_schedule_breaks_an_invariant() -> None:
     """Search, then look at what happened: an idle search proves nothing."""
     report = search(1, range(120))
@@ -57,6 +58,7 @@ def test_a_schedule_depends_on_its_number_only() -> None:
     assert (first.broken, first.seen) == (again.broken, again.seen)
 
 
+@pytest.mark.integration
 @pytest.mark.interpreted
 @pytest.mark.parametrize(
     "name",
@@ -67,6 +69,7 @@ def test_a_known_fault_is_found_quickly(name: str, monkeypatch: pytest.MonkeyPat
     assert first_failure(1, 60) is not None
 
 
+@pytest.mark.integration
 @pytest.mark.interpreted
 def test_what_fails_is_shrunk_and_can_be_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
     PLANTS["vote after timeout"](monkeypatch)

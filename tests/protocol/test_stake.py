@@ -223,6 +223,7 @@ actions = st.lists(
 )
 
 
+@pytest.mark.integration
 @given(
     actions,
     st.lists(st.integers(0, 2_000), min_size=4, max_size=4),

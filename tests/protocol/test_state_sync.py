@@ -111,6 +111,7 @@ def test_a_claim_needs_the_overlap_of_two_quorums(quorum: int, needed: int) -> N
     assert believed(claims[1:] * 3, epoch) == []
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("amnesia", [False, True])
 @pytest.mark.parametrize("epoch_blocks", [6, 10, 1_000])
 def test_a_validator_with_its_own_ledger_rejoins(epoch_blocks: int, amnesia: bool) -> None:
@@ -165,6 +166,7 @@ _LIES: dict[str, tuple[int, Callable[[Chunk], Chunk], str]] = {
 }
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("lie", _LIES)
 def test_a_false_chunk_is_rejected_and_fetched_elsewhere(lie: str) -> None:
     part, change, reason = _LIES[lie]
@@ -244,6 +246,7 @@ def test_a_request_for_something_that_does_not_exist_gets_an_empty_chunk(part: i
         assert effects == [Send(2, Chunk(request, b""))]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("seed", range(6))
 def test_a_validator_rejoins_over_links_that_lose_and_reorder(seed: int) -> None:
     net = left_behind(7, seed, epoch_blocks=6 + 7 * seed)

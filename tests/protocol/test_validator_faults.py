@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from sim.protocol.effects import (
     Broadcast,
     Committed,
@@ -99,6 +101,7 @@ def test_loss_slows_and_never_splits() -> None:
     assert network.conflicts() == []
 
 
+@pytest.mark.integration
 def test_a_partition_halts_and_heals() -> None:
     network = Network(4, link=cut(({0, 1}, {2, 3}), 2_000, 8_000)).start()
     before = max(network.run(2_500 * MS).heights())
@@ -107,6 +110,7 @@ def test_a_partition_halts_and_heals() -> None:
     assert network.conflicts() == []
 
 
+@pytest.mark.integration
 def test_timers_back_off_while_views_fail_and_reset_on_progress() -> None:
     steady = hash_delay(0)
 
@@ -131,6 +135,7 @@ def test_timers_back_off_while_views_fail_and_reset_on_progress() -> None:
     assert delays[-1] == 500 * MS
 
 
+@pytest.mark.integration
 def test_a_gap_is_synced_across_epochs() -> None:
     network = Network(4, link=cut(({0, 1, 2}, {3}), 1_000, 60_000), private_ledgers=True).start()
     network.run(59_000 * MS)
@@ -291,6 +296,7 @@ def test_an_idle_chain_makes_empty_blocks() -> None:
     assert all(block.payload == () for block in blocks)
 
 
+@pytest.mark.integration
 def test_transactions_commit_exactly_once_across_losses_and_forks() -> None:
     refs = [
         (100 * MS * step, PayloadRef(gateway, 10 * step, 10 * step + 9, 700))

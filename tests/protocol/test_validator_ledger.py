@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from sim.protocol.accountability import vote_of
 from sim.protocol.effects import Accused, Broadcast, Committed, LevelChanged, Rejected
 from sim.protocol.events import MessageReceived, OperationSubmitted, Started
@@ -167,6 +169,7 @@ def test_a_block_that_is_too_large_or_out_of_order_gets_no_vote() -> None:
         assert effects == [Rejected(leader, "proposal", reason)]
 
 
+@pytest.mark.integration
 def test_a_hundred_and_fifty_validators() -> None:
     """Smoke: epochs, transactions, an equivocator, a level change, one chain."""
     count = 150

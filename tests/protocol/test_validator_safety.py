@@ -81,6 +81,7 @@ def test_a_split_brain_conflicts_and_convicts_the_guilty_only(guilty: int, hones
     assert convicted_weight(healed) >= overlap(healed)
 
 
+@pytest.mark.integration
 def test_a_split_brain_in_different_views_is_convicted_by_hidden_certificates() -> None:
     """One side loses some views to timeouts first, so no view has two certificates."""
     left, _, _ = split_brain(guilty=2, honest=1)
@@ -115,6 +116,7 @@ def test_halt_answers_nothing_after_a_violation() -> None:
         assert core.handle(TimerFired((core.epoch, core.view, "view")), healed.now_ns) == []
 
 
+@pytest.mark.integration
 def test_reconcile_brings_both_sides_back_to_one_chain() -> None:
     left, right, healed = split_brain(
         guilty=3, honest=2, views=(30_000, 60_000), on_safety_violation="reconcile"
@@ -190,6 +192,7 @@ def test_an_amnesia_crash_of_more_than_f_breaks_safety_and_is_convicted() -> Non
     assert {key[1] for key in network.accused()} == {1, 2}
 
 
+@pytest.mark.integration
 def test_the_same_crash_with_persistence_does_not() -> None:
     network = after_a_crash_of_two(amnesia=False)
     assert network.conflicts() == []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -142,6 +143,7 @@ EVENTS = st.one_of(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=1_500, deadline=None, derandomize=True)
 @given(event=EVENTS)
 def test_any_event_is_answered_within_bounds(event: Event) -> None:

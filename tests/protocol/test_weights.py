@@ -76,6 +76,7 @@ def test_weights_follow_the_definition(
     assert table.total == sum(table.weights)
 
 
+@pytest.mark.integration
 @given(columns, settings)
 def test_cap_holds_and_nothing_is_lost(
     rows: tuple[list[int], list[int], list[int]], p: WeightParameters

@@ -9,6 +9,7 @@ import pytest
 import sim
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("kind", "first_view"), [("pbft", 0), ("tendermint", 1), ("autobahn", 1)])
 def test_the_epoch_of_a_block_is_its_height(kind: str, first_view: int, tmp_path: Path) -> None:
     settings = {"duration": "1 s", "validators": {"count": 4}, "protocol": {"kind": kind}}

@@ -25,6 +25,7 @@ REMEDY = "Use sim.run_study to run in parallel"
 USE_POLARS = "import polars as pl; pl.LazyFrame({'a': [2, 1]}).group_by('a').len().collect()"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("before", "said"),
     [

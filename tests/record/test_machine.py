@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 import sim
 from sim.record.machine import source_files
 
@@ -25,6 +27,7 @@ def test_a_wheel_has_the_source_files_of_a_checkout(tmp_path):
     assert source_files(tmp_path) == [tmp_path / name for name in shared]
 
 
+@pytest.mark.integration
 def test_a_new_process_reports_its_own_memory_and_not_that_of_its_parent():
     held = b"x" * (200 << 20)
     code = "from sim.world.memory import peak_memory_bytes; print(peak_memory_bytes())"

@@ -19,6 +19,8 @@ from tests.release.carrier_worlds import CARRIER_WORLDS
 from tests.release.facts import STORED, differences, facts_of, read
 from tests.release.test_release_digests import INTERPRETED
 
+pytestmark = pytest.mark.replay
+
 
 def a_mempool_holds_one_more(patch: pytest.MonkeyPatch) -> None:
     create = Intake.__init__
@@ -96,6 +98,7 @@ def test_every_world_of_a_carrier_has_a_planted_fault() -> None:
     assert {name for name, _ in PLANTS} == set(CARRIER_WORLDS)
 
 
+@pytest.mark.integration
 @pytest.mark.filterwarnings(INTERPRETED)
 @pytest.mark.parametrize(("name", "plant"), PLANTS)
 def test_a_planted_fault_changes_the_digest_of_a_table(

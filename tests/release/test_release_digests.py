@@ -16,6 +16,8 @@ INTERPRETED = "ignore:(overflow|invalid value) encountered:RuntimeWarning"
 """What NumPy says of hashes that wrap around, where kernels run as Python."""
 
 
+@pytest.mark.integration
+@pytest.mark.replay
 @pytest.mark.filterwarnings(INTERPRETED)
 @pytest.mark.parametrize("name", WORLDS)
 def test_a_run_is_that_of_the_release(name: str, tmp_path: Path) -> None:

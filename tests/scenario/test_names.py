@@ -80,6 +80,7 @@ def test_a_verdict_names_validators_but_its_table_does_not() -> None:
     assert in_words("in hoster=my_host") == "in hoster=my_host"
 
 
+@pytest.mark.slow
 def test_the_outputs_of_a_run_use_the_names_as_text() -> None:
     crash = {"kind": "crash", "nodes": {"label": {"hoster": "Anvil"}}, "at": "500 ms"}
     expect = [{"liveness": {"commit_within": "1 s"}}]

@@ -49,6 +49,7 @@ def test_changes_give_new_values_that_save_and_pickle(net: Scenario, tmp_path: P
         slow.seed = 2
 
 
+@pytest.mark.integration
 def test_errors_have_the_words_of_files(net: Scenario, errors_of) -> None:
     in_file = errors_of("duration: 10\nvalidators: {count: 3}\nqourum: {}\n")
     with pytest.raises(ScenarioErrors) as caught:
@@ -95,6 +96,7 @@ def test_default_expectations_follow_the_duration(net: Scenario) -> None:
     assert net.with_attack("twins", nodes={"weight": "50 %"}).expect[0].safety == "held"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("stake", "verdict"), [("15 %", "met"), ("50 %", "missed")])
 def test_default_expectations_notice_a_halt(stake: str, verdict: str, tmp_path: Path) -> None:
     net = load_scenario(
@@ -104,6 +106,7 @@ def test_default_expectations_notice_a_halt(stake: str, verdict: str, tmp_path: 
     assert open_run(run(quiet, out=tmp_path).path).verdict == verdict
 
 
+@pytest.mark.integration
 def test_without_takes_along_what_needs_the_removed_part() -> None:
     def metrics(scenario: Scenario) -> list[str]:
         return [check.metric for check in scenario.expect[2:]]

@@ -75,11 +75,13 @@ def everything(loaded: Callable[..., Scenario], minimal: str) -> Scenario:
     return loaded("".join(head) + "consensus: {timer_base: 500 ms}\n" + EVERYTHING)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_committed_scenarios_survive_a_round_trip(path: Path, tmp_path: Path) -> None:
     _round_trip(load_scenario(path), tmp_path)
 
 
+@pytest.mark.integration
 def test_everything_survives_a_round_trip(everything: Scenario, tmp_path: Path) -> None:
     _round_trip(everything, tmp_path)
     for point in everything.points():
@@ -108,6 +110,7 @@ def smoke() -> Scenario:
     return load_scenario(ROOT / "scenarios" / "smoke.yaml")
 
 
+@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=15)
 @any_values
 def test_any_values_survive_a_round_trip(
@@ -137,6 +140,7 @@ def _values_survive(
     _round_trip(scenario, folder)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("text", ["on", "1e3", "0123", "12:30", "a: b", "# no", "'", "true", "5"])
 def test_texts_that_yaml_would_read_otherwise_are_quoted(text: str, tmp_path: Path) -> None:
     base = load_scenario(ROOT / "scenarios" / "smoke.yaml")
@@ -167,6 +171,7 @@ def test_the_digest_does_not_know_how_it_was_written(
     )
 
 
+@pytest.mark.integration
 def test_digests_agree_between_processes() -> None:
     code = (
         "from sim.scenario.loading.load import load_scenario;"
@@ -186,6 +191,7 @@ def test_digests_agree_between_processes() -> None:
     assert elsewhere.strip() == load_scenario(ROOT / "scenarios" / "million_agents.yaml").digest
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "text", ["two\nlines", "a\n\nb\n", " led", "tab\tin", "é\u2028\x85ö", "a: |"]
 )

@@ -25,6 +25,7 @@ def test_the_committed_schema_is_fresh() -> None:
     assert committed_text() == schema_text(), "regenerate: python -m sim schema --write"
 
 
+@pytest.mark.integration
 def test_loading_reads_no_sources() -> None:
     """Descriptions of fields stand in the sources, and only the schema needs them."""
     code = (
@@ -38,6 +39,7 @@ def test_loading_reads_no_sources() -> None:
     assert (done.stdout, done.returncode) == ("smoke\n", 0), done.stderr
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_every_scenario_names_the_schema_and_loads(path: Path) -> None:
     first = path.read_text(encoding="utf-8").splitlines()[0]
@@ -53,6 +55,7 @@ def test_the_four_scenarios_of_the_main_job_are_there() -> None:
         assert name in names
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", classes_in(Scenario), ids=lambda kind: kind.__name__)
 def test_every_field_is_documented(kind: Any) -> None:
     whole = schema()
@@ -64,6 +67,7 @@ def test_every_field_is_documented(kind: Any) -> None:
         assert text.endswith((".", "?")), item.name
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", classes_in(Scenario), ids=lambda kind: kind.__name__)
 def test_every_default_is_one_that_a_file_could_state(kind: Any) -> None:
     for item in fields(kind):

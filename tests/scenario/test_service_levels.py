@@ -45,6 +45,7 @@ def ran(tmp_path_factory):
     return scenario, run, results_of(run).by_place[0, 0]
 
 
+@pytest.mark.integration
 def test_utilisation_is_that_of_the_busiest_station(ran):
     scenario, run, stored = ran
     loads, metrics = station_loads(run, scenario), stored.result.metrics
@@ -55,6 +56,7 @@ def test_utilisation_is_that_of_the_busiest_station(ran):
     assert stored.lines[1][0] == f"cpu_utilisation in {EUROPE} at most 50 %"
 
 
+@pytest.mark.integration
 def test_a_label_selects_the_validators_whose_utilisation_counts(tmp_path):
     rows = [f"{EAST},1000000,{cores},{hoster}" for cores, hoster in ((2, "a"), *[(8, "b")] * 3)]
     (file := tmp_path / "v.csv").write_text("\n".join(["region,stake,cores,hoster", *rows]))
@@ -65,6 +67,7 @@ def test_a_label_selects_the_validators_whose_utilisation_counts(tmp_path):
     assert small == pytest.approx(4 * large, rel=0.4)
 
 
+@pytest.mark.integration
 def test_percentiles_lie_in_order(ran):
     metrics = ran[2].result.metrics
     assert 0 < metrics["commit_latency_p10_ns"] < metrics["commit_latency_p50_ns"]
@@ -72,6 +75,7 @@ def test_percentiles_lie_in_order(ran):
     assert blocks == sorted(blocks)
 
 
+@pytest.mark.integration
 def test_regions_add_up_to_the_whole(ran):
     _, run, stored = ran
     metrics = stored.result.metrics
@@ -85,6 +89,7 @@ def test_regions_add_up_to_the_whole(ran):
     assert metrics[f"commit_share_in_{EUROPE}_ppm"] == europe * 10**6 // total
 
 
+@pytest.mark.slow
 def test_frames_and_the_report_show_what_was_asked_for(ran, tmp_path):
     run = sim.open_run(ran[1].path)
     assert run.frame()["commit_latency_p10_s"][0] > 0

@@ -49,6 +49,7 @@ def test_a_zip_goes_side_by_side(loaded: Load, minimal: str) -> None:
     ]
 
 
+@pytest.mark.integration
 def test_a_sobol_sweep_is_saltellis_design(loaded: Load, minimal: str) -> None:
     """Two samples, then the first one with each setting in turn taken from the second."""
     sweep = (

@@ -62,11 +62,13 @@ def scenarios(monkeypatch):
     return numbers
 
 
+@pytest.mark.integration
 def test_fuzz_overruns_its_budget_by_less_than_one_scenario(scenarios, tmp_path):
     asked = {"budget": "1 min CPU", "workers": 0, "out": tmp_path, "progress": False}
     assert [sim.fuzz("simplex", **asked).tally.runs for _ in range(2)] == [3, 6]
 
 
+@pytest.mark.integration
 def test_fuzz_runs_each_scenario_once_with_and_without_a_budget(scenarios, tmp_path, caplog):
     asked = {"runs": 25, "first": 7, "workers": 0, "out": tmp_path, "progress": False}
     sim.fuzz("simplex", budget="1 min CPU", **asked)
@@ -76,12 +78,14 @@ def test_fuzz_runs_each_scenario_once_with_and_without_a_budget(scenarios, tmp_p
     assert "the budget is not used" in caplog.text
 
 
+@pytest.mark.integration
 def test_a_new_budget_lets_fuzz_go_on(scenarios, tmp_path):
     found = sim.fuzz("simplex", budget="1 min CPU", workers=0, out=tmp_path, progress=False)
     assert sim.resume(found, workers=0, progress=False).runs == 3
     assert sim.resume(found, budget="30 s CPU", workers=0, progress=False).tally.runs == 5
 
 
+@pytest.mark.slow
 def test_a_new_budget_lets_explore_go_on(monkeypatch, tmp_path):
     turns = cycle([False, False, True])
     monkeypatch.setattr(portfolio._PortfolioSearch, "_is_over", lambda *_: next(turns))

@@ -122,6 +122,7 @@ def test_syntax_is_refused_at_its_place(text: str, place: str, words: str) -> No
     assert any(error.startswith(f"{place}: ") and words in error for error in errors), errors
 
 
+@pytest.mark.integration
 def test_bombs_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     # Nine levels of nine aliases each would be 9**9 values.
     lines = ["a: &a [x, x, x, x, x, x, x, x, x]"]
@@ -142,6 +143,7 @@ def test_bombs_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "longer than" in _read("#" * (MAX_CHARACTERS + 1))[1][0]
 
 
+@pytest.mark.integration
 @given(st.text(max_size=60))
 def test_no_text_breaks_the_reader(text: str) -> None:
     plain, errors = _read(text)

@@ -107,6 +107,7 @@ def test_the_digest_does_not_depend_on_the_form(loaded, short: str, whole: str) 
     assert loaded(short).digest == loaded(whole).digest
 
 
+@pytest.mark.integration
 def test_all_is_every_validator() -> None:
     fault = {"kind": "crash", "nodes": "all", "start": "200 ms"}
     plain = {"duration": "300 ms", "validators": {"count": 7}, "faults": [fault]}
@@ -197,6 +198,7 @@ def _schema() -> dict[str, Any]:
     return editor_schema()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("keys", "is_valid"),
     [

@@ -106,6 +106,7 @@ def _without(text: str, key: str) -> list[str]:
     return lines
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("clean", "typed"), [(clean, typed) for clean, variants in SAME.items() for typed in variants]
 )

@@ -38,6 +38,7 @@ def ran(folder: Path, out: str, **sections: Any) -> Path:
     return run_study(study(folder, **sections), folder / out, workers=WorkerPool(count=0)).path
 
 
+@pytest.mark.integration
 def test_a_sweep_runs_to_one_verdict_and_a_table(
     call: Callable[..., Result], tmp_path: Path
 ) -> None:
@@ -54,6 +55,7 @@ def test_a_sweep_runs_to_one_verdict_and_a_table(
     assert re.search(r"1 +count 7 +2 met +2 +\d+ \(same\)", result.stdout)
 
 
+@pytest.mark.integration
 def test_quiet_prints_the_path_only(call: Callable[..., Result], tmp_path: Path) -> None:
     path = study_file(tmp_path, duration="200 ms", replicates=2)
     quiet = call("run", path, "--out", tmp_path / "out", "--quiet", *SERIAL)
@@ -61,6 +63,7 @@ def test_quiet_prints_the_path_only(call: Callable[..., Result], tmp_path: Path)
     assert open_run(quiet.stdout.strip()).state == "complete"
 
 
+@pytest.mark.integration
 def test_show_tells_what_a_study_came_to_and_what_is_missing(
     call: Callable[..., Result], tmp_path: Path
 ) -> None:
@@ -86,12 +89,14 @@ def test_show_tells_what_a_study_came_to_and_what_is_missing(
     assert "nothing to resume" in call("resume", path, *SERIAL).stderr
 
 
+@pytest.mark.integration
 def test_show_names_the_metrics_that_there_are(call: Callable[..., Result], tmp_path: Path) -> None:
     result = call("show", ran(tmp_path, "out", replicates=2), "--metric", "speed")
     assert result.exit_code == 2
     assert "no metric 'speed'; `creto-sim explain metrics` lists all" in result.stderr
 
 
+@pytest.mark.slow
 def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path: Path) -> None:
     left = ran(tmp_path, "a", replicates=3, sweep=GRID)
     slower = {"min_block_interval": "80 ms"}
@@ -114,6 +119,7 @@ def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path:
     assert found.differences[0].clear == (found.differences[0].difference.upper < 0)
 
 
+@pytest.mark.integration
 def test_runs_without_a_sweep_compare_too(call: Callable[..., Result], tmp_path: Path) -> None:
     left = ran(tmp_path, "a", duration="300 ms")
     right = ran(tmp_path, "b", duration="600 ms")
@@ -132,6 +138,7 @@ def test_runs_without_a_sweep_compare_too(call: Callable[..., Result], tmp_path:
     assert re.search(r"\d+ metrics are equal in every pair", same.stdout)
 
 
+@pytest.mark.integration
 def test_what_makes_no_pairs_is_refused(tmp_path: Path, call: Callable[..., Result]) -> None:
     left = ran(tmp_path, "a", duration="200 ms")
     other_seed = ran(tmp_path, "b", duration="200 ms", seed=2)
@@ -150,6 +157,7 @@ def test_what_makes_no_pairs_is_refused(tmp_path: Path, call: Callable[..., Resu
     assert "no such directory" in call("compare", left, tmp_path / "nowhere").stderr
 
 
+@pytest.mark.integration
 def test_verify_names_a_damaged_table(call: Callable[..., Result], tmp_path: Path) -> None:
     path = ran(tmp_path, "out", replicates=2)
     table = path / "replicate=001" / "blocks.parquet"
@@ -206,6 +214,7 @@ def test_bad_options_are_reported(
     assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.slow
 def test_a_paused_unit_shows_in_the_exit_code(call: Callable[..., Result], tmp_path: Path) -> None:
     path = study_file(tmp_path, sweep={"grid": {"duration": ["200 ms", "2 h"]}})
     out = ("--out", tmp_path / "out")
@@ -217,6 +226,7 @@ def test_a_paused_unit_shows_in_the_exit_code(call: Callable[..., Result], tmp_p
     assert hint == f"to continue: creto-sim resume {run} --workers 0 --time-limit '2 s'"
 
 
+@pytest.mark.integration
 def test_a_single_run_has_a_time_limit_too(call: Callable[..., Result], tmp_path: Path) -> None:
     path = study_file(tmp_path, duration="2 h")
     result = call("run", path, "--out", tmp_path / "out", *SERIAL, "--time-limit", "500 ms")
@@ -227,6 +237,7 @@ def test_a_single_run_has_a_time_limit_too(call: Callable[..., Result], tmp_path
     assert "verdicts" not in shown
 
 
+@pytest.mark.integration
 def test_a_single_run_on_a_worker_is_not_printed_as_a_study(
     call: Callable[..., Result], tmp_path: Path
 ) -> None:
@@ -236,6 +247,7 @@ def test_a_single_run_on_a_worker_is_not_printed_as_a_study(
     assert "worker," not in result.stdout
 
 
+@pytest.mark.integration
 def test_the_api_has_studies(tmp_path: Path) -> None:
     outcome = sim.run_study(study(tmp_path, replicates=2), tmp_path, workers=WorkerPool(count=0))
     assert json.loads((outcome.path / "summary.json").read_text())["verdict"] == "met"

@@ -41,6 +41,7 @@ def cluster() -> Iterator[Any]:
         yield running
 
 
+@pytest.mark.slow
 def test_a_cluster_gives_the_digests_of_one_process(cluster: Any, tmp_path: Path) -> None:
     scenario = study(tmp_path, replicates=3, sweep={"grid": {"validators.count": [4, 7]}})
     workers = WorkerPool(scheduler=cluster.scheduler_address)
@@ -51,6 +52,7 @@ def test_a_cluster_gives_the_digests_of_one_process(cluster: Any, tmp_path: Path
     assert open_run(there.path).summary["supervision"]["workers"] == 2
 
 
+@pytest.mark.slow
 def test_a_cluster_runs_a_file_of_ones_own(cluster: Any, tmp_path: Path) -> None:
     scenario = ROOT / "scenarios/own/disorder.yaml"
     there = run_study(scenario, tmp_path, workers=WorkerPool(scheduler=cluster.scheduler_address))
@@ -60,6 +62,7 @@ def test_a_cluster_runs_a_file_of_ones_own(cluster: Any, tmp_path: Path) -> None
     )
 
 
+@pytest.mark.slow
 def test_a_unit_over_its_time_is_paused_and_is_resumed_elsewhere(
     cluster: Any, tmp_path: Path
 ) -> None:
@@ -74,6 +77,7 @@ def test_a_unit_over_its_time_is_paused_and_is_resumed_elsewhere(
     assert open_run(outcome.path).summary["supervision"]["units_kept"] == 1
 
 
+@pytest.mark.slow
 def test_a_killed_worker_loses_no_task(cluster: Any) -> None:
     source = Listed([Task(n, "wait") for n in range(12)])
     killed: list[int] = []
@@ -104,6 +108,7 @@ def test_the_command_takes_a_scheduler(cluster: Any, tmp_path: Path) -> None:
     assert len(run.replicates()) == 2
 
 
+@pytest.mark.slow
 def test_an_address_without_a_scheduler_is_reported(tmp_path: Path) -> None:
     with (
         silent_address() as address,

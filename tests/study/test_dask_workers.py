@@ -66,6 +66,7 @@ def test_a_poll_of_the_client_that_leaves_out_workers_removes_none(cluster, monk
         assert list(slots) == [slot]
 
 
+@pytest.mark.integration
 def test_workers_may_be_absent_join_and_leave(cluster, tmp_path, monkeypatch):
     monkeypatch.setattr(dask_cluster, "_REFRESH_EVERY_S", 0)
     scenario, counts, sizes = study(tmp_path, replicates=8), [], [(0, 2), (2, 0), (0, 1)]
@@ -80,11 +81,13 @@ def test_workers_may_be_absent_join_and_leave(cluster, tmp_path, monkeypatch):
     assert outcome.digest == run(scenario, tmp_path).digest
 
 
+@pytest.mark.integration
 def test_an_adaptive_cluster_starts_its_first_worker(cluster, tmp_path):
     cluster.adapt(minimum=0, maximum=1, interval="100ms", wait_count=100)
     assert run_study(study(tmp_path), tmp_path, workers=pool_of(cluster)).state == "complete"
 
 
+@pytest.mark.integration
 def test_ctrl_c_ends_the_wait_for_workers(cluster, tmp_path):
     def progress(at):
         assert (at.workers, at.in_hand) == (0, [])

@@ -39,6 +39,7 @@ def replayed(run: Run, begin: int, end: int, **more: Any) -> Run:
     return open_run(replay(run, Stretch(0, 0, begin, end), **more).path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("begin", "end"),
     [(1_200 * MS, 1_450 * MS), (0, 4 * SECOND), (2_400 * MS, 3 * SECOND), (3 * SECOND, 3 * SECOND)],
@@ -58,6 +59,7 @@ def test_tables_that_both_keep_have_equal_rows_in_the_stretch(
     assert again.state == "complete"
 
 
+@pytest.mark.slow
 def test_a_replay_may_end_while_agents_are_cut_off(tmp_path: Path) -> None:
     """The rows of the time step that begins as the replay ends belong only to the whole run."""
     agents = {
@@ -70,6 +72,7 @@ def test_a_replay_may_end_while_agents_are_cut_off(tmp_path: Path) -> None:
     assert compare_replay(done.run, replayed(done.run, SECOND, 2 * SECOND)).different == ()
 
 
+@pytest.mark.integration
 def test_the_comparison_sees_a_run_of_other_chance(busy: Ran, tmp_path: Path) -> None:
     other = on_disk(tmp_path, **{**BLOCKS, "seed": 2})
     again = replayed(busy.run, SECOND, 2 * SECOND)
@@ -80,6 +83,7 @@ def test_the_comparison_sees_a_run_of_other_chance(busy: Ran, tmp_path: Path) ->
         compare_replay(again, busy.run)
 
 
+@pytest.mark.integration
 def test_every_message_of_the_tables_is_there_one_by_one(tmp_path: Path) -> None:
     """Kept from the start to the end, single messages add up to the counts by second."""
     whole = on_disk(tmp_path, **BUSY)
@@ -112,6 +116,7 @@ def test_every_message_of_the_tables_is_there_one_by_one(tmp_path: Path) -> None
     assert set(named) <= {"operation", "blocks_request", "blocks_response"}
 
 
+@pytest.mark.integration
 def test_a_window_keeps_messages_that_it_meets_and_no_others(busy: Ran) -> None:
     again = replayed(busy.run, 1_200 * MS, 1_450 * MS)
     rows = again.table("messages").collect()
@@ -124,6 +129,7 @@ def test_a_window_keeps_messages_that_it_meets_and_no_others(busy: Ran) -> None:
     assert (again.path.parent / "latest").resolve() == busy.run.path.resolve()
 
 
+@pytest.mark.integration
 def test_one_replicate_of_one_point_is_replayed_in_its_place(tmp_path: Path) -> None:
     swept = on_disk(
         tmp_path,
@@ -138,6 +144,7 @@ def test_one_replicate_of_one_point_is_replayed_in_its_place(tmp_path: Path) -> 
     assert again.table("commits").collect()["time_ns"].max() <= SECOND  # the next whole second
 
 
+@pytest.mark.integration
 def test_a_stretch_that_is_not_there_is_refused(busy: Ran) -> None:
     for stretch, words in (
         (Stretch(1, 0, 0, 1), "no point 1"),
@@ -203,6 +210,7 @@ def test_states_follow_what_happens() -> None:
     assert cluster.glyphs(range(4)) == ".ctb"
 
 
+@pytest.mark.slow
 def test_the_diagram_is_drawn_alike_each_time(stall: tuple[Run, Scene], tmp_path: Path) -> None:
     shown = stall[1]
     for name in ("a", "b"):
@@ -222,6 +230,7 @@ def test_the_diagram_is_drawn_alike_each_time(stall: tuple[Run, Scene], tmp_path
     assert len(few.patches) < len(arrows)
 
 
+@pytest.mark.integration
 def test_an_empty_stretch_has_no_diagram(busy: Ran) -> None:
     empty = Scene(Stretch(0, 0, 1, 2), 4, (), replayed(busy.run, 0, 0).table("messages").collect())
     with pytest.raises(ValueError, match="choose a longer one"):
@@ -235,6 +244,7 @@ def call(*args: object) -> Any:
     return CliRunner().invoke(app, [str(arg) for arg in args], env={"COLUMNS": "80"})
 
 
+@pytest.mark.integration
 def test_the_command_shows_and_compares(stall: tuple[Run, Scene]) -> None:
     run, shown = stall
     done = call("replay", run.path, "--from", "950 ms", "--to", "1.2 s", "--rows", "3")
@@ -258,6 +268,7 @@ def test_the_command_shows_and_compares(stall: tuple[Run, Scene]) -> None:
     assert shown.validators == 7
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("options", "words"),
     [
@@ -276,6 +287,7 @@ def test_what_cannot_be_replayed_is_reported(
     assert words in done.output
 
 
+@pytest.mark.integration
 def test_validators_that_are_not_there_are_reported(stall: tuple[Run, Scene]) -> None:
     run, _ = stall
     for names, words in (("9", "the validators are 0 to 6"), ("a", "numbers and ranges")):

@@ -58,6 +58,7 @@ def test_guesses_are_read_only_if_cores_would_be_idle(cores, cores_per_run, is_r
     assert (next(guesses, None) is None) == is_read
 
 
+@pytest.mark.integration
 def test_a_guess_is_taken_or_dropped(tmp_path):
     second = replace(SMALL, seed=2, replicates=2)
     with Work(2, False) as work:
@@ -79,6 +80,7 @@ def test_a_guess_is_taken_or_dropped(tmp_path):
         assert run.digest == sim.run(scenario, tmp_path / "alone", progress=False).digest
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("ending", [OutOfTime, SearchInterrupted])
 def test_a_search_that_is_stopped_continues_without_workers(ending, tmp_path):
     (file := tmp_path / "waiting.py").write_text(WAITING.format(search=str(tmp_path)), "utf-8")
@@ -115,6 +117,7 @@ def test_a_search_whose_studies_are_stored_starts_no_worker(tmp_path, monkeypatc
         assert again.study(SMALL, "runs").state == "complete"
 
 
+@pytest.mark.integration
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux can restart the peak")
 def test_a_run_does_not_report_the_memory_of_an_earlier_one(tmp_path):
     earlier = b"x" * (200 << 20)

@@ -54,6 +54,7 @@ def files_of(path):
     return sorted(file.relative_to(path) for file in path.glob("replicate=*/*"))
 
 
+@pytest.mark.slow
 def test_ctrl_c_in_resume_leaves_what_ctrl_c_in_run_leaves(tmp_path, at):
     scenario = study(tmp_path, duration="1500 ms")
     at[S] = ctrl_c
@@ -68,6 +69,7 @@ def test_ctrl_c_in_resume_leaves_what_ctrl_c_in_run_leaves(tmp_path, at):
     assert resume_study(resumed.path, workers=0).digest == run(scenario, tmp_path).digest
 
 
+@pytest.mark.integration
 def test_a_resume_that_is_stopped_at_once_keeps_the_earlier_tables(tmp_path, at):
     at[S // 4] = ctrl_c
     first = run(study(tmp_path), tmp_path)
@@ -76,6 +78,7 @@ def test_a_resume_that_is_stopped_at_once_keeps_the_earlier_tables(tmp_path, at)
     assert (again.state, again.digest, files_of(again.path)) == ("interrupted", first.digest, files)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("options", [[], ["--workers", "0"]])
 def test_sigterm_saves_and_prints_the_command_that_resumes(tmp_path, at, options):
     at[S // 4] = sigterm
@@ -88,6 +91,7 @@ def test_sigterm_saves_and_prints_the_command_that_resumes(tmp_path, at, options
     assert open_run(path).state == "interrupted"
 
 
+@pytest.mark.integration
 def test_sigterm_ends_a_script_unless_it_has_its_own_handler(tmp_path, at):
     at[S // 4] = sigterm
     with pytest.raises(SystemExit) as caught:
@@ -120,6 +124,7 @@ def test_a_time_limit_without_a_checkpoint_is_no_pause(tmp_path, monkeypatch):
     assert "no checkpoint could be saved" in open_run(outcome.path).manifest["error"]
 
 
+@pytest.mark.integration
 def test_the_checkpoint_stays_until_the_replicate_is_published(tmp_path, monkeypatch, caplog):
     def die(_):
         raise KeyboardInterrupt
@@ -136,6 +141,7 @@ def test_the_checkpoint_stays_until_the_replicate_is_published(tmp_path, monkeyp
     assert resume_study(paused.path, workers=0).digest == run(scenario, tmp_path).digest
 
 
+@pytest.mark.integration
 def test_a_worker_whose_replicate_was_given_to_another_drops_it(tmp_path, at):
     def claim_by_another():
         (claim,) = tmp_path.glob("study/2*/.staging/*/0-0.claim")
@@ -226,6 +232,7 @@ def killed(tmp_path, out, workers, number=None, delay_s=0.0):
     return ran_s
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kills", [2, pytest.param(6, marks=pytest.mark.slow)])
 def test_a_study_killed_at_random_moments_resumes_to_the_right_digests(kills, tmp_path):
     scenario = study(tmp_path, duration="1 s", replicates=3)

@@ -68,6 +68,7 @@ def test_every_task_ends_on_some_worker(slots: list[ProcessSlot]) -> None:
     assert os.getpid() not in source.results.values()
 
 
+@pytest.mark.integration
 def test_a_dead_worker_loses_no_task(slots: list[ProcessSlot], tmp_path: Path) -> None:
     tasks = [Task(n, "wait") for n in range(6)]
     tasks[1] = Task(1, "die once", tmp_path / "died")
@@ -78,6 +79,7 @@ def test_a_dead_worker_loses_no_task(slots: list[ProcessSlot], tmp_path: Path) -
     assert account.broken == 1
 
 
+@pytest.mark.integration
 def test_a_task_that_kills_each_worker_fails_alone(slots: list[ProcessSlot]) -> None:
     source = Listed([Task(0), Task(1, "die"), *(Task(n) for n in range(2, 8))])
     account = supervise(source, slots, attempts=2)
@@ -86,6 +88,7 @@ def test_a_task_that_kills_each_worker_fails_alone(slots: list[ProcessSlot]) -> 
     assert account.broken == 2
 
 
+@pytest.mark.integration
 def test_a_hung_task_ends_at_its_limit_and_its_worker_with_it(slots: list[ProcessSlot]) -> None:
     before = [slot.pid() for slot in slots]
     source = Listed([Task(0, "hang"), *(Task(n) for n in range(1, 5))])
@@ -98,6 +101,7 @@ def test_a_hung_task_ends_at_its_limit_and_its_worker_with_it(slots: list[Proces
     assert not any(alive(pid) for pid in set(before) - set(after))
 
 
+@pytest.mark.integration
 def test_starting_a_worker_is_not_charged_to_its_first_task() -> None:
     slot = ProcessSlot(slow_start)
     try:
@@ -115,6 +119,7 @@ def slow_start() -> None:
     time.sleep(1.6)
 
 
+@pytest.mark.integration
 def test_an_error_stays_with_its_task(slots: list[ProcessSlot]) -> None:
     source = Listed([Task(0, "raise"), Task(1)])
     account = supervise(source, slots)
@@ -130,6 +135,7 @@ def test_a_full_disk_ends_everything(slots: list[ProcessSlot]) -> None:
     assert source.left
 
 
+@pytest.mark.integration
 def test_a_worker_killed_while_idle_is_replaced(slots: list[ProcessSlot]) -> None:
     supervise(Listed([Task(0)]), slots)
     os.kill(slots[0].pid(), signal.SIGKILL)
@@ -139,6 +145,7 @@ def test_a_worker_killed_while_idle_is_replaced(slots: list[ProcessSlot]) -> Non
     assert account.broken == 1
 
 
+@pytest.mark.integration
 def test_where_no_worker_lives_nothing_goes_round_for_ever(slots: list[ProcessSlot]) -> None:
     source = Listed([Task(n, "die") for n in range(100)])
     with pytest.raises(ExecutorLost, match="workers died in a row"):
@@ -151,6 +158,7 @@ def die_at_birth() -> None:
     os._exit(3)
 
 
+@pytest.mark.integration
 def test_workers_that_never_begin_are_given_up_soon() -> None:
     slot = ProcessSlot(die_at_birth)
     try:
@@ -174,6 +182,7 @@ def test_a_request_to_stop_leaves_tasks_in_hand_without_result(slots: list[Proce
     assert [task.number for task in source.left] == [3]
 
 
+@pytest.mark.integration
 def test_the_width_bounds_what_runs_at_once(slots: list[ProcessSlot]) -> None:
     source = Listed([Task(n, "wait") for n in range(4)])
     seen: list[int] = []

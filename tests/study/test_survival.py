@@ -44,6 +44,7 @@ def said(answer):
     return " ".join(repr(answer).split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("regions", "sections", "chain"),
     [
@@ -61,12 +62,14 @@ def test_the_quorum_is_followed_until_it_has_settled(regions, sections, chain):
     assert (found.down, found.cut_off, found.basis) == (chain, chain, "run")
 
 
+@pytest.mark.slow
 def test_a_loss_within_an_epoch_slips_past_the_liveness_guard():
     placement = dict(zip(REGIONS, (3, 3, 2, 2), strict=False))
     found = without_first_region(network(10, placement, quorum={"liveness_guard": True}))
     assert (found.chain, found.basis, found.quorum_ppm // 10_000) == ("may halt", "run", 75)
 
 
+@pytest.mark.integration
 def test_a_standby_site_helps_only_a_region_that_is_down():
     placement = dict(zip(REGIONS, (3, 2, 2), strict=False))
     recovery = {"standby": "warm", "sites": {REGIONS[0]: REGIONS[1]}}
@@ -85,6 +88,7 @@ def test_a_place_that_holds_the_quorum_is_only_lost_by_going_down():
     assert (found.chain, found.cut_off) == ("halts", "")
 
 
+@pytest.mark.integration
 def test_the_loss_of_a_hub_halts_a_graph_that_has_weight_to_spare(tmp_path):
     star = {"kind": "mesh", "graph": nx.star_graph(6)}
     scenario = network(7, 1, consensus=QUICK | {"dissemination": star}, duration="1 s")
@@ -93,6 +97,7 @@ def test_the_loss_of_a_hub_halts_a_graph_that_has_weight_to_spare(tmp_path):
     assert found.frame().select("chain", "basis").row(1) == ("halts", "run")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rate", "load"), [(50, "carried"), (700, "falls behind")])
 def test_the_backlog_is_followed(rate, load):
     changes = {"consensus.max_block_transactions": 100, "agents.transaction_batch.count": 10}
@@ -101,6 +106,7 @@ def test_the_backlog_is_followed(rate, load):
     assert (found.chain, found.load) == ("goes on", load)
 
 
+@pytest.mark.slow
 def test_the_clients_of_a_lost_validator_are_a_load_that_is_not_carried():
     """They do not fail over, so a sixth of the transactions waits for good."""
     consensus = {"timer_base": "500 ms", "min_block_interval": "250 ms", "leader_reputation": {}}
@@ -108,6 +114,7 @@ def test_the_clients_of_a_lost_validator_are_a_load_that_is_not_carried():
     assert (found.chain, found.load) == ("goes on", "falls behind")
 
 
+@pytest.mark.slow
 def test_records_that_were_lost_with_a_region_leave_agents_unserved():
     scenario = four_regions({"agents.directory.replicas": 1})
     place = next(each for each in places(scenario) if each.scope == "region")
@@ -118,6 +125,7 @@ def test_records_that_were_lost_with_a_region_leave_agents_unserved():
     assert recoveries(scenario, 20, {place: found})["agents_rto_ns"].min() > MINUTE_NS
 
 
+@pytest.mark.integration
 def test_agents_do_not_recover_at_a_gateway_that_only_its_burst_keeps_from_refusing():
     """The nearest region's gateways then get 40 requests per second each, and may admit 30."""
     scenario = four_regions({"agents.admission.rate": "30 /s"})
@@ -125,6 +133,7 @@ def test_agents_do_not_recover_at_a_gateway_that_only_its_burst_keeps_from_refus
     assert (found.load, found.agents_recovery_ns) == ("falls behind", None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("re_home", [False, True])
 def test_agents_that_keep_trying_a_lost_gateway_first_have_not_recovered(re_home):
     """A message between two of them gets through at its fourth attempt, which is after 14 s."""
@@ -140,6 +149,7 @@ def test_agents_that_keep_trying_a_lost_gateway_first_have_not_recovered(re_home
     assert ("keep missing `request_deadline`" in notes) == (not re_home)
 
 
+@pytest.mark.integration
 def test_what_the_agents_of_a_place_that_is_cut_off_do_comes_from_a_run():
     scenario = four_regions()
     place = next(each for each in places(scenario) if each.scope == "region")
@@ -163,6 +173,7 @@ def test_a_thousand_validators_get_no_run_that_could_not_end():
     assert (found.chain, found.basis) == ("may halt", "arithmetic")
 
 
+@pytest.mark.slow
 def test_recovery_says_that_four_regions_halt_when_the_quorum_has_risen(tmp_path):
     found = sim.recovery(network(20, 4), draws=100, out=tmp_path, workers=0, progress=False)
     assert found.card().answer == "The chain halts if any one region is lost."
@@ -173,6 +184,7 @@ def test_recovery_says_that_four_regions_halt_when_the_quorum_has_risen(tmp_path
     ]
 
 
+@pytest.mark.slow
 def test_recovery_waits_for_the_limit_on_registrations(tmp_path):
     agents = {
         "count": 144_000,
@@ -189,6 +201,7 @@ def test_recovery_waits_for_the_limit_on_registrations(tmp_path):
     assert "24,000 agents need 38 min to fail over (extrapolated" in found.card().answer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("stakes", "fewest", "alone"),
     [
@@ -211,6 +224,7 @@ def test_the_headline_of_resilience_follows_from_its_runs(stakes, fewest, alone,
     assert "not confirmed by a run" in unrun.card().answer
 
 
+@pytest.mark.slow
 def test_without_a_standby_no_loss_leaves_a_copy(tmp_path):
     scenario = network(4, 4, quorum={"adaptive": False})
     drawn = sim.recovery(scenario, draws=200, out=tmp_path, workers=0).frame()
@@ -218,6 +232,7 @@ def test_without_a_standby_no_loss_leaves_a_copy(tmp_path):
     assert set(drawn["records_lost_ns"]) == {-1}
 
 
+@pytest.mark.integration
 def test_recovery_says_whose_load_it_has_not_tested_and_that_clients_wait(tmp_path, monkeypatch):
     monkeypatch.setattr(budget, "_SPARE", 0)
     scenario = network(4, 4, quorum={"adaptive": False}, clients={"rate": "10 /s"})
@@ -227,6 +242,7 @@ def test_recovery_says_whose_load_it_has_not_tested_and_that_clients_wait(tmp_pa
     assert "Clients do not fail over" in answer
 
 
+@pytest.mark.integration
 def test_the_weight_that_halts_a_graph_is_only_an_upper_bound():
     star = QUICK | {"dissemination": {"kind": "mesh", "graph": nx.star_graph(5)}}
     caveat = "less is enough if its loss splits the graph"
@@ -244,6 +260,7 @@ def test_a_note_says_why_the_agents_time_exceeds_their_failover(served_s, ttl_s,
     assert all(("37 s" in each, "cache_ttl" in each) == (True, ttl_s > 0) for each in said)
 
 
+@pytest.mark.slow
 def test_the_load_is_carried_once_a_zone_that_is_cut_off_has_left_the_dht():
     routing = {"kind": "hierarchical", "refresh": "2 s"}
     changes = {"schema": "creto-sim/2", "agents.count": 200, "agents.directory.routing": routing}
@@ -270,6 +287,7 @@ def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
     assert found.load_reason.endswith("if it is cut off and not down") != fails_if_down
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("messages", "runs"), [(16_000, 1), (2_500_000, 2)])
 def test_a_run_that_cannot_tell_is_repeated_only_if_it_can_get_further(messages, runs, monkeypatch):
     monkeypatch.setattr(budget, "MESSAGES", messages)
@@ -300,6 +318,7 @@ def test_a_run_that_cannot_tell_is_repeated_only_if_it_can_get_further(messages,
     assert left.affords(scenario, 0)
 
 
+@pytest.mark.slow
 def test_retries_of_messages_to_offline_agents_leave_no_doubt_about_a_loss():
     sessions = {"kind": "weibull", "on_scale": "3 h", "off_scale": "3 h", "off_shape": 0.61511}
     scenario = four_regions({"schema": "creto-sim/2", "agents.sessions": sessions})
@@ -307,6 +326,7 @@ def test_retries_of_messages_to_offline_agents_leave_no_doubt_about_a_loss():
     assert (found.load, found.load_reason) == ("carried", "")
 
 
+@pytest.mark.slow
 def test_of_equally_crowded_regions_only_the_heaviest_is_run_with_load(monkeypatch):
     monkeypatch.setattr(budget, "_SPARE", 0)
     stakes = {"kind": "lognormal", "median": 1_000_000, "sigma": 0.1}

@@ -18,10 +18,13 @@ from sim.record.folder.runs import RunError, open_run
 from sim.study.runner import STAGING, StudyProgress, WorkerPool, resume_study, run_study
 from tests.study.studies import kill, start, study, study_file, wait_until, whole_units, workers_of
 
+pytestmark = pytest.mark.integration
+
 GRID = {"grid": {"validators.count": [4, 7]}}
 SERIAL = WorkerPool(count=0)
 
 
+@pytest.mark.slow
 def test_pool_and_serial_and_plain_runs_give_one_digest(tmp_path: Path) -> None:
     scenario = study(tmp_path, replicates=2, sweep=GRID)
     plain = run(scenario, tmp_path / "plain")
@@ -48,6 +51,7 @@ def test_points_share_the_chance_of_their_replicates(tmp_path: Path) -> None:
     assert digests[0, 0] != digests[0, 1]
 
 
+@pytest.mark.slow
 def test_progress_tells_of_every_point(tmp_path: Path) -> None:
     seen: list[StudyProgress] = []
     scenario = study(tmp_path, replicates=2, sweep=GRID)
@@ -70,6 +74,7 @@ def _paused_unit(outcome: RunOutcome, reason: str) -> None:
     assert opened.table("blocks", point=0).collect().height > 0
 
 
+@pytest.mark.slow
 def test_a_unit_over_its_time_is_paused_alone(tmp_path: Path) -> None:
     sweep = {"grid": {"duration": ["500 ms", "2 h"]}}
     scenario = study(tmp_path, sweep=sweep)
@@ -77,6 +82,7 @@ def test_a_unit_over_its_time_is_paused_alone(tmp_path: Path) -> None:
     _paused_unit(outcome, "point 1, replicate 0: paused at ")
 
 
+@pytest.mark.slow
 def test_interrupted_units_are_saved_and_resumed(tmp_path: Path) -> None:
     path = study_file(tmp_path, replicates=9, sweep=GRID)
     process = start("run", path, "--out", tmp_path / "out", "--workers", 2)
@@ -99,6 +105,7 @@ def test_interrupted_units_are_saved_and_resumed(tmp_path: Path) -> None:
     assert open_run(outcome.path).summary["supervision"]["units_kept"] == kept
 
 
+@pytest.mark.slow
 def test_a_killed_worker_costs_no_point_and_a_killed_parent_no_result(tmp_path: Path) -> None:
     scenario_path = study_file(tmp_path, replicates=7, sweep=GRID)
     scenario = study(tmp_path, replicates=7, sweep=GRID)
@@ -222,6 +229,7 @@ def test_what_a_damaged_study_still_tells(tmp_path: Path) -> None:
         _ = opened.summary
 
 
+@pytest.mark.slow
 def test_until_adds_replicates_where_they_are_needed(tmp_path: Path) -> None:
     until = {"metric": "block_latency_p50", "relative_width": "4 %", "max_replicates": 36}
     sections = {

@@ -13,6 +13,8 @@ from sim.cli.main import app
 from sim.record.folder.runs import open_run
 from sim.study.verify import NotVerifiable, verify
 
+pytestmark = pytest.mark.integration
+
 SCENARIO = """
 schema: creto-sim/1
 title: Four validators

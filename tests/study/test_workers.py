@@ -46,6 +46,7 @@ def test_this_machine_has_memory_and_cores() -> None:
     assert GIB // 16 < available_memory_bytes() < 1 << 50
 
 
+@pytest.mark.slow
 def test_runs_wait_where_memory_is_short(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = study(tmp_path, replicates=4)
     monkeypatch.setattr(sweep, "available_memory_bytes", lambda: least_memory_bytes(scenario))
@@ -60,6 +61,7 @@ def test_runs_wait_where_memory_is_short(tmp_path: Path, monkeypatch: pytest.Mon
     assert max(len(each.in_hand) for each in seen) == 2
 
 
+@pytest.mark.slow
 def test_one_worker_compiles_for_all(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     compiled: list[bool] = []
     monkeypatch.setattr(sweep, "lacks_kernels", lambda scenario: not compiled)

@@ -1,9 +1,12 @@
 """The set that forgets its oldest key, against a list."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sim.world.recent import Recent, RecentOfEach
+
+pytestmark = pytest.mark.integration
 
 
 @settings(derandomize=True, deadline=None, database=None)

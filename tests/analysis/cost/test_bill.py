@@ -64,6 +64,7 @@ def bill_of(
     return priced(sim.load_scenario(TINY | more), usage, prices)
 
 
+@pytest.mark.slow
 def test_a_small_bill_agrees_with_hand_arithmetic(tmp_path: Path) -> None:
     found = sim.cost(sim.run(sim.load_scenario(SMALL), out=tmp_path))
     # Every validator receives every transaction. Consensus adds less than 1 % to that.
@@ -104,6 +105,7 @@ def test_a_small_bill_agrees_with_hand_arithmetic(tmp_path: Path) -> None:
     assert not found.warnings
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["smoke_2e66ae2", "smoke"])
 def test_a_run_of_a_release_is_billed_and_told_what_is_estimated(name: str) -> None:
     run = sim.open_run(ROOT / "tests/release/stored" / name)
@@ -299,6 +301,7 @@ def test_all_mistakes_of_a_price_table_are_reported_at_their_cells(tiny: Path, t
     assert places[:-1] == ["2:1", "3:4", "4:4", "5:3", "6:4", "8:4"]
 
 
+@pytest.mark.integration
 def test_the_advice_on_a_price_table_can_be_followed(tiny: Path, tmp_path: Path) -> None:
     file = tmp_path / "p.csv"
     file.write_text("Prices in EUR per month\nitem;from;price\nzone;aws;\ndisk;aws;0,08\n")
@@ -364,6 +367,7 @@ def test_machines_beyond_the_validators_are_explained() -> None:
     assert len(bill_of().fleet_lines) == 2
 
 
+@pytest.mark.integration
 def test_a_scenario_or_a_plan_in_place_of_a_run_gets_advice(tmp_path: Path) -> None:
     (tmp_path / "ours.yaml").touch()
     (tmp_path / "runs" / "bill" / "latest").mkdir(parents=True)
@@ -373,6 +377,7 @@ def test_a_scenario_or_a_plan_in_place_of_a_run_gets_advice(tmp_path: Path) -> N
         assert advice in told.stderr
 
 
+@pytest.mark.integration
 def test_saved_prices_give_the_same_bill(tiny: Path, tmp_path: Path) -> None:
     file = tmp_path / "prices.csv"
     first = call("cost", tiny, "--csv", "--save-prices", file)
@@ -382,6 +387,7 @@ def test_saved_prices_give_the_same_bill(tiny: Path, tmp_path: Path) -> None:
     assert sum(float(row["usd"]) for row in rows) == pytest.approx(sim.cost(tiny).total_usd)
 
 
+@pytest.mark.integration
 def test_the_command_prints_the_bill_and_draws_it(tiny: Path, tmp_path: Path) -> None:
     told = call("cost", tiny, "--by", "region", "--plot", tmp_path / "bill.svg")
     assert told.exit_code == 0
@@ -393,6 +399,7 @@ def test_the_command_prints_the_bill_and_draws_it(tiny: Path, tmp_path: Path) ->
     assert call("cost", tiny, "--replicate", 3).exit_code == 2
 
 
+@pytest.mark.integration
 def test_two_runs_differ_by_their_items(tiny: Path, tmp_path: Path) -> None:
     machines = {"aws": "aws:c6in.4xlarge", "az": "az:Standard_D16s_v5"}
     other = sim.run(sim.load_scenario(TINY, {"validators.machine": machines}), out=tmp_path)
@@ -409,6 +416,7 @@ def test_two_runs_differ_by_their_items(tiny: Path, tmp_path: Path) -> None:
     assert "changes  validators.machine: not set in A" in str(found)
 
 
+@pytest.mark.slow
 def test_a_sweep_needs_its_point_and_a_missing_price_gives_exit_code_3(tmp_path: Path) -> None:
     grid = {"validators.placement": [[GOV], ["gcp:us-east1"]]}
     study = sim.run_study(
@@ -422,6 +430,7 @@ def test_a_sweep_needs_its_point_and_a_missing_price_gives_exit_code_3(tmp_path:
     assert "$0" not in told.stdout
 
 
+@pytest.mark.integration
 def test_the_machines_of_a_region_are_listed_with_their_prices() -> None:
     rows = json.loads(call("machines", "--region", GOV, "--json").stdout)
     (row,) = (row for row in rows if row["name"] == "aws:m6i.4xlarge")

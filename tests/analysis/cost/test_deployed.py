@@ -158,6 +158,7 @@ def test_all_tunnels_of_a_private_gateway_share_its_bandwidth(bits_per_s, has_tr
     assert [types.count(f"AWS::EC2::{kind}") for kind in kinds] == [3, has_transit, not has_transit]
 
 
+@pytest.mark.integration
 def test_the_shipped_network_keeps_to_the_limits_of_gateways_and_load_balancers() -> None:
     """A region of GovCloud has twelve tunnels, and a commercial one nine."""
     whole = deployment(sim.load_scenario("million_agents"))
@@ -171,6 +172,7 @@ def test_the_shipped_network_keeps_to_the_limits_of_gateways_and_load_balancers(
     assert attributes == [{"Key": "preserve_client_ip.enabled", "Value": "true"}]
 
 
+@pytest.mark.integration
 def test_more_tunnels_than_the_quota_of_a_region_are_named(tmp_path: Path) -> None:
     scenario = network([OHIO, EAST])
     bill = bill_of(scenario, {("batches", OHIO, EAST): 51e9 / 8})
@@ -180,6 +182,7 @@ def test_more_tunnels_than_the_quota_of_a_region_are_named(tmp_path: Path) -> No
     assert words in (tmp_path / "README.md").read_text()
 
 
+@pytest.mark.integration
 def test_graviton_is_planned_only_if_named_and_gets_an_image_for_arm(tmp_path: Path) -> None:
     plain, named = network([OHIO]), network([OHIO], machine="aws:c7g.4xlarge")
     assert not any(each.is_arm for each in offers(plain, price_table())["aws"])
@@ -208,6 +211,7 @@ def resources(file: Path) -> list[dict[str, Any]]:
     return listed.get("resources") or list(listed["Resources"].values())
 
 
+@pytest.mark.integration
 def test_every_exported_resource_is_billed_or_listed_and_every_billed_one_exported(deployed):
     bill, folder = deployed
     guide = (folder / "README.md").read_text()
@@ -222,6 +226,7 @@ def test_every_exported_resource_is_billed_or_listed_and_every_billed_one_export
     assert {item for items in priced_items for item in items.split(", ")} == set(bill.by_item())
 
 
+@pytest.mark.integration
 def test_each_region_has_the_tunnels_balancer_and_machines_of_its_bill(deployed) -> None:
     bill, folder = deployed
     for region in bill.by_region():
@@ -244,6 +249,7 @@ def test_each_region_has_the_tunnels_balancer_and_machines_of_its_bill(deployed)
         assert types | {each["vmSize"] for each in pools} == {n.split(":")[1] for n in billed}
 
 
+@pytest.mark.integration
 def test_several_tunnels_to_a_region_are_exported_and_billed_with_a_transit_gateway(tmp_path):
     """3 Gbit/s and a quarter more take three tunnels, and a gateway of 5 Gbit/s on Azure."""
     scenario = network([OHIO, EAST, TEXAS])
@@ -260,6 +266,7 @@ def test_several_tunnels_to_a_region_are_exported_and_billed_with_a_transit_gate
     assert "- aws:us-east-2: 4 tunnels" in (tmp_path / "README.md").read_text()
 
 
+@pytest.mark.slow
 def test_plans_from_a_run_have_the_tunnels_of_its_bill(tmp_path: Path) -> None:
     """Half of 2.6 Gbit/s of transactions go to each of two validators in the other cloud."""
     sections = {"duration": "2 s", "validators": {"count": 4, "placement": [OHIO, EAST]}}
@@ -282,6 +289,7 @@ def test_a_load_balancer_is_billed_for_both_directions_or_for_its_connections() 
     assert bill_of(idle).by_item()["load balancers"] == pytest.approx(730 * (0.0225 + 10 * 0.006))
 
 
+@pytest.mark.integration
 def test_with_a_relay_per_zone_each_batch_is_billed_once_for_each_further_zone(tmp_path) -> None:
     """Ohio has three zones. Of 11 copies of a batch, 8 leave their zone, or else 2."""
     usd = {}
@@ -296,6 +304,7 @@ def test_with_a_relay_per_zone_each_batch_is_billed_once_for_each_further_zone(t
     assert usd["region"] == pytest.approx(4 * usd["zone"], rel=0.02)
 
 
+@pytest.mark.integration
 def test_edge_gateways_take_over_the_connections_and_the_servers_for_agents(tmp_path) -> None:
     scenario = network([EAST], "0.1 /s").set({"agents.count": 300, "duration": "2 s"})
     edged = scenario.set({"agents.edge_gateways": {EAST: 4}})
@@ -317,6 +326,7 @@ def test_edge_gateways_take_over_the_connections_and_the_servers_for_agents(tmp_
         scenario.set({"agents.edge_gateways": {OHIO: 1}})
 
 
+@pytest.mark.integration
 def test_the_exported_volumes_and_endpoints_are_those_of_the_bill(deployed) -> None:
     bill, folder = deployed
     for region in bill.by_region():
@@ -336,6 +346,7 @@ def test_the_exported_volumes_and_endpoints_are_those_of_the_bill(deployed) -> N
             assert billed["endpoints"] == 730 * sum(len(e.get("SubnetIds", ())) for e in endpoints)
 
 
+@pytest.mark.slow
 def test_helm_claims_the_same_volumes_as_the_manifests(deployed) -> None:
     _, folder = deployed
     values, read = folder / "helm/az-usgovtexas.values.yaml", YAML(typ="safe")

@@ -53,6 +53,7 @@ def test_the_key_is_stored_as_it_was_written(machine: Any, tmp_path: Path) -> No
     assert load_scenario(file) == asked
 
 
+@pytest.mark.integration
 def test_a_machine_gives_the_run_of_its_bandwidth_and_cores(tmp_path: Path) -> None:
     work = {"transactions": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}}
     agents = {"agents": {"count": 40, "workload": work}}
@@ -84,6 +85,7 @@ def test_unknown_types_and_places_are_reported_at_their_keys(tmp_path: Path) -> 
     assert "`aws:m6i.4xlarge`" in raised.value.errors[0].message
 
 
+@pytest.mark.integration
 def test_a_table_without_bandwidth_or_cores_is_used_and_kept_with_the_run(tmp_path: Path) -> None:
     file = tmp_path / "types.csv"
     file.write_text(
@@ -156,6 +158,7 @@ def test_a_local_disk_takes_the_place_of_the_volume() -> None:
     assert sizing.disk_bytes(asked, sizing.fleet(asked)) == 3_750 * 10**9
 
 
+@pytest.mark.integration
 def test_plans_have_the_machine_and_a_volume_for_the_retention(tmp_path: Path) -> None:
     paced = LOAD | {"consensus": {"timer_base": "2 s", "min_block_interval": "1 s"}}
     asked = scenario(paced, machine="aws:c6in.4xlarge", disk={"retention": "7 d"})

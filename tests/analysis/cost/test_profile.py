@@ -88,6 +88,7 @@ def test_a_disk_holds_the_busiest_period_that_is_as_long_as_its_history(tmp_path
     assert sizing.volume_gib(weekly) == pytest.approx(1.25 * needed_gib, rel=0.01)
 
 
+@pytest.mark.integration
 def test_a_short_run_overloads_a_disk_that_is_a_tenth_too_slow(tmp_path: Path) -> None:
     """1,000 transactions per second and their blocks are 5.17 MB, but the first commit is late."""
     slow = {"consensus.min_block_interval": "500 ms", "validators.disk.write_per_second": "4700 kB"}
@@ -98,6 +99,7 @@ def test_a_short_run_overloads_a_disk_that_is_a_tenth_too_slow(tmp_path: Path) -
     assert [each.station for each in account.overloads] == ["disk"]
 
 
+@pytest.mark.integration
 def test_export_measures_the_machines_at_the_peak(tmp_path: Path) -> None:
     scenario = network(table(tmp_path), agents=100).set(duration="2 s")
     offered = pilot_limits(scenario).account.tables("traffic").collect()
@@ -125,6 +127,7 @@ def test_every_region_is_tested_within_two_per_cent_of_its_own_peak() -> None:
     assert demand.rates(times[0].scenario)["transaction"] == pytest.approx(2_500 * highest, 1e-3)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("clock", [{}, {"clock": "local"}])
 def test_moving_the_peak_changes_none_of_the_scenarios_that_a_plan_runs(clock: Any) -> None:
     found = set()
@@ -138,6 +141,7 @@ def test_moving_the_peak_changes_none_of_the_scenarios_that_a_plan_runs(clock: A
     assert len(found) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clock", [{}, {"clock": "local"}])
 def test_moving_the_peak_changes_no_bill(clock: Any, tmp_path: Path) -> None:
     """The mean is 1,000 transactions of 5,120 B per second. Each goes to two of the other cloud."""
@@ -157,6 +161,7 @@ def test_moving_the_peak_changes_no_bill(clock: Any, tmp_path: Path) -> None:
     assert bills[0].total_usd == pytest.approx(bills[1].total_usd, rel=0.02)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("batches", [{}, {"batches": {"size": "100 kB"}}])
 def test_clients_of_a_table_are_billed_at_its_mean(batches: Any, tmp_path: Path) -> None:
     loads = ({"arrivals": table(tmp_path)}, {"rate": "400 /s"})
@@ -170,11 +175,13 @@ def test_clients_of_a_table_are_billed_at_its_mean(batches: Any, tmp_path: Path)
     assert changing.by_item()[clouds] == pytest.approx(steady.by_item()[clouds], rel=0.05)
 
 
+@pytest.mark.integration
 def test_a_run_without_load_says_that_it_cannot_be_scaled(tmp_path: Path) -> None:
     night = network(daily(amplitude="100 %"), agents=20, duration="1 s")
     assert "the bill may be far too low" in bill_of(night, tmp_path).warnings[0]
 
 
+@pytest.mark.integration
 def test_a_bill_from_few_requests_warns_of_chance(tmp_path: Path) -> None:
     run = sim.run(network({"kind": "poisson", "rate": "0.1 /s"}, agents=50), tmp_path)
     count = run.frame(metrics=["transactions_offered"])["transactions_offered"].item()
@@ -183,6 +190,7 @@ def test_a_bill_from_few_requests_warns_of_chance(tmp_path: Path) -> None:
     assert f"by about {200 / math.sqrt(count):.0f} %" in warning
 
 
+@pytest.mark.integration
 def test_a_run_says_which_share_of_the_peak_it_reached(tmp_path: Path) -> None:
     def said(arrivals):
         return sim.run(network(arrivals, agents=100), tmp_path).card().answer
@@ -196,6 +204,7 @@ def test_a_run_says_which_share_of_the_peak_it_reached(tmp_path: Path) -> None:
     assert "peak" not in said(daily("1 s", period="2 s"))
 
 
+@pytest.mark.integration
 def test_a_bill_says_first_that_its_run_was_saturated_or_had_faults(tmp_path: Path) -> None:
     workload = {"messages": {"arrivals": {"kind": "poisson", "rate": "4 /s"}}}
     agents = {"count": 80, "workload": workload, "ingress": {"servers": 1, "service": "20 ms"}}

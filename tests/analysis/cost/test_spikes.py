@@ -46,6 +46,7 @@ def network(*faults: Any, arrivals: Any = STEADY, **agents: Any) -> Any:
     return sim.load_scenario(settings)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("faults", "arrivals", "mean", "peak"),
     [
@@ -80,6 +81,7 @@ def test_a_spike_fills_only_as_much_of_a_disk_as_it_lasts() -> None:
     assert sizing.write_bytes_per_s(once) == pytest.approx(5 * sizing.write_bytes_per_s(calm), 0.03)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("scenario", "mean", "words"),
     [

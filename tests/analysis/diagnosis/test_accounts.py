@@ -23,6 +23,8 @@ from sim.analysis.story.incidents import told_in_turn
 from tests.analysis.diagnosis.test_incidents import BASE, SLIGHT, THREE, attack, fault
 from tests.export.viewer.test_content import read
 
+pytestmark = pytest.mark.integration
+
 IN_TURN = BASE["consensus"] | {"leader": "round_robin"}
 TWO = {"ids": [4, 5]}
 BACKLOG = {
@@ -139,6 +141,7 @@ def test_the_text_and_the_viewer_give_each_view_its_own_reason(tmp_path: Path) -
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["pbft", "hotstuff", "simplex", "alpenglow", "autobahn"])
 def test_three_crashed_leaders_of_a_baseline_cost_three_views(kind: str, tmp_path: Path) -> None:
     run = run_of(

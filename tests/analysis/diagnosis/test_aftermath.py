@@ -31,6 +31,7 @@ def second_worst(folder, **sections):
     return sim.run(NETWORK | sections, folder).diagnosis().incidents[1]
 
 
+@pytest.mark.slow
 def test_a_harmless_fault_is_no_tested_cause_of_an_aftermath(tmp_path):
     harmless = {"kind": "slow_disk", "nodes": {"ids": [2]}, "write": "5 ms", "at": "2 s"}
     cut = {"kind": "provider_outage", "providers": ["az"], "cut_off": True}
@@ -42,6 +43,7 @@ def test_a_harmless_fault_is_no_tested_cause_of_an_aftermath(tmp_path):
     assert pause.reason.endswith("--causes` tests them")
 
 
+@pytest.mark.slow
 def test_connections_that_back_off_are_named_and_a_jailing_is_not(tmp_path):
     sides = [{"ids": list(range(4, 9))}, {"ids": list(range(9, 15))}]
     twins = {"kind": "twins", "nodes": FOUR, "sides": sides, "start": "2 s", "end": "6 s"}
@@ -52,12 +54,14 @@ def test_connections_that_back_off_are_named_and_a_jailing_is_not(tmp_path):
     assert "jailed" not in said
 
 
+@pytest.mark.slow
 def test_censors_that_refuse_to_vote_are_named_together(tmp_path):
     censor = {"kind": "censor", "nodes": FOUR, "gateways": {"ids": [10]}, "refuse_votes": True}
     pause = second_worst(tmp_path, agents=AGENTS, adversaries=[censor | {"start": "2 s"}])
     assert pause.reason.startswith("4 validators with 38 % of the voting weight")
 
 
+@pytest.mark.integration
 def test_a_fork_of_which_one_side_goes_on_has_not_stopped_all_validators(tmp_path):
     """The branch that is counted has most validators, but only the other has a quorum."""
     sides = [{"ids": [2, 4, 5]}, {"ids": [3, 6, 7, 8, 9]}]

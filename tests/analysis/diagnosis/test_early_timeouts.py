@@ -35,6 +35,7 @@ def suspects_and_clauses(folder, *attacks):
     return {each.index for each in worst.suspects}, list(map(evidence.clause, causes))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ids", [[8, 9], [2, 3]], ids=["other validators", "the same validators"])
 def test_an_attack_beside_the_early_timeouts_is_not_accused_of_them(ids, tmp_path):
     harmless = attack("lazy_vote", ids, amount="1 ms")
@@ -44,6 +45,7 @@ def test_an_attack_beside_the_early_timeouts_is_not_accused_of_them(ids, tmp_pat
     assert clauses[1] == f"4 validators with 40 % of the voting weight {EARLY}"
 
 
+@pytest.mark.integration
 def test_two_attacks_that_time_out_early_are_each_named_with_their_validators(tmp_path):
     suspects, clauses = suspects_and_clauses(tmp_path, spam(0, 1, 2), spam(7))
     assert suspects == {0, 1}

@@ -18,6 +18,8 @@ from sim.engine.probe import Probe
 from sim.engine.variation import Variation
 from sim.record.folder.compare import check_digests
 
+pytestmark = pytest.mark.integration
+
 STAKES = [14, 12, 11, 10, 9, 9, 8, 7, 6, 6, 5, 3]
 REGIONS = ["aws:us-east-1", "aws:us-west-2", "aws:eu-central-1"]
 TIMERS = {"timer_base": "500 ms", "min_block_interval": "50 ms", "epoch_blocks": 20}
@@ -76,6 +78,7 @@ def show(*words: object):
     return CliRunner().invoke(app, ["show", *map(str, words)])
 
 
+@pytest.mark.slow
 def test_a_delay_on_links_that_a_ring_lacks_is_no_cause() -> None:
     ring = mesh(((i, (i + 1) % 12) for i in range(12)), **TIMERS)
     sides = [{"ids": [0, 1, 2]}, {"ids": [5, 6, 7]}]
@@ -85,6 +88,7 @@ def test_a_delay_on_links_that_a_ring_lacks_is_no_cause() -> None:
     assert "The graph of peers fell apart into 2 parts" in " ".join(stop.sentences)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["creto", "tendermint"])
 def test_a_lost_hub_is_not_blamed_on_leaders(protocol: str) -> None:
     star = mesh(((0, i) for i in range(1, 7)), leader="round_robin")
@@ -103,6 +107,7 @@ def test_an_idle_attack_of_the_user_is_no_cause() -> None:
     assert places(run.diagnosis().stop.causes) == [("faults", 0)]
 
 
+@pytest.mark.slow
 def test_a_jailing_that_made_a_crash_fatal_is_a_cause() -> None:
     voter = {"kind": "double_vote", "nodes": {"ids": [0]}, "start": "300 ms"}
     stop = run_of(TWELVE, faults=[crash(1, 2, 7, at="5 s")], adversaries=[voter]).diagnosis().stop
@@ -112,6 +117,7 @@ def test_a_jailing_that_made_a_crash_fatal_is_a_cause() -> None:
     assert stop.certainty == "tested"
 
 
+@pytest.mark.slow
 def test_one_agent_is_not_blamed_for_a_throttle() -> None:
     workload = {
         "transactions": {"arrivals": {"kind": "poisson", "rate": "0.5 /s"}},
@@ -135,6 +141,7 @@ def test_either_of_two_losses_is_enough() -> None:
     assert stop.reason.endswith("; either cause alone was enough")
 
 
+@pytest.mark.slow
 def test_a_missed_expectation_gets_its_cause_on_every_page() -> None:
     late = {"kind": "link_delay", "at": "0 s", "amount": "20 ms", "to": {"ids": [0, 1, 2, 3]}}
     slight = {"kind": "slow_node", "at": "0 s", "nodes": {"ids": [0]}, "factor": 1.1}
@@ -172,6 +179,7 @@ def test_nothing_is_repeated_until_an_answer_is_read() -> None:
     assert list(run.path.rglob(experiments.FILE))
 
 
+@pytest.mark.slow
 def test_a_damaged_file_and_a_read_only_folder_give_the_same_answer(monkeypatch) -> None:
     def refuse(*_):
         raise OSError(30, "Read-only file system")

@@ -16,6 +16,8 @@ from sim.analysis.story.troubles import troubles_of
 from sim.record.folder.runs import open_run
 from tests.laws.case import drawn_case
 
+pytestmark = pytest.mark.integration
+
 BASE = {
     "schema": "creto-sim/1",
     "duration": "2500 ms",
@@ -70,6 +72,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FAULTS)
 def test_a_fault_is_blamed_and_not_the_attack_beside_it(name: str, tmp_path: Path) -> None:
     entry, words = FAULTS[name]
@@ -88,6 +91,7 @@ ATTACKS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ATTACKS)
 def test_an_attack_is_blamed_and_not_the_fault_beside_it(name: str, tmp_path: Path) -> None:
     entry, words = ATTACKS[name]
@@ -96,6 +100,7 @@ def test_an_attack_is_blamed_and_not_the_fault_beside_it(name: str, tmp_path: Pa
     assert words in found.incidents[0].summary
 
 
+@pytest.mark.slow
 def test_a_flood_is_blamed_for_the_queues_of_its_victims(tmp_path: Path) -> None:
     """Two attackers send twice as much as the downlink of their victim can take."""
     flood = attack("invalid_signature_flood", every="2 ms", signatures=8, nodes={"ids": [5, 6]})
@@ -105,6 +110,7 @@ def test_a_flood_is_blamed_for_the_queues_of_its_victims(tmp_path: Path) -> None
     assert blamed(found) == {("adversaries", 1, "invalid_signature_flood")}
 
 
+@pytest.mark.slow
 def test_fast_clocks_are_blamed_if_no_timer_lasts_a_round_trip(tmp_path: Path) -> None:
     consensus = {"timer_base": "100 ms", "timer_max": "100 ms"}
     faults = [SLIGHT, fault("clock_skew", nodes=ALL, rate=10)]
@@ -113,6 +119,7 @@ def test_fast_clocks_are_blamed_if_no_timer_lasts_a_round_trip(tmp_path: Path) -
     assert "7 validators with 100 % of the voting weight" in found.incidents[0].summary
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["pbft", "hotstuff", "tendermint", "bullshark"])
 def test_other_protocols(kind: str, tmp_path: Path) -> None:
     faults = [SLIGHT, FAULTS["throttle"][0]]
@@ -120,6 +127,7 @@ def test_other_protocols(kind: str, tmp_path: Path) -> None:
     assert blamed(found) == {("faults", 1, "throttle")}
 
 
+@pytest.mark.slow
 def test_a_crash_that_strikes_no_primary_does_not_pause_pbft(tmp_path: Path) -> None:
     pbft = {
         "protocol": {"kind": "pbft"},
@@ -154,6 +162,7 @@ def test_a_link_that_is_too_narrow_for_consensus(tmp_path: Path) -> None:
     assert "for the uplink" in found.incidents[0].summary
 
 
+@pytest.mark.slow
 def test_a_backlog_that_outlasts_its_throttle_is_not_told_as_a_wait(tmp_path: Path) -> None:
     """The queues empty at full speed when the throttle ends, so nobody waits longer than that."""
     throttle = fault("throttle", nodes=THREE, bandwidth_left="0.01 %", until="1500 ms")
@@ -166,6 +175,7 @@ def test_a_backlog_that_outlasts_its_throttle_is_not_told_as_a_wait(tmp_path: Pa
     assert f"{time_text(backlog_ns)} of work, at the throttled rate, queued" in pause.summary
 
 
+@pytest.mark.slow
 def test_faults_that_only_stop_the_chain_together_are_all_named(tmp_path: Path) -> None:
     faults = [
         fault("crash", nodes={"ids": [0, 1]}),
@@ -177,6 +187,7 @@ def test_faults_that_only_stop_the_chain_together_are_all_named(tmp_path: Path) 
     assert set(stop.causes) == {("faults", 0, "crash"), ("faults", 2, "kms_outage")}
 
 
+@pytest.mark.slow
 def test_a_raised_quorum_is_named_with_the_attack_that_raised_it(tmp_path: Path) -> None:
     """Of the 15 that remain, 4 crash: 73 % suffice at the lowest level, but at no other."""
     found = diagnosed(
@@ -193,6 +204,7 @@ def test_a_raised_quorum_is_named_with_the_attack_that_raised_it(tmp_path: Path)
     )
 
 
+@pytest.mark.slow
 def test_a_fork_is_put_down_to_those_who_counted_on_both_sides(tmp_path: Path) -> None:
     twins = attack("twins", nodes={"ids": [0, 1, 2, 3, 4]})
     decoy = {"kind": "double_vote", "nodes": {"ids": [7]}}
@@ -228,6 +240,7 @@ def test_a_crash_within_a_stall_that_happens_anyway_is_no_cause(tmp_path: Path) 
     assert stop.unexplained_ns == ((stop.from_ns, 5 * 10**9),)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "kinds"),
     [
@@ -261,12 +274,14 @@ def test_a_crash_and_a_cut_that_a_table_starts_together_both_count(tmp_path: Pat
     assert "A leader could collect only 57.1 % of the voting weight" in " ".join(stop.sentences)
 
 
+@pytest.mark.slow
 def test_a_disk_that_hardly_fails_is_not_blamed_for_withheld_votes(tmp_path: Path) -> None:
     faults = [fault("failing_disk", nodes=THREE, share="0.01 %")]
     found = diagnosed(tmp_path, faults=faults, adversaries=[ATTACKS["no votes"][0]])
     assert blamed(found) == {("adversaries", 0, "withhold")}
 
 
+@pytest.mark.slow
 def test_slow_checks_of_transactions_are_put_down_to_the_slowdown(tmp_path: Path) -> None:
     faults = [
         fault("throttle", nodes={"ids": [0, 1]}, bandwidth_left="50 %"),
@@ -288,6 +303,7 @@ def test_a_slow_relay_is_blamed_for_late_transactions_and_not_the_timer(tmp_path
     assert any("waited for batches" in each.summary for each in found.incidents)
 
 
+@pytest.mark.slow
 def test_a_throttle_is_not_blamed_if_the_other_links_are_full_too(tmp_path: Path) -> None:
     """Each validator must send 6 x 857 x 512 B, or 21 Mbit, per second."""
     found = diagnosed(
@@ -325,6 +341,7 @@ def test_the_evidence_shows_who_sent_what(tmp_path: Path) -> None:
     assert rows.filter(pl.col("node") > 3, pl.col("event") != "led").is_empty()
 
 
+@pytest.mark.slow
 def test_many_equal_pauses_do_not_grow_the_evidence(tmp_path: Path) -> None:
     sections = {
         "validators": {"count": 4, "placement": ["aws:us-gov-west-1"]},

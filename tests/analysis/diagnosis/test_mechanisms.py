@@ -13,6 +13,8 @@ from sim.analysis.diagnosis import Incident
 from sim.analysis.diagnosis.account import FailureKind
 from sim.analysis.story.headlines import Headlines
 
+pytestmark = pytest.mark.integration
+
 NINE = {
     "schema": "creto-sim/2",
     "duration": "8 s",
@@ -46,10 +48,12 @@ def test_a_block_that_begins_a_pause_is_known_to_have_reached_too_few(tmp_path: 
         assert "heard by too few in the attack" in pause.reason
 
 
+@pytest.mark.slow
 def test_without_a_known_mechanism_no_missing_votes_are_cited(tmp_path: Path) -> None:
     pauses_of(tmp_path, adversaries=[SELECTIVE], protocol={"kind": "hotstuff"}, quorum={})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("section", "entry", "words"),
     [
@@ -68,6 +72,7 @@ def test_the_failed_views_give_the_mechanism(
     assert all(words in each.reason for each in pauses)
 
 
+@pytest.mark.slow
 def test_faults_keep_their_names_also_when_stored_causes_are_read(tmp_path: Path) -> None:
     cut = {"kind": "partition", "at": "1 s", "until": "4 s"}
     faults = [

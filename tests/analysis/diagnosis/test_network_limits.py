@@ -56,6 +56,7 @@ def two_parts(folder, edges=TRIANGLES, **keys):
     return scenario_of(folder, sections, {"peers.txt": edges})
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("edges", "keys", "between"),
     [
@@ -77,6 +78,7 @@ def test_a_connected_graph_gets_no_warning(tmp_path):
     assert not [e for e in warnings_of(two_parts(tmp_path, TRIANGLES + "a d\n")) if "graph" in e]
 
 
+@pytest.mark.integration
 def test_an_untested_halt_has_the_graph_as_its_suspect(tmp_path):
     stop = stop_of(two_parts(tmp_path), tmp_path, test=False)
     assert (stop.causes, stop.suspects) == ((), (GRAPH,))
@@ -145,6 +147,7 @@ SLOW = {
 }
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", SLOW)
 def test_a_stall_on_a_slow_path_has_that_cause(name, tmp_path):
     sections, files, causes, words = SLOW[name]
@@ -153,6 +156,7 @@ def test_a_stall_on_a_slow_path_has_that_cause(name, tmp_path):
     assert words in stop.reason
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backs_off", [True, False])
 def test_a_stall_that_outlasts_its_partition_names_the_backoff(backs_off, tmp_path):
     halves = {"kind": "partition", "groups": [{"ids": [0, 1]}], "at": "1 s", "until": "5 s"}

@@ -12,12 +12,15 @@ from sim.analysis.story.troubles import troubles_of
 from sim.record.metrics.outcomes import GROUPS
 from sim.settings.quantities import AtLeast, Between
 
+pytestmark = pytest.mark.integration
+
 CUT = {"kind": "partition", "groups": [{"ids": [0, 1, 2]}, {"ids": [3]}], "at": "0 s"}
 CUT |= {"until": "8 s"}
 CRASH = {"kind": "crash", "nodes": {"ids": [3]}, "at": "0 s"}
 DECOY = {"kind": "slow_node", "nodes": {"ids": [1]}, "factor": 1.5, "at": "0 s"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "deadline", "cause"),
     [(CUT, "5 s", "cut off"), (CRASH, "1 s", "down")],
@@ -105,6 +108,7 @@ def _with_rates(rates: list[int], folder: Path, **settings) -> sim.Result:
     return sim.run(sim.load_scenario(scenario | settings), folder, progress=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("deadline", "kind", "verdict"), [("4 s", Between, "not tested"), ("3 s", Between, "missed")]
 )

@@ -49,6 +49,7 @@ def test_a_noisy_backlog_with_a_flat_trend_is_steady_only_if_every_resource_has_
     assert growth(20_000, rising, calm=False, has_room=True) == pytest.approx(0.05, abs=0.01)
 
 
+@pytest.mark.slow
 def test_requests_that_keep_failing_are_not_carried_although_no_backlog_grows(tmp_path):
     """The lost region held the only copy of a quarter of the records. Caches hide a few."""
     scenario = four_regions(LOSS | ONE_COPY | {"duration": "50 s"})
@@ -60,6 +61,7 @@ def test_requests_that_keep_failing_are_not_carried_although_no_backlog_grows(tm
     assert lines["load"].startswith("not carried, because of failed requests")
 
 
+@pytest.mark.slow
 def test_messages_to_the_offline_agents_of_a_lost_region_are_no_failures():
     """With so few agents, the share that is offline there differs much from its expectation."""
     changes = {"duration": "45 s", "agents.count": 200, "agents.sessions": {"kind": "weibull"}}
@@ -71,6 +73,7 @@ def test_messages_to_the_offline_agents_of_a_lost_region_are_no_failures():
         assert not after.judgement.findings
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("queue", "reasons"), [(1, ["failures"]), (1000, [])])
 def test_held_messages_that_keep_overflowing_the_egress_are_not_carried(queue, reasons):
     changes = CHURN | {"agents.egress": {"servers": 4, "queue": queue}, "agents.retries.limit": 0}
@@ -78,11 +81,13 @@ def test_held_messages_that_keep_overflowing_the_egress_are_not_carried(queue, r
     assert [each.reason for each in judgement.findings] == reasons
 
 
+@pytest.mark.integration
 def test_messages_that_wait_out_their_release_delay_are_no_backlog():
     account = account_of(CHURN | {"agents.store.release_delay": "12 s"})
     assert judge_load(RunLimits(account)).state == "carried"
 
 
+@pytest.mark.integration
 def test_failures_from_cached_addresses_may_fade_even_without_retries():
     account = account_of(LOSS | {"duration": "25 s", "agents.retries.limit": 0})
     after = after_loss(account, SECOND, ())
@@ -94,12 +99,14 @@ def judged_whole(changes):
     return judge_load(RunLimits(account_of(network | changes)), margin=0)
 
 
+@pytest.mark.integration
 def test_requests_do_not_keep_failing_once_their_gateways_are_back():
     crash = {"kind": "crash", "nodes": {"ids": [0, 1]}, "at": "10 s", "until": "30 s"}
     agents = {"count": 200, "placement": REGIONS[:1], "workload": {"transactions": poisson(0.5)}}
     assert not judged_whole({"agents": agents, "faults": [crash]}).findings
 
 
+@pytest.mark.integration
 def test_the_clients_of_a_validator_that_is_lost_in_a_short_run_are_not_carried():
     crash = {"kind": "crash", "nodes": {"ids": [1]}, "at": "10 s"}
     changes = {"agents": None, "clients": {"rate": "200 /s"}, "faults": [crash]}
@@ -109,6 +116,7 @@ def test_the_clients_of_a_validator_that_is_lost_in_a_short_run_are_not_carried(
     assert (found.state, found.reason) == ("overloaded", "backlog")
 
 
+@pytest.mark.slow
 def test_a_capacity_is_no_load_at_which_requests_keep_failing(tmp_path):
     scenario = four_regions(LOSS | ONE_COPY | {"duration": "50 s", "agents.count": 100})
     request = CapacityRequest(of="load", replicates=1, duration_ns=50 * SECOND, reach=1)
@@ -116,6 +124,7 @@ def test_a_capacity_is_no_load_at_which_requests_keep_failing(tmp_path):
     assert (found.trials[0].verdict, found.trials[0].reason) == ("missed", "failures")
 
 
+@pytest.mark.integration
 def test_a_level_is_judged_after_the_disturbance_which_lasts_until_caches_expire():
     """Agents have moved after 9 s, and cached addresses of their old gateways last 30 s more."""
     levels = [
@@ -142,6 +151,7 @@ def chain_after_loss(changes, most_latency):
     return after_loss(account, SECOND, account.scenario.expect), timeouts["time_ns"] / SECOND
 
 
+@pytest.mark.slow
 def test_the_disturbance_lasts_until_each_lost_leader_has_failed_its_first_turn():
     after, timeouts_s = chain_after_loss({"duration": "20 s", "validators.count": 12}, "1200 ms")
     assert len(timeouts_s) >= 3
@@ -149,6 +159,7 @@ def test_the_disturbance_lasts_until_each_lost_leader_has_failed_its_first_turn(
     assert (after.judgement.state, after.has_settled) == ("carried", True)
 
 
+@pytest.mark.integration
 def test_failed_turns_that_recur_belong_to_the_service():
     changes = {"duration": "32 s", "validators.count": 4, "consensus.leader_reputation.blocks": 1}
     after, timeouts_s = chain_after_loss(changes, "1200 ms")
@@ -156,6 +167,7 @@ def test_failed_turns_that_recur_belong_to_the_service():
     assert (after.judgement.reason, after.may_improve) == ("expectation", False)
 
 
+@pytest.mark.slow
 def test_first_turns_that_outlast_a_run_count_towards_the_service_which_may_then_improve():
     large = {"duration": "12 s", "validators.count": 32}
     lenient, timeouts_s = chain_after_loss(large, "8 s")
@@ -167,12 +179,14 @@ def test_first_turns_that_outlast_a_run_count_towards_the_service_which_may_then
     assert (strict.judgement.reason, strict.may_improve) == ("expectation", True)
 
 
+@pytest.mark.integration
 def test_a_run_that_ends_within_the_disturbance_cannot_tell():
     after = after_loss(account_of(LOSS), SECOND, ())
     assert (after.judgement.state, after.judgement.reason) == ("unclear", "unsettled")
     assert after.may_improve
 
 
+@pytest.mark.integration
 def test_an_idle_chain_misses_no_bound_on_its_commits():
     bound = {"liveness": {"commit_within": "1 s"}}
     settings = {

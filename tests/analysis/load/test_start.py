@@ -14,6 +14,8 @@ from sim.search.plan.loads import limits_of as plan_limits
 from sim.search.plan.loads import scaled_up
 from tests.analysis.load.networks import QUIET, REGIONS, four_regions, poisson
 
+pytestmark = pytest.mark.integration
+
 LIMITS = "agents.directory.registration_limits"
 QUOTA = "agents.admission.per_agent"
 REGISTERING = {"agents.workload": {"registrations": poisson(0.1)}}
@@ -136,6 +138,7 @@ SLOW_QUERIES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "state"),
     [({}, "unclear"), ({"duration": "80 s"}, "carried"), (NO_CACHES, "overloaded")],
@@ -224,6 +227,7 @@ REGISTER_AGAIN = {"faults": [FORGOTTEN]}
 NEWCOMERS = {"agents.directory.registered": "50 %", "agents.workload.registrations": poisson(0.3)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [

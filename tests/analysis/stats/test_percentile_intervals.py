@@ -63,6 +63,7 @@ def _without_fine(probe: Probe, name: str) -> pl.LazyFrame:
     return probe.tables(name).filter(name != "fine_latency")
 
 
+@pytest.mark.integration
 def test_a_difference_within_one_bucket_is_measured(tmp_path: Path) -> None:
     studies = _two_studies(tmp_path)
     medians = [each.results[0].metrics[f"{MEDIAN}_ns"] or 0 for each in studies]
@@ -73,6 +74,7 @@ def test_a_difference_within_one_bucket_is_measured(tmp_path: Path) -> None:
     assert "ms (same)" in str(studies[0])
 
 
+@pytest.mark.slow
 def test_a_large_run_tells_two_per_cent_apart(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -83,6 +85,7 @@ def test_a_large_run_tells_two_per_cent_apart(
     assert sim.compare(studies[0], studies[0], [MEDIAN]).equal == 1
 
 
+@pytest.mark.slow
 def test_runs_of_earlier_releases_get_the_width_of_their_bucket(tmp_path: Path) -> None:
     studies = _two_studies(tmp_path)
     for file in tmp_path.glob("*/2*/replicate=*/result.json"):
@@ -106,6 +109,7 @@ def _as_of_an_earlier_release(path: Path, **metrics: int) -> None:
     file.write_text(json.dumps(stored), encoding="utf-8")
 
 
+@pytest.mark.integration
 def test_a_single_earlier_run_shows_the_errors_of_its_figures(tmp_path: Path) -> None:
     asked = sim.load_scenario(SIMPLEX | {"replicates": 1, "request_deadline": "275500 us"})
     new, old = (sim.run(asked.set({"name": name}), tmp_path, progress=False) for name in "ab")
@@ -132,6 +136,7 @@ def test_an_estimate_is_shown_as_a_range_if_its_digits_are_in_doubt() -> None:
     assert [deadline_text(ns) for ns in (1_999 * MS, 2_001_500_000)] == ["1.999 s", "2.0015 s"]
 
 
+@pytest.mark.integration
 def test_the_plot_of_latencies_has_the_exact_ones(tmp_path: Path) -> None:
     done = sim.run(sim.load_scenario(SIMPLEX | {"replicates": 1}), tmp_path, progress=False)
     rows = latency_distribution(RunData.of(done))
@@ -140,6 +145,7 @@ def test_the_plot_of_latencies_has_the_exact_ones(tmp_path: Path) -> None:
     assert longest_s == pytest.approx(done.frame("fine_latency")["most_s"].max())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("requests", [400, 20_000])
 @pytest.mark.parametrize("is_exact", [True, False])
 def test_intervals_hold_the_median_of_a_known_distribution(requests: int, is_exact: bool) -> None:
@@ -157,6 +163,7 @@ def test_intervals_hold_the_median_of_a_known_distribution(requests: int, is_exa
     assert sum(each.covers(303 * MS) for each in found) >= 180
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("most_exact", [100_000, 100])
 def test_agents_latencies_agree_with_the_single_messages(
     most_exact: int, monkeypatch: pytest.MonkeyPatch
@@ -177,6 +184,7 @@ def test_agents_latencies_agree_with_the_single_messages(
         assert most - least <= (0 if most_exact > len(taken) else wanted / 512)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("most_exact", [100_000, 100])
 def test_honest_users_latencies_are_as_fine_as_those_of_all(
     most_exact: int, monkeypatch: pytest.MonkeyPatch
@@ -191,6 +199,7 @@ def test_honest_users_latencies_are_as_fine_as_those_of_all(
     assert (512 * (honest.most_ns - honest.least_ns) <= honest.least_ns).all()
 
 
+@pytest.mark.integration
 def test_a_deadline_inside_a_bucket_is_judged_by_the_single_latencies() -> None:
     probe = Probe(sim.load_scenario(SIMPLEX), 0)
     probe.run().end()
@@ -274,6 +283,7 @@ def test_a_limit_inside_the_range_is_not_tested(limit_ms: int, outcome: str) -> 
     assert found.outcome == outcome
 
 
+@pytest.mark.integration
 def test_single_runs_show_the_error_of_a_regional_percentile(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -292,6 +302,7 @@ def test_single_runs_show_the_error_of_a_regional_percentile(
     assert f"{name}_s" in sim.compare(exact, rough).frame()["metric"]
 
 
+@pytest.mark.integration
 def test_a_lower_bound_leaves_the_difference_of_a_single_pair_open(tmp_path: Path) -> None:
     healthy = sim.load_scenario(SIMPLEX | {"replicates": 1})
     crash = {"kind": "crash", "nodes": {"share": "100 %"}, "at": "1 s"}

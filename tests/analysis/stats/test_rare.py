@@ -21,6 +21,7 @@ def binomial_tail(n: int, p: float, more_than: int) -> float:
     return sum(comb(n, k) * p**k * (1 - p) ** (n - k) for k in range(more_than + 1, n + 1))
 
 
+@pytest.mark.integration
 def test_a_third_of_150_equal_validators_late_is_one_in_1e12() -> None:
     exact = binomial_tail(VALIDATORS, LATE, 50)
     assert 0.5e-12 < exact < 2e-12
@@ -90,6 +91,7 @@ def test_estimates_of_common_and_of_impossible_shortfalls() -> None:
         quorum_shortfall([1], [1.1], 0, chance=Chance(1, 0))
 
 
+@pytest.mark.slow
 def test_splitting_agrees_with_the_exact_chain_of_equal_validators() -> None:
     exact = shortfall_in_time(12, 0.001, 0.03, 8, 300)
     assert 1e-10 < exact < 1e-9
@@ -103,6 +105,7 @@ def test_splitting_agrees_with_the_exact_chain_of_equal_validators() -> None:
     assert found.levels[-1] == 8
 
 
+@pytest.mark.slow
 def test_splitting_is_unbiased_whatever_the_levels() -> None:
     exact = shortfall_in_time(10, 0.05, 0.4, 4, 20)
     process = LateWeight([1] * 10, 0.05, 0.4)
@@ -126,6 +129,7 @@ def test_the_interval_of_splitting_covers_as_often_as_it_says() -> None:
     assert 0.92 <= covered / 200 <= 0.99
 
 
+@pytest.mark.integration
 def test_byzantine_weight_counts_from_the_start() -> None:
     process = LateWeight([1] * 8, 0.02, 0.3, byzantine=2)
     exact = shortfall_in_time(8, 0.02, 0.3, 3, 20)
@@ -141,6 +145,7 @@ def test_a_target_that_nobody_can_reach_is_not_claimed_impossible() -> None:
         split(process, 3, 3, chance=Chance(1, 0), levels=[2, 1])
 
 
+@pytest.mark.integration
 def test_pilot_levels_let_about_a_fifth_go_on() -> None:
     process = LateWeight([1] * 40, 0.02, 0.3)
     levels = pilot_levels(process, 14, 50, 2000, Chance(1, 0).stream("test"))

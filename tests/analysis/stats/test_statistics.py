@@ -49,6 +49,7 @@ def test_the_t_interval_is_the_textbook_s() -> None:
         mean_interval([1.0, 2.0], 95)
 
 
+@pytest.mark.integration
 def test_the_t_interval_covers_as_often_as_it_says() -> None:
     values = np.random.default_rng(1).normal(5, 2, (4000, 8))
     covered = sum(mean_interval(row).covers(5) for row in values)
@@ -109,6 +110,7 @@ def autoregressive(seeds: int, n: int, rho: float) -> np.ndarray:
     return series + 10
 
 
+@pytest.mark.slow
 def test_batch_means_allow_for_correlation() -> None:
     rows = autoregressive(600, 4000, 0.6)
     covered = sum(overlapping_batch_means(row).covers(10) for row in rows)
@@ -201,6 +203,7 @@ def test_median_intervals_under_censoring_cover() -> None:
     assert 0.92 <= covered / 600 <= 0.98
 
 
+@pytest.mark.integration
 def test_uncommitted_transactions_stay_in_the_latency(tmp_path: Path) -> None:
     agents = {
         "count": 50,
@@ -225,6 +228,7 @@ def test_uncommitted_transactions_stay_in_the_latency(tmp_path: Path) -> None:
     assert times.total == offered.get_column("messages").sum()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", ["20 %", "14 %", "10 %", "6 %"])
 def test_sequential_stopping_covers_as_often_as_it_says(width: str) -> None:
     until = Until(
@@ -277,6 +281,7 @@ def ishigami(points: np.ndarray) -> np.ndarray:
     return np.sin(x) + 7 * np.sin(y) ** 2 + 0.1 * z**4 * np.sin(x)
 
 
+@pytest.mark.integration
 def test_sobol_indices_of_the_ishigami_function() -> None:
     # Ishigami and Homma (1990), a = 7, b = 0.1: first 0.3139, 0.4424, 0; total 0.5576, 0.4424,
     # 0.2437.

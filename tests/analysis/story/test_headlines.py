@@ -38,6 +38,7 @@ def lines(done: Ran) -> dict[str, str]:
     return dict(headlines(done.run, asked, done.outcome.results[0]))
 
 
+@pytest.mark.slow
 def test_a_halted_chain_is_reported_with_its_cause(tmp_path: Path) -> None:
     fault = {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "3 s"}
     found = lines(on_disk(tmp_path, duration="20 s", agents=AGENTS, faults=[fault]))
@@ -54,8 +55,9 @@ def test_a_halted_chain_is_reported_with_its_cause(tmp_path: Path) -> None:
     assert re.match(r"\d+ rules fired; critical: .*commits_stalled", found["alerts"])
 
 
+@pytest.mark.integration
 def test_a_stall_behind_a_saturated_link_is_also_an_overload(tmp_path: Path) -> None:
-    clients = {"rate": "10000 /s", "size": "500 B", "batches": {"size": "50 kB"}}
+    clients = {"rate": "1000 /s", "size": "5 kB", "batches": {"size": "200 kB"}}
     # The lane has 5 Mbit/s for 30, while the link has room for the 10 that clients submit.
     network = {"bandwidth": "40 Mbit/s", "consensus_share": "87.5 %"}
     found = lines(on_disk(tmp_path, duration="20 s", clients=clients, network=network))
@@ -63,6 +65,7 @@ def test_a_stall_behind_a_saturated_link_is_also_an_overload(tmp_path: Path) -> 
     assert "uplink for transaction batches" in found["overloaded"]
 
 
+@pytest.mark.integration
 def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:
     flow = {"size": "20 KiB", "arrivals": {"kind": "poisson", "rate": "4 /s"}}
     agents = {"count": 60, "placement": [WEST], "workload": {"transactions": flow}}
@@ -126,6 +129,7 @@ def test_a_table_whose_file_is_gone_is_an_error_and_one_without_rows_is_empty() 
     assert re.search(r"table 'faults' had \d+ rows", told.stderr)
 
 
+@pytest.mark.integration
 def test_runs_that_the_release_stored_open_show_and_compare() -> None:
     """They lack tables and metrics that came later: those are not recorded, the rest is there."""
     path = STORED / "split"
@@ -146,6 +150,7 @@ def test_runs_that_the_release_stored_open_show_and_compare() -> None:
     assert compared.exit_code == 0, compared.output
 
 
+@pytest.mark.integration
 def test_run_prints_the_headlines_before_the_verdict(tmp_path: Path) -> None:
     asked = scenario(tmp_path, duration="2 s", agents=AGENTS)
     (tmp_path / "brief.yaml").write_text(asked.to_yaml())
@@ -156,6 +161,7 @@ def test_run_prints_the_headlines_before_the_verdict(tmp_path: Path) -> None:
     assert max(len(said[place]) for place in places) <= 80
 
 
+@pytest.mark.integration
 def test_after_a_fork_the_figures_say_which_branches_they_count() -> None:
     settings = {
         "duration": "4 s",

@@ -1,5 +1,7 @@
 """The answer does not suggest more room or a better end than a run had."""
 
+import pytest
+
 import sim
 from sim.analysis.formatting import time_text
 from sim.analysis.story.answer import answer
@@ -13,6 +15,7 @@ FLAT = {
 }
 
 
+@pytest.mark.integration
 def test_blocks_that_are_mostly_full_are_the_busiest_resource(tmp_path):
     blocks = {"min_block_interval": "100 ms", "max_block_transactions": 100}
     run = sim.run(FLAT | {"consensus": blocks, "clients": {"rate": "700 /s"}}, tmp_path)
@@ -22,6 +25,7 @@ def test_blocks_that_are_mostly_full_are_the_busiest_resource(tmp_path):
     assert 690_000 < busiest.sustained_ppm < 860_000
 
 
+@pytest.mark.integration
 def test_a_long_wait_at_the_end_is_told_although_it_is_no_stall_yet(tmp_path):
     """Each block holds the backlog of the one before, and so takes twice as long to check."""
     clients = {"rate": "1000 /s", "costs": {"verify": "8 ms"}}
@@ -40,6 +44,7 @@ def test_a_long_wait_at_the_end_is_told_although_it_is_no_stall_yet(tmp_path):
     assert f"nothing had been committed for {time_text(waited_ns)}" in " ".join(answer(run))
 
 
+@pytest.mark.integration
 def test_a_used_up_quota_of_the_key_service_is_the_cause_of_a_pause(tmp_path):
     service = {"custody": {"aws": {"kind": "service", "quota": "2 /s"}}}
     paced = {"timer_base": "1 s", "min_block_interval": "400 ms"}

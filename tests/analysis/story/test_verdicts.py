@@ -31,6 +31,8 @@ from tests.engine.worlds import (
 )
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 SCENARIOS = ROOT / "scenarios"
 HELD = {"safety": "held"}
 TEN = {"count": 10, "placement": [WEST]}
@@ -128,6 +130,7 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
 # -- a commit within a bound -----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "bounds", "found"),
     [
@@ -182,6 +185,7 @@ def test_the_wait_for_the_first_commit_counts(tmp_path: Path) -> None:
 # -- figures ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_halted_chain_meets_no_bound_on_latency(tmp_path: Path) -> None:
     expect = [{"metric": "commit_latency_p99", "at_most": bound} for bound in ("1 s", "1 min")]
     faults = [crash([2, 3], "1 s", None)]
@@ -194,6 +198,7 @@ def test_a_halted_chain_meets_no_bound_on_latency(tmp_path: Path) -> None:
     assert lines(done)["transactions"].endswith("waiting in the network")
 
 
+@pytest.mark.slow
 def test_an_overload_of_messages_is_reported(tmp_path: Path) -> None:
     slow = agents(messages=STEADY) | {"ingress": {"servers": 1, "service": "300 ms"}}
     done = ran(tmp_path, duration="8 s", agents=slow)
@@ -262,6 +267,7 @@ def test_each_point_has_its_verdict_and_all_tables_fit(
         assert not re.search(r"…|\de\+\d\d |\s\d{7}", page)
 
 
+@pytest.mark.slow
 def test_the_report_of_an_ever_worse_network_draws_what_had_not_ended(tmp_path: Path) -> None:
     fewer = ["duration=6s", "sweep={grid: {faults.0.nodes.random: [1, 5]}}"]
     fewer.append("expect=[{metric: commit_latency_p50, at_most: 2 s}]")
@@ -272,6 +278,7 @@ def test_the_report_of_an_ever_worse_network_draws_what_had_not_ended(tmp_path: 
     assert [point["values"][0].startswith("> ") for point in section["points"]] == [False, True]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("other", "named", "promoted"),
     [(EAST, True, False), (EAST, False, False), ("az:usgovvirginia", True, True)],

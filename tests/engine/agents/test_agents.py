@@ -14,6 +14,8 @@ from sim.record.tables.recorder import NullRecorder
 from sim.world.agents.kinds import TRANSACTION
 from tests.engine.worlds import AGENTS, EAST, SECOND, WEST, Ran, crash, ran, world
 
+pytestmark = pytest.mark.integration
+
 PEOPLE: dict[str, Any] = {
     **AGENTS,
     "placement": {WEST: "50 %", EAST: "50 %"},
@@ -40,6 +42,7 @@ def offered(done: Ran) -> pl.DataFrame:
     return rows.group_by(keys).agg(pl.col("messages", "bytes").sum()).sort(keys).collect()
 
 
+@pytest.mark.slow
 def test_a_higher_quorum_sees_the_same_traffic(tmp_path: Path) -> None:
     """Common random numbers: what differs between two levels is the levels' doing."""
     low = populated(tmp_path / "low", quorum={"initial_level": 0, "cooldown_epochs": 1000})
@@ -89,6 +92,7 @@ TROUBLES: dict[str, dict[str, Any]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trouble", list(TROUBLES))
 def test_transactions_are_committed_exactly_once(trouble: str, tmp_path: Path) -> None:
     """Across forks, retries and crashes; ranges of each gateway follow one another."""

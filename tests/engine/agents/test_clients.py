@@ -13,6 +13,8 @@ from sim.scenario.loading.load import from_values
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast, range_of
 
+pytestmark = pytest.mark.integration
+
 SECOND = 10**9
 THREE = ["aws:eu-north-1", "aws:eu-south-1", "aws:eu-west-3"]
 SIX = [*THREE, "aws:eu-west-1", "aws:eu-west-2", "aws:eu-central-1"]
@@ -60,6 +62,7 @@ def late_retries(done: Probe) -> int:
     return total(done, "traffic", "messages", pl.col("second") >= 80, outcome="retried")
 
 
+@pytest.mark.slow
 def test_a_short_spike_starts_a_storm_that_never_ends() -> None:
     done = storm()
     assert 200_000 < done.metrics["served_in_time_ppm"] < 270_000
@@ -69,6 +72,7 @@ def test_a_short_spike_starts_a_storm_that_never_ends() -> None:
     assert done.metrics["agents_cut_off"] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "remedy",
     [
@@ -101,6 +105,7 @@ def cut_off_region(**agents: Any) -> Probe:
     return run(network(12, SIX, "30 s", outage, workload=workload, **stated, **agents))
 
 
+@pytest.mark.slow
 def test_the_agents_of_a_cut_off_region_do_not_recover_without_failover() -> None:
     metrics = cut_off_region().metrics
     assert metrics["agents_stranded"] == 200
@@ -108,6 +113,7 @@ def test_the_agents_of_a_cut_off_region_do_not_recover_without_failover() -> Non
     assert metrics["agent_recovery_time_ns"] == pytest.approx(28 * SECOND, abs=0.5 * SECOND)
 
 
+@pytest.mark.slow
 def test_the_agents_of_a_cut_off_region_fail_over_and_each_counts_once() -> None:
     metrics = cut_off_region(failover={}).metrics
     assert 7 * SECOND < metrics["agent_recovery_time_ns"] < 8.5 * SECOND
@@ -159,6 +165,7 @@ def test_the_waits_of_different_agents_do_not_add_up() -> None:
     assert recovery_ns(*faults) == pytest.approx(3 * SECOND, abs=0.3 * SECOND)
 
 
+@pytest.mark.slow
 def test_a_commit_timeout_saves_the_transactions_of_a_cut_off_gateway() -> None:
     done = cut_off_region(failover={}, retries={"commit_timeout": "8 s"})
     assert done.metrics["longest_commit_gap_ns"] < 8 * SECOND
@@ -187,6 +194,7 @@ def test_agents_are_not_served_while_the_chain_is_halted() -> None:
     assert isinstance(metrics["agent_recovery_time_ns"], AtLeast)
 
 
+@pytest.mark.slow
 def test_agents_leave_slow_gateways() -> None:
     slow = {"kind": "slow_node", "nodes": {"region": THREE[0]}, "at": "1 s", "factor": 100}
     agents = {
@@ -214,6 +222,7 @@ def test_agents_move_back_after_an_outage(failback: dict[str, str], on_each: set
     assert total(done, "registry", "count", event="failed_back") == 100 * bool(failback)
 
 
+@pytest.mark.slow
 def test_retries_get_around_one_gateway_that_is_down() -> None:
     crash = {"kind": "crash", "nodes": {"ids": [1]}, "at": "1 s"}
     agents = {"count": 1_800, "failover": {}, "directory": {"replicas": 3}}

@@ -59,6 +59,7 @@ def late_messages(done: Ran, outcome: str, **where: str) -> int:
     return int(rows.filter(**where)["messages"].sum())
 
 
+@pytest.mark.slow
 def test_a_run_that_strands_agents_says_so(tmp_path: Path) -> None:
     done = on_disk(tmp_path, **lost_region(None))
     metrics = done.metrics()
@@ -81,6 +82,7 @@ def test_a_run_that_strands_agents_says_so(tmp_path: Path) -> None:
     assert answer(done.run)[1].startswith("The network left 40 agents without a gateway")
 
 
+@pytest.mark.slow
 def test_with_failover_the_agents_send_and_receive_again(tmp_path: Path) -> None:
     done = on_disk(tmp_path, **lost_region(QUICK))
     assert done.verdict == "met", done.evidence
@@ -95,6 +97,7 @@ def test_with_failover_the_agents_send_and_receive_again(tmp_path: Path) -> None
     assert "the longest outage in a region lasted" in lines["agents"]
 
 
+@pytest.mark.integration
 def test_a_limit_on_registrations_stretches_the_storm(tmp_path: Path) -> None:
     directory = {"registration_limits": {"rate": "10 /s", "burst": 5}, "timeout": "200 ms"}
     rules = QUICK | {"jitter": "200 ms", "backoff": 1}
@@ -116,6 +119,7 @@ def test_the_time_that_agents_lost_is_not_rounded_up(seconds: float, text: str) 
     assert _agent_time(round(seconds * SECOND)) == text
 
 
+@pytest.mark.integration
 def test_availability_is_whole_without_a_fault_and_absent_without_agents(tmp_path: Path) -> None:
     calm = lost_region(None) | {"faults": [], "duration": "1 s"}
     assert ran(tmp_path, **calm).metric("agent_availability_ppm") == 1_000_000
@@ -176,6 +180,7 @@ def test_the_recovery_time_leaves_out_the_longest_hundredth_of_the_waits() -> No
         assert not isinstance(found.recovery_ns, AtLeast)
 
 
+@pytest.mark.slow
 def test_recovery_waits_for_the_agents(tmp_path: Path) -> None:
     waiting, moving = (
         recoveries(scenario(tmp_path, **lost_region(rules)), 100).filter(scope="region")
@@ -194,6 +199,7 @@ def test_recovery_waits_for_the_agents(tmp_path: Path) -> None:
     assert all(7 * SECOND < time_ns <= 8.3 * SECOND for time_ns in moving["agents_rto_ns"])
 
 
+@pytest.mark.integration
 def test_recovery_counts_the_agents_that_a_run_cuts_off(tmp_path: Path) -> None:
     sections = lost_region(None, count=203) | {"duration": "1200 ms", "expect": None}
     sections["validators"] = {"count": 7, "placement": {WEST: 3, EAST: 1, ARIZONA: 2, TEXAS: 1}}

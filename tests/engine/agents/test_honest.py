@@ -24,6 +24,8 @@ from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast
 from tests.engine.worlds import AGENTS, EAST, SECOND, WEST, Ran, on_disk, scenario
 
+pytestmark = pytest.mark.integration
+
 
 def flow(rate: str) -> dict[str, Any]:
     return {"arrivals": {"kind": "poisson", "rate": rate}}
@@ -72,6 +74,7 @@ def spammed(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return on_disk(tmp_path_factory.mktemp("spammed"), **SPAMMED)
 
 
+@pytest.mark.slow
 def test_spam_is_no_service(calm: Ran, spammed: Ran) -> None:
     assert spammed.metric("transactions_served") > calm.metric("transactions_served")
     assert spammed.metric("honest_transactions_offered") == calm.metric("transactions_offered")
@@ -90,6 +93,7 @@ def test_without_attackers_requests_the_honest_metrics_are_the_plain_ones(calm: 
     assert calm.frame("attack_traffic").is_empty()
 
 
+@pytest.mark.slow
 def test_a_recording_step_changes_no_figure_of_honest_users(spammed: Ran, tmp_path: Path) -> None:
     stepped = on_disk(tmp_path, **SPAMMED, record={"step": "5 s"})
     assert stepped.metrics() == spammed.metrics()
@@ -132,6 +136,7 @@ def as_of_an_earlier_version(done: Ran) -> Callable[[str], pl.LazyFrame]:
     return lambda name: done.run.table(name).filter(not TABLES[name].supplementary)
 
 
+@pytest.mark.slow
 def test_an_earlier_run_with_spam_has_no_honest_figures(calm: Ran, spammed: Ran) -> None:
     with pytest.raises(NotRecorded, match="an earlier version"):
         Outcomes(as_of_an_earlier_version(spammed), honest=True)

@@ -42,6 +42,7 @@ LOOKING_UP = AGENTS | {
 }
 
 
+@pytest.mark.integration
 def test_a_run_that_goes_over_to_machine_code_gives_the_same(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -96,6 +97,7 @@ def test_many_lookups_in_a_dht_begin_on_machine_code(
     assert not takes_sources(scenario(tmp_path, agents=LOOKING_UP))
 
 
+@pytest.mark.integration
 def test_a_run_goes_over_to_machine_code_between_two_lookups(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -134,21 +136,25 @@ def imported_by(*arguments: object, cache: Path, code: int = 0) -> list[str]:
     return done.stdout.rpartition("imported:")[2].split()
 
 
+@pytest.mark.integration
 def test_a_run_without_agents_loads_no_compiler(tmp_path: Path) -> None:
     """It would cost each process a third of what its start takes."""
     path = written(tmp_path, scenario_text(duration="200 ms"))
     assert imported_by("run", path, "--out", tmp_path, cache=tmp_path) == ["polars"]
 
 
+@pytest.mark.integration
 def test_check_loads_neither_numba_nor_polars(tmp_path: Path) -> None:
     assert imported_by("check", "smoke", "million_agents_under_fire", cache=tmp_path) == []
 
 
+@pytest.mark.slow
 def test_the_first_run_of_the_tutorial_loads_no_compiler(tmp_path: Path) -> None:
     shorter = "--set", "duration=2 s", "--set", "expect=[{safety: held}]"
     assert imported_by("run", "smoke", *shorter, "--out", tmp_path, cache=tmp_path) == ["polars"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("begins_on_sources", [True, False])
 def test_a_checkpoint_is_resumed_whatever_the_cache_holds_by_then(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, begins_on_sources: bool

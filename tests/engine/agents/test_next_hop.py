@@ -32,6 +32,7 @@ def hopping(folder: Path, hop: dict[str, Any], **more: Any) -> Ran:
     return on_disk(folder, **{**WORLD, **more}, agents={**PEOPLE, "next_hop": hop})
 
 
+@pytest.mark.integration
 def test_entries_save_batches_and_bytes_between_regions(tmp_path: Path) -> None:
     """The pair of `scenarios/entry_gateways.yaml`, smaller: same messages, other ways."""
     direct, entry = (hopping(tmp_path / hop["kind"], hop) for hop in ({"kind": "direct"}, ENTRY))
@@ -49,12 +50,14 @@ def test_entries_save_batches_and_bytes_between_regions(tmp_path: Path) -> None:
     assert direct.frame("batches")["leg"].max() == 0
 
 
+@pytest.mark.integration
 def test_batches_are_in_no_digest_where_they_are_not_counted(tmp_path: Path) -> None:
     done = hopping(tmp_path, {"kind": "direct"}, record={"detail": "rounds"}, duration="1 s")
     assert "batches" not in done.outcome.results[0].tables
     assert done.metrics()["batches_across"] is None
 
 
+@pytest.mark.integration
 def test_relays_on_shared_lanes_under_faults_know_nothing_of_slices(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -20,6 +20,8 @@ from sim.settings.quantities import AtLeast
 from sim.world.agents.kinds import KINDS, REASONS
 from tests.engine.worlds import EAST, SECOND, WEST, Ran, crash, on_disk, scenario
 
+pytestmark = pytest.mark.integration
+
 AWAY = {"kind": "weibull", "on_shape": 1, "on_scale": "4 s", "off_shape": 1, "off_scale": "2 s"}
 
 
@@ -68,6 +70,7 @@ def drawn(seed: int) -> dict[str, Any]:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_outcomes_add_up_to_the_counters_of_the_agent_model(seed: int, tmp_path: Path) -> None:
     """The model counts what is in flight and in store from its own rows, not from `traffic`."""
@@ -121,6 +124,7 @@ def test_transactions_of_clients_are_committed_or_wait(batches: Any, tmp_path: P
     assert done.verdict == "met"
 
 
+@pytest.mark.slow
 def test_refused_transactions_are_a_share_of_their_own(tmp_path: Path) -> None:
     limits = {"admission": {"rate": "15 /s", "burst": 15}, "retries": {"limit": 0}}
     sections = {
@@ -151,6 +155,7 @@ def test_what_leaves_a_store_does_not_lower_the_backlog(tmp_path: Path) -> None:
     assert 0 <= min(waiting) <= max(waiting) < 30
 
 
+@pytest.mark.slow
 def test_held_messages_are_no_backlog_and_their_expiry_is_foretold(tmp_path: Path) -> None:
     sections = {
         "agents": agents({"messages": flow("3 /s")}, sessions=AWAY, store={"ttl": "2 s"}),

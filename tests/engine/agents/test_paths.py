@@ -7,6 +7,8 @@ import sim
 from tests.engine.clients.test_over_a_graph import BATCHES, over, with_a_leaf
 from tests.engine.worlds import AGENTS, MS, SECOND, crash, ran, scenario
 
+pytestmark = pytest.mark.integration
+
 SAMPLED = {"detail": "messages", "sample": "100 %"}
 TIMELY = [{"liveness": {"commit_within": "2 s"}}]
 
@@ -67,6 +69,7 @@ def test_a_message_takes_the_latency_of_its_path_and_avoids_a_severed_link(tmp_p
     assert batch_to_the_far_end_ms(ring, faults=severed) == longer_ms
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flow", "gateways", "lane"),
     [("transactions", [0], "batches"), ("messages", [0, 5], "gateways")],

@@ -19,6 +19,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("certificates", [None, {}])
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_batch_that_reached_nobody_is_sent_again(fault, certificates, tmp_path):

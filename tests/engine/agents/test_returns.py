@@ -7,6 +7,8 @@ import pytest
 from sim.settings.quantities import AtLeast, range_of
 from tests.engine.agents.test_clients import THREE, network, poisson, run
 
+pytestmark = pytest.mark.integration
+
 AWAY = {"kind": "mass_disconnect", "share": "50 %", "at": "10 ms", "until": "6 s"}
 CRASH = {"kind": "crash", "nodes": {"ids": [0, 1, 2, 3]}}
 AGENTS = {
@@ -27,6 +29,7 @@ def share_of(*faults, **agents):
     return metrics_of(*faults, **agents)["served_in_time_ppm"] / 1e6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{}, {"release_delay": "2 s"}, {"ttl": "2 s"}])
 def test_an_absence_alone_costs_nothing(store):
     assert share_of(AWAY, store=store) == 1
@@ -45,6 +48,7 @@ def test_losses_during_an_absence_count_if_the_deliveries_do(back, lost, judged)
     assert share == pytest.approx(1 - lost / judged, abs=0.025)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("restart", "ttl", "served"),
     [
@@ -132,6 +136,7 @@ def test_a_departure_excuses_no_message_that_was_already_late(ttl):
     assert metrics["served_in_time_ppm"] / 1e6 == pytest.approx(1 / 2, abs=0.06)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ttl", ["1 h", "1 s"], ids=["still_stored", "expired"])
 def test_a_departure_before_the_retries_arrive_hides_no_outage(ttl):
     """The messages from 1 s to 2 s fail. Half of the agents leave before their retries at 5 s."""

@@ -17,6 +17,7 @@ PEOPLE = {
 }
 
 
+@pytest.mark.integration
 def test_relays_send_a_third_of_the_bytes_to_a_region_of_three(tmp_path: Path) -> None:
     sent = []
     for name, more in (("direct", {}), ("relayed", {"transaction_relays": {}})):

@@ -91,6 +91,7 @@ def test_the_level_rises_and_comes_down_a_step_a_cooldown(double_vote: Ran) -> N
     assert sorted(changes) == [(0, 2), (1, 0), (2, 1)]
 
 
+@pytest.mark.integration
 def test_the_guard_takes_no_level_that_would_halt_the_chain(tmp_path: Path) -> None:
     """Two of seven proven (29 %) leave less than 75 % and 82 % need, so the guard stays at 67 %."""
     attack = owned("double_vote", 3, 5, start="1 s", end="2 s")
@@ -101,6 +102,7 @@ def test_the_guard_takes_no_level_that_would_halt_the_chain(tmp_path: Path) -> N
     assert max(row["level"] for row in bare.rows("epochs")) == 2
 
 
+@pytest.mark.integration
 def test_a_double_voter_that_waits_its_turn(tmp_path: Path) -> None:
     """Probability 0 is an adversary that behaves: nobody may tell it from an honest one."""
     idle = attacked(tmp_path / "idle", owned("double_vote", 3, when={"probability": "0 %"}))
@@ -111,6 +113,7 @@ def test_a_double_voter_that_waits_its_turn(tmp_path: Path) -> None:
     assert idle.frame("blocks").select(seen).equals(plain.frame("blocks").select(seen))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("members", [(3,), (3, 4)])
 def test_equivocation_forks_the_chain_and_breaks_nothing(
     members: tuple[int, ...], tmp_path: Path
@@ -131,6 +134,7 @@ def test_equivocation_forks_the_chain_and_breaks_nothing(
     assert {row["offender"] for row in done.rows("evidence")} <= set(members)
 
 
+@pytest.mark.integration
 def test_a_lone_equivocator_is_convicted_by_whom_it_misled(tmp_path: Path) -> None:
     """One of six gets the twin, the true block is certified, and the misled one fetches it."""
     done = attacked(tmp_path, owned("equivocate", 3, start="1 s", twin_share="17 %"))
@@ -141,6 +145,7 @@ def test_a_lone_equivocator_is_convicted_by_whom_it_misled(tmp_path: Path) -> No
     assert {r["offender"] for r in done.rows("evidence", event="punished")} == {3}
 
 
+@pytest.mark.integration
 def test_equivocators_do_not_convict_each_other(tmp_path: Path) -> None:
     """Three of five get the twin, so no block is certified, and nobody fetches the other one."""
     done = attacked(tmp_path, owned("equivocate", 3, 4, start="1 s", twin_share="60 %"))
@@ -148,6 +153,7 @@ def test_equivocators_do_not_convict_each_other(tmp_path: Path) -> None:
     assert not done.rows("evidence")
 
 
+@pytest.mark.integration
 def test_silence_above_one_minus_q_halts(tmp_path: Path) -> None:
     """At 67 %, two of seven (29 %) may be silent and three (43 %) may not."""
     bound = [{"safety": "held"}, {"liveness": {"commit_within": "4 s"}}]
@@ -164,6 +170,7 @@ def test_silence_above_one_minus_q_halts(tmp_path: Path) -> None:
         assert not proposers & {3, 5}
 
 
+@pytest.mark.integration
 def test_the_level_decides_how_much_silence_is_too_much(tmp_path: Path) -> None:
     """At 75 % and 82 %, six of seven votes: two silent halt what one leaves alive."""
     for level in (1, 2):
@@ -176,6 +183,7 @@ def test_the_level_decides_how_much_silence_is_too_much(tmp_path: Path) -> None:
             assert (done.commits_between(3 * SECOND, 6 * SECOND) > 0) is alive, (level, silent)
 
 
+@pytest.mark.integration
 def test_an_adversary_that_ends_is_honest_again(tmp_path: Path) -> None:
     done = attacked(tmp_path, owned("silent", 1, 3, 5, start="1 s", end="2 s"))
     assert done.commits_between(1_200_000_000, 2 * SECOND) == 0
@@ -185,6 +193,7 @@ def test_an_adversary_that_ends_is_honest_again(tmp_path: Path) -> None:
     assert {r["source"] for r in done.rows("faults")} == {"adversary"}
 
 
+@pytest.mark.integration
 def test_delayed_proposals_slow_the_chain_unpunished(tmp_path: Path) -> None:
     plain = attacked(tmp_path / "plain")
     slow = attacked(tmp_path / "slow", owned("delay_proposals", 1, 3, 5, amount="250 ms"))
@@ -199,6 +208,7 @@ def test_delayed_proposals_slow_the_chain_unpunished(tmp_path: Path) -> None:
     assert max(late.values()) < 60_000_000
 
 
+@pytest.mark.integration
 def test_a_proposal_delayed_beyond_the_timer_is_lost(tmp_path: Path) -> None:
     lost = attacked(tmp_path, owned("delay_proposals", 3, amount="2 s"))
     assert lost.metric("timeouts") > 0

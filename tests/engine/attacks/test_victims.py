@@ -16,6 +16,8 @@ from tests.attacks.effects import owned
 from tests.engine.agents.test_clients import THREE, network, poisson
 from tests.engine.worlds import SECOND, on_disk, ran
 
+pytestmark = pytest.mark.integration
+
 ECLIPSE = {"kind": "eclipse", "nodes": {"random": 4}, "victims": {"ids": [0]}}
 ROUTING = {"kind": "kademlia", "nodes": {"kind": "routers", "per_region": 20}, "k": 4}
 
@@ -34,6 +36,7 @@ def flat(text: object) -> str:
     return " ".join(str(text).split())
 
 
+@pytest.mark.slow
 def test_the_answer_on_an_eclipse_says_how_its_one_victim_fared(tmp_path: Path) -> None:
     expect = [{"metric": "victim_served_in_time", "at_least": "90 %"}]
     record = {"detail": "messages", "sample": "100 %"}
@@ -86,6 +89,7 @@ def test_counting_the_victims_requests_leaves_the_samples_as_they_are() -> None:
     assert aimed.table_digests["samples"] == plain.table_digests["samples"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [{}, {"protocol": {"kind": "hotstuff"}, "quorum": None}])
 def test_validators_as_victims_have_their_share_of_the_blocks(
     tmp_path: Path, protocol: dict

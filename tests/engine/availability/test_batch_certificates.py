@@ -189,6 +189,7 @@ def test_the_costs_among_150_validators():
     assert large.verify_ns == 101 * 224_500
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("load", ["clients", "agents"])
 def test_certificates_take_bytes_and_cpu_time(load, tmp_path):
     def run_with(size, time):
@@ -212,6 +213,7 @@ def test_certificates_take_bytes_and_cpu_time(load, tmp_path):
     assert growth("proposal") == 3 * 300 * dear.frame("blocks")["batches"].sum() > 0
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("load", ["clients", "agents"])
 def test_a_gateway_that_is_slow_to_half_delays_only_its_own_batches(load, tmp_path):
     stalled = ran(tmp_path, **world(load, None, adversaries=late_batches(1, 2)))
@@ -228,6 +230,7 @@ def committed_by_gateway(tmp_path, **sections):
     return probe.world.ledger.state(probe.world.chain_rows.tip).next_tx
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("load", ["clients", "agents"])
 def test_the_one_that_is_left_out_votes_at_once_and_fetches_later(load, tmp_path):
     calm = ran(tmp_path, **world(load))
@@ -239,6 +242,7 @@ def test_the_one_that_is_left_out_votes_at_once_and_fetches_later(load, tmp_path
     assert lacked / 2 < offered(run, "pulled_batch") < 2 * lacked
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("load", ["clients", "agents"])
 def test_rules_see_acknowledgements_and_certificates(load, tmp_path):
     deaf = {"action": "drop", "message": "acknowledgement", "from": {"ids": [1, 2]}}
@@ -253,6 +257,7 @@ def test_rules_see_acknowledgements_and_certificates(load, tmp_path):
     assert min(committed_by_gateway(tmp_path, **world(load, adversaries=attack(secret)))) > 0
 
 
+@pytest.mark.integration
 def test_no_voter_accepts_a_batch_without_a_certificate(tmp_path):
     probe = Probe(scenario(tmp_path, **world(adversaries=late_batches(1, 2)))).run()
     payload = probe.world.driver.payload

@@ -39,6 +39,7 @@ def committed_bytes(scenario):
     return blocks["payload_bytes"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", PROTOCOLS)
 def test_every_protocol_fills_its_blocks_up_to_the_limit(kind, tmp_path):
     timer = "60 ms" if kind == "streamlet" else "1 s"
@@ -59,6 +60,7 @@ def test_the_batches_of_clients_are_cut_to_fit(more, tmp_path):
     assert committed_bytes(scenario_of(tmp_path, "3 kB", clients=clients)).max() == 3_000
 
 
+@pytest.mark.integration
 def test_the_batches_of_agents_count_whole(tmp_path):
     sizes = committed_bytes(scenario_of(tmp_path, "24 kB", agents=SMALL_BATCHES))
     assert 20_000 < sizes.max() <= 24_000

@@ -15,6 +15,8 @@ from sim.search.capacity.resources import relief
 from tests.engine.worlds import MS, SECOND, Ran, on_disk, ran, scenario
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 WAVES = f"{ROOT / 'scenarios/own/waves.py'}:Waves"
 FREE = {"receive": "0 s", "verify": "0 s", "hash_per_kib": "0 s", "store_per_kib": "0 s"}
 BATCHES = {"size": "50 kB", "age": "20 ms"}
@@ -57,6 +59,7 @@ def test_the_knee_is_the_workers_divided_by_the_costs(tmp_path: Path, kind: str)
     assert run.verdict == "met"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["creto", "hotstuff", WAVES], ids=["creto", "hotstuff", "dag"])
 def test_transactions_inside_blocks_cost_the_same(tmp_path: Path, kind: str) -> None:
     costs = {"receive": "320 us", "verify": "20 us"}
@@ -66,6 +69,7 @@ def test_transactions_inside_blocks_cost_the_same(tmp_path: Path, kind: str) -> 
     assert served_per_s(over) == pytest.approx(20_000, rel=0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [{}, {"batches": BATCHES}], ids=["inline", "batches"])
 def test_a_vote_waits_for_the_check(tmp_path: Path, more: dict[str, Any]) -> None:
     free, costly = (

@@ -6,6 +6,8 @@ import pytest
 from sim.engine.probe import Probe
 from tests.engine.worlds import AGENTS, SECOND, ran, scenario
 
+pytestmark = pytest.mark.integration
+
 BATCHES = {"size": "50 kB", "age": "50 ms"}
 LOADS = {
     "plain": {"clients": {"rate": "70 /s"}},
@@ -40,6 +42,7 @@ def monitors(result):
     return set(result.frame("violations")["monitor"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "case", [*(f"creto-{load}" for load in LOADS), "pbft-plain", "bullshark-batches"]
 )
@@ -53,6 +56,7 @@ def test_a_chain_that_lost_all_disks_commits_everything_again(tmp_path, case):
     assert monitors(result) <= {"agreement", "certificate_uniqueness"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("load", ["plain", "filling", "mempool", "batches", "agents"])
 def test_both_sides_of_a_fork_commit_the_transactions_of_their_gateways(tmp_path, load):
     """The honest leaders of each side hear five of seven gateways during four of five seconds."""
@@ -65,6 +69,7 @@ def test_both_sides_of_a_fork_commit_the_transactions_of_their_gateways(tmp_path
     assert monitors(result) <= {"agreement", "certificate_uniqueness"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("load", ["plain", "mempool", "batches", "agents"])
 def test_a_chain_without_empty_blocks_starts_again_after_it_lost_all_disks(tmp_path, load):
     result = forked(tmp_path, "pbft", load, {"empty_blocks": False}, faults=[ALL_DISKS_LOST])

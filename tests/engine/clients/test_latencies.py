@@ -47,18 +47,21 @@ def _recorded_ns(run: Ran) -> Any:
     return np.repeat(rows["least_ns"].to_numpy(), rows["count"].to_numpy())
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("clients", [{}, {"costs": FREE}])
 def test_every_latency_is_that_of_the_blocks(tmp_path: Path, clients: dict[str, Any]) -> None:
     run = _run(tmp_path, 9_001, clients)
     assert np.abs(_recorded_ns(run) - _true_ns(run, 9_001)).max() <= 1
 
 
+@pytest.mark.integration
 def test_a_delay_of_the_answer_adds_to_every_percentile(tmp_path: Path) -> None:
     plain = _run(tmp_path, 2_000, {})
     delayed = _run(tmp_path, 2_000, {"costs": FREE | {"delay": "1 ms"}})
     assert _recorded_ns(delayed) - _recorded_ns(plain) == pytest.approx(MS, abs=20_000)
 
 
+@pytest.mark.integration
 def test_a_leader_takes_the_transactions_of_an_unfilled_batch(tmp_path: Path) -> None:
     run = _run(tmp_path, 20_000, {}, network=LAN, duration="100 ms")
     blocks = _blocks(run)

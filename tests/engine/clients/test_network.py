@@ -11,6 +11,8 @@ import pytest
 from tests.engine.worlds import MS, SECOND, Ran, crash, ran
 from tests.engine.worlds import world as built
 
+pytestmark = pytest.mark.integration
+
 REGIONS = ["aws:ap-northeast-1", "aws:eu-central-1", "aws:us-east-1", "aws:us-west-1"]
 BATCHES = {"size": "500 kB", "age": "50 ms", "acknowledged": True}
 KINDS = {"plain": {}, "inline": {"mempool": 10**9}, "batched": {"batches": BATCHES}}
@@ -51,6 +53,7 @@ def on_link(kind: str, source: int, target: int | None = None, **more: Any) -> d
     return {"rules": [{"kind": kind, **ends, **more}]}
 
 
+@pytest.mark.slow
 def test_a_validator_that_is_cut_off_commits_none_of_its_quarter(tmp_path: Path) -> None:
     clients = {"rate": "4000 /s", "size": "512 B"}
     cut = ALONE | {"until": "10 s"}
@@ -63,6 +66,7 @@ def test_a_validator_that_is_cut_off_commits_none_of_its_quarter(tmp_path: Path)
     assert total(run, kind="resent_batch") == 0
 
 
+@pytest.mark.slow
 def test_the_backlog_of_a_partition_takes_its_time_on_the_links(tmp_path: Path) -> None:
     halves = {"kind": "partition", "groups": [{"ids": [0, 1]}], "at": "2 s", "until": "12 s"}
     sections = batched(
@@ -87,6 +91,7 @@ def test_the_backlog_of_a_partition_takes_its_time_on_the_links(tmp_path: Path) 
     assert 490_000 < run.metric("transactions_committed") <= 500_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["creto", "pbft", "mysticeti"])
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(

@@ -47,6 +47,7 @@ def committed_by_gateway(folder, sections):
     return replicate.driver.payload._ended
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", CLIENTS)
 @pytest.mark.parametrize("trouble", ["crash", "silence"])
 def test_a_validator_is_served_only_while_it_has_a_path(kind, trouble, tmp_path):
@@ -72,6 +73,7 @@ def test_every_validator_of_a_one_way_ring_is_served(kind, tmp_path):
     assert min(committed_by_gateway(tmp_path, sections)) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["plain", "batched"])
 def test_transactions_cross_a_bridge_no_faster_than_its_bandwidth(kind, tmp_path):
     peers = nx.barbell_graph(3, 0)
@@ -88,6 +90,7 @@ def test_transactions_cross_a_bridge_no_faster_than_its_bandwidth(kind, tmp_path
     assert committed(60) > 0.8 * 60
 
 
+@pytest.mark.integration
 def test_a_batch_takes_the_fastest_path_and_crosses_each_edge_of_a_line_once(tmp_path):
     clients = {"rate": "50 /s", "batches": BATCHES}
     replicate = world(tmp_path, **over(tmp_path, nx.path_graph(5), clients=clients))
@@ -126,6 +129,7 @@ def test_the_way_to_the_leader_takes_as_long_with_a_mempool_as_without(tmp_path)
     assert committed("queued") == plain
 
 
+@pytest.mark.integration
 def test_chunks_follow_the_edges(tmp_path):
     peers = nx.barbell_graph(3, 0)
     sections = over(tmp_path, peers, CODED, duration="500 ms", record={"detail": "messages"})
@@ -147,6 +151,7 @@ def test_no_chunk_reaches_a_validator_without_a_path(tmp_path):
     assert not run.rows("messages", destination=6, outcome="delivered")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("generated", [False, True])
 def test_newcomers_join_a_graph_and_leave_its_edges_alone(generated, tmp_path):
     sections = over(tmp_path, nx.circular_ladder_graph(3))

@@ -38,6 +38,7 @@ def test_a_full_batch_closes_once_its_gateway_is_back(tmp_path):
     assert served(run, 3, second=2) == 2
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("carrier", [{}, {"mempool": 100}, {"batches": BATCHES}])
 def test_a_transaction_on_an_idle_connection_waits_for_its_timer(tmp_path, carrier):
     """It is first sent at 1 s. The timer of 244 ms expires at 2.99 s, and next at 4.95 s.
@@ -50,6 +51,7 @@ def test_a_transaction_on_an_idle_connection_waits_for_its_timer(tmp_path, carri
     assert 4.99 < blocks["proposed_ns"].max() / SECOND < 5.05
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("down_from", ["3 s", "4700 ms"])
 @pytest.mark.parametrize("kind", [{"acknowledged": True}, {"certificates": {}}])
 def test_a_restart_ends_the_backoff_of_batches(tmp_path, kind, down_from):

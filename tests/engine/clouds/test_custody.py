@@ -41,6 +41,7 @@ def service(**terms: Any) -> dict[str, Any]:
 # -- in a run -----------------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 def test_one_quota_is_shared_by_the_validators_of_a_region(tmp_path: Path) -> None:
     """Three votes a block at 6 /s: two blocks a second; each region has an account of its own."""
     asked = service(quota="6 /s", burst=1, latency="0 s", latency_p99="0 s")
@@ -62,6 +63,7 @@ def test_a_region_s_own_entry_comes_before_its_provider_s(tmp_path: Path) -> Non
     assert done.rows("signatures") == []
 
 
+@pytest.mark.integration
 def test_what_a_service_costs_is_its_answer_s_time(tmp_path: Path) -> None:
     """A vote in 200 ms more, at a quota that never binds: no block is faster than that."""
     local = ran(tmp_path / "local", **SIX, clouds={"custody": {"aws": {"kind": "local"}}})
@@ -71,6 +73,7 @@ def test_what_a_service_costs_is_its_answer_s_time(tmp_path: Path) -> None:
     assert remote.metric("block_latency_p50_ns") > local.metric("block_latency_p50_ns") + 200 * MS
 
 
+@pytest.mark.integration
 def test_who_asks_a_service_does_not_sign_on_its_own_processors(tmp_path: Path) -> None:
     """So that its first vote leaves when the answer is there, not a signature later."""
     short = SIX | {"duration": "3 s"}
@@ -85,6 +88,7 @@ def test_who_asks_a_service_does_not_sign_on_its_own_processors(tmp_path: Path) 
     assert busy["service"] < busy["local"]
 
 
+@pytest.mark.integration
 def test_faults_of_key_services_act_on_it(tmp_path: Path) -> None:
     throttle = {
         "kind": "kms_throttle",
@@ -105,6 +109,7 @@ def test_faults_of_key_services_act_on_it(tmp_path: Path) -> None:
     assert refused(keyless, "not_signed") > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["kms_throttled_at_peak", "kms_local_at_peak"])
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")
@@ -243,6 +248,7 @@ def test_a_key_left_out_is_refused(planned: CloudDeployment, template: dict[str,
     assert "6 ML_DSA_87 keys for 7 validators" in found["votes_signed_as_simulated"]
 
 
+@pytest.mark.slow
 def test_signing_plans_are_valid_in_their_region(template: dict[str, Any]) -> None:
     api = pytest.importorskip("cfnlint.api", reason="extra: cloud")
     config = pytest.importorskip("cfnlint.config")
@@ -251,6 +257,7 @@ def test_signing_plans_are_valid_in_their_region(template: dict[str, Any]) -> No
     assert [str(match) for match in found] == []
 
 
+@pytest.mark.slow
 def test_the_signing_plan_carried_out_has_a_key_a_validator(
     planned: CloudDeployment, template: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -286,6 +293,7 @@ def test_a_service_without_such_keys_is_simulated_but_not_planned() -> None:
         deployment(asked)
 
 
+@pytest.mark.integration
 def test_more_keys_than_a_stack_holds_are_refused() -> None:
     path = ROOT / "scenarios" / "clouds" / "kms_throttled_at_peak.yaml"
     many = "validators={count: 300, placement: {aws:us-gov-west-1: 298, az:usgovvirginia: 2}}"
@@ -295,6 +303,7 @@ def test_more_keys_than_a_stack_holds_are_refused() -> None:
         deployer.template(whole, whole.sites[0])
 
 
+@pytest.mark.integration
 def test_ran_is_repeatable(tmp_path: Path) -> None:
     digests = [ran(tmp_path / str(i), **SIX, clouds=service()).digest for i in range(2)]
     assert digests[0] == digests[1]

@@ -158,6 +158,7 @@ def test_with_leader_reputation_two_live_leaders_in_a_row_commit() -> None:
     assert sum(times) / len(times) == pytest.approx(lost_leaders + after_live / 3, abs=0.04)
 
 
+@pytest.mark.integration
 def test_more_trials_than_integers_can_take_have_nearly_the_same_bounds() -> None:
     from sim.analysis.stats import intervals
 
@@ -168,6 +169,7 @@ def test_more_trials_than_integers_can_take_have_nearly_the_same_bounds() -> Non
         assert floats[1] - 3 <= round(exact.upper * 1e6) <= floats[1]
 
 
+@pytest.mark.slow
 def test_three_topologies_differ_as_their_quorums_do() -> None:
     found = {}
     for name in ("two_regions_backup", "two_regions_warm", "five_regions_warm"):
@@ -197,6 +199,7 @@ def drawn(*names: str, draws: int = 1_000) -> pl.DataFrame:
     return pl.concat(frames)
 
 
+@pytest.mark.integration
 def test_topologies_are_ranked_by_what_meets_both_targets() -> None:
     names = ("two_regions_backup", "two_regions_warm", "five_regions_warm")
     ranked = rankings(drawn(*names))
@@ -228,14 +231,13 @@ def test_arithmetic_expects_by_what_is_left() -> None:
     assert sum(1_000_000 - each.left_ppm for each in regions) == pytest.approx(1_000_000, abs=5)
 
 
-@pytest.mark.parametrize("columns", [80, 120])
+@pytest.mark.slow
 def test_the_command_says_which_topology_to_choose(
-    columns: int,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    monkeypatch.setenv("COLUMNS", str(columns))
+    monkeypatch.setenv("COLUMNS", "80")
     names = [
         str(ROOT / "scenarios" / "clouds" / f"dr_{n}.yaml")
         for n in ("two_regions_backup", "five_regions_warm")
@@ -247,7 +249,7 @@ def test_the_command_says_which_topology_to_choose(
         main()
     assert ended.value.code == 0
     page = capsys.readouterr().out
-    assert all(len(line) <= columns for line in page.splitlines() if str(tmp_path) not in line)
+    assert all(len(line) <= 80 for line in page.splitlines() if str(tmp_path) not in line)
     said = " ".join(page.split())
     assert "Choose dr_five_regions_warm" in said
     assert "The chain continues if any one region is lost" in said

@@ -15,12 +15,14 @@ from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["misconfigured_nsg", "narrow_rules", "narrow_tunnels"])
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 
+@pytest.mark.slow
 def test_the_forgotten_rule_is_what_halts_the_chain(tmp_path: Path) -> None:
     file = ROOT / "scenarios" / "clouds" / "misconfigured_nsg.yaml"
     mended = load_scenario(file, ["clouds.allow=[{kind: validators}, {kind: agents}]"])

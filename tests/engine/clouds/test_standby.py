@@ -59,6 +59,7 @@ def test_a_stream_holds_what_has_not_arrived_and_says_how_old_the_copy_is() -> N
     assert stream.age_ns(8 * S) == S
 
 
+@pytest.mark.integration
 def test_the_order_of_the_sites_in_a_file_changes_no_table(tmp_path: Path) -> None:
     sites = [(WEST, VIRGINIA), (EAST, WEST), (VIRGINIA, EAST)]
     digests = []
@@ -69,6 +70,7 @@ def test_the_order_of_the_sites_in_a_file_changes_no_table(tmp_path: Path) -> No
     assert digests[0] == digests[1]
 
 
+@pytest.mark.slow
 def test_a_lost_region_comes_up_at_its_site_after_the_stages(tmp_path: Path) -> None:
     verdict, opened = ran(tmp_path, **sections())
     assert verdict == "met"
@@ -89,6 +91,7 @@ def test_a_lost_region_comes_up_at_its_site_after_the_stages(tmp_path: Path) -> 
     assert set(blocks.filter(pl.col("proposed_ns") > when["back"])["proposer"]) >= {0, 1, 2, 3}
 
 
+@pytest.mark.slow
 def test_who_comes_up_elsewhere_is_as_far_away_as_its_site(tmp_path: Path) -> None:
     _, opened = ran(tmp_path, **sections())
     votes = opened.table("traffic").filter(kind="vote", outcome="offered").collect()
@@ -122,6 +125,7 @@ class Accusations(NullRecorder):
             self.rows.append(values)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at_ms", [10_000, 10_232, 10_290, 10_777, 12_117])
 def test_nobody_contradicts_what_it_had_signed(at_ms: int, tmp_path: Path) -> None:
     """Wherever in a view the loss comes: who comes up again signs in later views only."""
@@ -137,6 +141,7 @@ def test_nobody_contradicts_what_it_had_signed(at_ms: int, tmp_path: Path) -> No
     assert sink.rows == []
 
 
+@pytest.mark.slow
 def test_two_regions_that_come_up_one_after_the_other_take_the_chain_on(tmp_path: Path) -> None:
     """The first alone is too little to draw who is left out of their view: it joins them there."""
     asked = sections(promotion={"kind": "lognormal", "median": "4 s", "sigma": 1})
@@ -152,6 +157,7 @@ def test_two_regions_that_come_up_one_after_the_other_take_the_chain_on(tmp_path
     assert steps(opened, texas)["back"] < 60 * S
 
 
+@pytest.mark.integration
 def test_a_place_that_still_runs_is_held_back(tmp_path: Path) -> None:
     """An identity never runs twice: a region that is only cut off comes up nowhere else."""
     asked = sections()
@@ -164,6 +170,7 @@ def test_a_place_that_still_runs_is_held_back(tmp_path: Path) -> None:
     assert when["back"] > 40 * S
 
 
+@pytest.mark.integration
 def test_nobody_moves_while_the_rest_makes_a_quorum(tmp_path: Path) -> None:
     asked = sections()
     asked["validators"] = {"count": 10, "placement": {WEST: 4, EAST: 2, VIRGINIA: 4}}
@@ -178,6 +185,7 @@ def test_nobody_moves_while_the_rest_makes_a_quorum(tmp_path: Path) -> None:
     assert "decided" not in steps(opened, EAST)
 
 
+@pytest.mark.slow
 def test_a_short_loss_ends_what_had_been_ordered(tmp_path: Path) -> None:
     asked = sections(decision=fixed("20 s"))
     asked["faults"] = [lost(until="15 s")]
@@ -189,6 +197,7 @@ def test_a_short_loss_ends_what_had_been_ordered(tmp_path: Path) -> None:
     assert "decided" not in when
 
 
+@pytest.mark.slow
 def test_failing_back_loses_no_commit(tmp_path: Path) -> None:
     """One after the other, each once it has caught up; the chain goes on all the while."""
     asked = sections(fail_back=fixed("5 s"))
@@ -224,6 +233,7 @@ def test_failing_back_loses_no_commit(tmp_path: Path) -> None:
     assert after.filter(pl.col("second") > 55)["age_ns"].max() < S
 
 
+@pytest.mark.slow
 def test_the_stream_lags_where_more_is_written_than_it_carries(tmp_path: Path) -> None:
     """16 Mbit/s into 8 Mbit/s: after t seconds half of it has arrived, so the copy is t / 2 old."""
     asked = sections(records=[{"at": "0 s", "rate": "16 Mbit/s"}], stream="8 Mbit/s")
@@ -238,6 +248,7 @@ def test_the_stream_lags_where_more_is_written_than_it_carries(tmp_path: Path) -
     assert rows["written_bytes"].sum() - rows["arrived_bytes"].sum() == rows["waiting_bytes"][-1]
 
 
+@pytest.mark.slow
 def test_a_cut_stream_waits_and_then_catches_up(tmp_path: Path) -> None:
     asked = sections(records=[{"at": "0 s", "rate": "1 Mbit/s"}])
     cut = {"kind": "partition", "groups": [{"regions": [WEST]}, {"regions": [VIRGINIA]}]}
@@ -250,6 +261,7 @@ def test_a_cut_stream_waits_and_then_catches_up(tmp_path: Path) -> None:
     assert age[24] <= 1.1 * S
 
 
+@pytest.mark.slow
 def test_backups_are_as_old_as_the_last_one(tmp_path: Path) -> None:
     """An hour between two: what is lost half an hour after the last is half an hour old."""
     asked = sections(standby="backup", state="1 MB", restore="8 Mbit/s")
@@ -268,6 +280,7 @@ def test_backups_are_as_old_as_the_last_one(tmp_path: Path) -> None:
     assert when["readied"] == when["decided"] + 3 * S
 
 
+@pytest.mark.integration
 def test_the_loss_of_a_site_stops_who_has_come_up_there(tmp_path: Path) -> None:
     asked = sections()
     asked["faults"] = [lost(), lost(VIRGINIA, at="30 s", until="35 s")]
@@ -283,6 +296,7 @@ def test_the_loss_of_a_site_stops_who_has_come_up_there(tmp_path: Path) -> None:
     assert world.close(60 * S) == ()
 
 
+@pytest.mark.integration
 def test_nobody_comes_up_at_a_site_that_is_down(tmp_path: Path) -> None:
     asked = sections()
     asked["faults"] = [lost(), lost(VIRGINIA, at="11 s", until="35 s")]
@@ -292,6 +306,7 @@ def test_nobody_comes_up_at_a_site_that_is_down(tmp_path: Path) -> None:
     assert when["held_back"] < 35 * S < when["routed"] < when["back"]
 
 
+@pytest.mark.slow
 def test_a_region_can_be_lost_twice(tmp_path: Path) -> None:
     asked = sections(fail_back=fixed("3 s"))
     asked["duration"] = "80 s"
@@ -308,6 +323,7 @@ def test_a_region_can_be_lost_twice(tmp_path: Path) -> None:
     assert 25 * S < failed_back[0] < 45 * S < 65 * S < failed_back[1]
 
 
+@pytest.mark.slow
 def test_a_home_that_fails_again_halfway_is_returned_to_later(tmp_path: Path) -> None:
     """Struck again 4 s after the order: who is there crashes, who is not yet stays away."""
     asked = sections(fail_back=fixed("2 s"))
@@ -325,6 +341,7 @@ def test_a_home_that_fails_again_halfway_is_returned_to_later(tmp_path: Path) ->
     assert steps(opened)["failed_back"] > 45 * S
 
 
+@pytest.mark.slow
 def test_what_only_the_lost_place_knew_is_gone_and_shows(tmp_path: Path) -> None:
     """Seven of ten alone make a quorum: what they committed before the copy left contradicts."""
     asked = sections(stream="1 kbit/s", records=[{"at": "0 s", "rate": "1 Mbit/s"}])
@@ -339,6 +356,7 @@ def test_what_only_the_lost_place_knew_is_gone_and_shows(tmp_path: Path) -> None
     assert "agreement" in violated
 
 
+@pytest.mark.slow
 def test_a_run_is_the_same_twice(tmp_path: Path) -> None:
     asked = scenario(tmp_path, **sections(fail_back=fixed("5 s")))
     first = run(asked, tmp_path / "a").digest
@@ -355,6 +373,7 @@ SCENARIOS = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [SCENARIOS[0], *(pytest.param(each, marks=pytest.mark.slow) for each in SCENARIOS[1:])]
 )

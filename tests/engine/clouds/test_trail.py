@@ -108,6 +108,7 @@ def test_figures_say_what_their_sources_say() -> None:
         assert normal.cdf(at) == pytest.approx(share, abs=0.001)
 
 
+@pytest.mark.integration
 def test_a_run_s_acts_are_recorded_where_they_happened(tmp_path: Path) -> None:
     done = ran(
         tmp_path,
@@ -135,6 +136,7 @@ def test_a_run_s_acts_are_recorded_where_they_happened(tmp_path: Path) -> None:
     assert done.metric("trail_delay_p50_ns") == 2 * SECOND
 
 
+@pytest.mark.integration
 def test_the_audit_log_is_shipped_where_its_keeper_is(tmp_path: Path) -> None:
     delivery = {"audit": {"delivery": {"aws": {"kind": "fixed", "value": "1 s"}}}}
     pytest.importorskip("cedarpy", reason="extra: compliance")
@@ -147,6 +149,7 @@ def test_the_audit_log_is_shipped_where_its_keeper_is(tmp_path: Path) -> None:
     assert all(row["visible_ns"] == row["time_ns"] + SECOND for row in seen)
 
 
+@pytest.mark.slow
 def test_the_scenario_meets_what_it_expects(tmp_path: Path) -> None:
     name = ROOT / "scenarios" / "clouds" / "trail_behind_a_lost_region.yaml"
     outcome = run(load_scenario(name), tmp_path)

@@ -64,6 +64,7 @@ def test_tunnels_join_only_different_providers() -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("load", [{"agents": PEOPLE}, {"clients": CLIENTS}])
 def test_a_wide_tunnel_is_busy_for_every_byte_and_delays_none(
     tmp_path: Path, load: dict[str, Any]
@@ -76,6 +77,7 @@ def test_a_wide_tunnel_is_busy_for_every_byte_and_delays_none(
     assert wide.frame("latency").equals(free.frame("latency"))
 
 
+@pytest.mark.integration
 def test_twice_the_load_that_fits_adds_a_second_of_delay_per_second(tmp_path: Path) -> None:
     """10 agents at AWS send 50 messages of 10 kB per second to Azure: 4 Mbit/s into 2 Mbit/s."""
     messages = {"arrivals": {"kind": "poisson", "rate": "10 /s"}, "size": "10 kB"}
@@ -94,6 +96,7 @@ def test_twice_the_load_that_fits_adds_a_second_of_delay_per_second(tmp_path: Pa
     assert arrived_bytes * 8 / 4 == pytest.approx(2e6, rel=0.1)
 
 
+@pytest.mark.integration
 def test_with_relays_each_batch_crosses_the_tunnel_once(tmp_path: Path) -> None:
     """Each side submits 500 transactions of 5,120 B per second, which is 41 % of 50 Mbit/s.
 
@@ -105,6 +108,7 @@ def test_with_relays_each_batch_crosses_the_tunnel_once(tmp_path: Path) -> None:
     assert 410_000 < tunnel.sustained_ppm < 520_000
 
 
+@pytest.mark.integration
 def test_consensus_alone_saturates_a_tunnel_which_is_then_the_bottleneck(tmp_path: Path) -> None:
     eager = {"timer_base": "2 s", "min_block_interval": "0 ms"}
     ran = tunnelled(tmp_path / "run", "2 Mbit/s", consensus=eager, duration="5 s")

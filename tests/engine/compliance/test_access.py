@@ -207,6 +207,7 @@ def test_privileged_actions_are_refused_while_the_log_is_unwritable() -> None:
         act(made, "ada", "restart")
 
 
+@pytest.mark.integration
 @settings(max_examples=40, deadline=None)
 @given(st.lists(st.integers(0, 6 * S), min_size=1, max_size=30), st.integers(0, 5 * S))
 def test_a_revoked_right_is_used_for_no_longer_than_the_cache_lives(

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.engine.compliance.worlds import PEOPLE, world
 from tests.engine.worlds import crash
 
 
+@pytest.mark.integration
 def test_a_critical_alert_is_an_incident_once(tmp_path: Path) -> None:
     """IR.L2-3.6.1, ir-5: half the validators fall silent; somebody looks, tells, and closes."""
     done = world(

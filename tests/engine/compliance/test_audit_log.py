@@ -251,6 +251,7 @@ def test_a_split_view_convicts_its_keeper_and_nobody_else() -> None:
     assert not forged.holds(verify)
 
 
+@pytest.mark.integration
 @settings(max_examples=60, deadline=None)
 @given(st.integers(2, 60), st.data())
 def test_random_tampering_is_found_or_said_to_be_beyond_the_heads(

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+import pytest
+
 from tests.engine.worlds import SECOND, Ran
+
+pytestmark = pytest.mark.integration
 
 TWO_PERSONS = ("slash", "deploy", "grant_role")
 OF_THE_LOG = {

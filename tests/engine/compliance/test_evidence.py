@@ -49,6 +49,7 @@ def test_families_of_cmmc_are_whole() -> None:
     }
 
 
+@pytest.mark.integration
 def test_proofs_are_rows_of_the_run(life: Ran) -> None:
     lines = {line.control: line for line in collect(life.run)}
     assert lines["AU.L2-3.3.1"].rows == life.frame("audit").height
@@ -61,6 +62,7 @@ def test_proofs_are_rows_of_the_run(life: Ran) -> None:
     assert len(shown) > 70
 
 
+@pytest.mark.slow
 def test_a_late_notification_contradicts_its_article(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -78,11 +80,13 @@ def test_a_late_notification_contradicts_its_article(
     assert (lines["33(1)"].contrary, lines["33(1)"].shown) == (1, "contradicted")
 
 
+@pytest.mark.integration
 def test_a_run_without_compliance_has_none(tmp_path: Path) -> None:
     with pytest.raises(RunError, match="has no `compliance` section"):
         collect(on_disk(tmp_path, duration="1 s").run)
 
 
+@pytest.mark.integration
 def test_the_command_writes_the_whole_table(
     life: Ran, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -104,6 +108,7 @@ def test_the_command_writes_the_whole_table(
     assert ended.value.code == 2
 
 
+@pytest.mark.integration
 def test_the_report_has_a_dashboard(life: Ran) -> None:
     page = render(life.run)
     assert "<h2>Compliance</h2>" in page

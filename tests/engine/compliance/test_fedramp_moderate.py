@@ -10,6 +10,8 @@ import pytest
 from sim.export.report.controls import PROBES, collect
 from tests.engine.worlds import MS, SECOND, Ran
 
+pytestmark = pytest.mark.integration
+
 
 def test_ac_2_accounts_end_when_they_are_contained(life: Ran) -> None:
     """ac-2: after containment an account acts no more, and no session of it is left."""

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from tests.engine.worlds import MS, SECOND, Ran
+
+pytestmark = pytest.mark.integration
 
 HOUR = 3_600 * SECOND
 DAY = 24 * HOUR

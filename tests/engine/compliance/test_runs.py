@@ -11,6 +11,8 @@ from sim.monitor.compliance import AuditLogIntact, ErasureComplete
 from tests.engine.compliance.worlds import AUDIT, DATA, PEOPLE, PLACES, SERVICE, everything, world
 from tests.engine.worlds import EAST, SECOND, WEST, ran
 
+pytestmark = pytest.mark.integration
+
 
 def test_a_run_with_everything_repeats_itself(tmp_path: Path) -> None:
     """Same scenario and seed, same digest; real signatures of heads change nothing."""
@@ -58,6 +60,7 @@ def test_acts_of_agents_are_counted_by_class_action_and_second(tmp_path: Path) -
 CONTAINED = {"react": "100 ms", "step": "100 ms"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("insider", "outcome", "finding"),
     [

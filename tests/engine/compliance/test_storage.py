@@ -49,10 +49,12 @@ def test_the_store_holds_what_the_tables_hold(first: Ran, tmp_path: Path) -> Non
         assert str(tmp_path.parent).encode() not in path.read_bytes(), path.name
 
 
+@pytest.mark.integration
 def test_keeping_it_changes_no_digest(first: Ran, tmp_path: Path) -> None:
     assert world(tmp_path, **SECTIONS).digest == first.digest
 
 
+@pytest.mark.integration
 def test_a_later_run_starts_from_it(first: Ran, tmp_path: Path) -> None:
     """The one who was slashed begins with less; the log begins with the root of the one before."""
     later = world(

@@ -18,6 +18,7 @@ from sim.world.crypto.costs import known_costs
 from sim.world.network.tables import uniform_tables
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", [SimPyLoop, CompiledLoop])
 @pytest.mark.parametrize("step_ns", [1, 700, 100_000])
 def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns, kind):

@@ -60,6 +60,7 @@ class Steps:
         self._monkeypatch.setattr(owner, name, watched)
 
 
+@pytest.mark.integration
 def test_each_message_timer_and_fault_has_a_step_of_its_own(tmp_path, monkeypatch):
     steps = Steps(monkeypatch)
     steps.watch(Driver, "deliver")
@@ -96,6 +97,7 @@ def test_a_step_of_simpy_completes_each_time_step_of_the_agents(tmp_path, monkey
     assert None not in steps.calls["advance"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["clients", "coded_blocks", "compliance", "protocols"])
 def test_the_queue_of_compiled_runs_gives_the_released_digests(name, tmp_path, monkeypatch):
     monkeypatch.setattr(resolved, "Loop", CompiledLoop)

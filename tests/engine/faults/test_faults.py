@@ -27,6 +27,7 @@ def nobody_is_accused(done: Ran) -> None:
     assert done.rows("violations") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["crash", "amnesia_crash"])
 def test_a_minority_crash_does_not_stop_the_chain(kind: str, tmp_path: Path) -> None:
     done = faulty(tmp_path, crash([5, 6], "1 s", "4 s", kind), consensus=SHORT)
@@ -42,6 +43,7 @@ def test_a_minority_crash_does_not_stop_the_chain(kind: str, tmp_path: Path) -> 
     assert max(row["height"] for row in heights) >= last - 2
 
 
+@pytest.mark.integration
 def test_a_crash_beyond_the_quorum_halts_until_the_restart(tmp_path: Path) -> None:
     """Votes that survived on disk convict nobody when they come back (three of seven restart)."""
     done = faulty(tmp_path, crash([4, 5, 6], "1 s", "3 s"))
@@ -52,6 +54,7 @@ def test_a_crash_beyond_the_quorum_halts_until_the_restart(tmp_path: Path) -> No
     assert done.commits_between(4 * SECOND, 5 * SECOND) >= 10
 
 
+@pytest.mark.integration
 def test_validators_that_restart_together_reach_one_another_at_once(tmp_path: Path) -> None:
     everyone = crash(range(4), "200 ms", "300 ms")
     done = ran(tmp_path, duration="400 ms", faults=[everyone], record={"detail": "messages"})
@@ -60,6 +63,7 @@ def test_validators_that_restart_together_reach_one_another_at_once(tmp_path: Pa
     assert {row["outcome"] for row in first} == {"delivered"}
 
 
+@pytest.mark.slow
 def test_a_restarted_validator_keeps_its_blocks_unless_it_has_amnesia(tmp_path: Path) -> None:
     """After a plain crash a validator commits each height once, after amnesia all of them again."""
     kept = faulty(tmp_path / "kept", crash([6], "3 s", "4 s"))
@@ -71,6 +75,7 @@ def test_a_restarted_validator_keeps_its_blocks_unless_it_has_amnesia(tmp_path: 
         assert max(heights) >= done.metric("blocks_committed") - 3
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("until", [None, "1410 ms"])
 def test_what_has_not_left_when_its_sender_crashes_never_comes(
     until: str | None, tmp_path: Path
@@ -98,6 +103,7 @@ def test_what_has_not_left_when_its_sender_crashes_never_comes(
     assert sum(row["messages"] for row in came) == left
 
 
+@pytest.mark.integration
 def test_a_crash_forever(tmp_path: Path) -> None:
     done = faulty(tmp_path, crash([6], "2 s", None))
     assert done.verdict == "met"
@@ -105,6 +111,7 @@ def test_a_crash_forever(tmp_path: Path) -> None:
     assert [row["event"] for row in done.rows("faults")] == ["begin"]
 
 
+@pytest.mark.integration
 def test_overlapping_crashes_end_with_the_last(tmp_path: Path) -> None:
     """A crash that is certain to meet another one is refused; a drawn one counts once."""
     drawn = crash([6], "2 s", None) | {"lasting": {"kind": "fixed", "value": "2 s"}}
@@ -126,6 +133,7 @@ def test_amnesia_within_a_crash_is_amnesia_when_the_crash_ends(tmp_path: Path) -
     assert halted.monitors.accountable == 0b0111
 
 
+@pytest.mark.slow
 def test_liveness_may_be_asked_for_from_a_time_on(tmp_path: Path) -> None:
     """A loss of everything for two seconds, which no heal ends: asked for later on, all is well."""
     cut = {"kind": "drop", "from": {"ids": [3, 4, 5, 6]}, "start": "1 s", "end": "3 s"}
@@ -136,6 +144,7 @@ def test_liveness_may_be_asked_for_from_a_time_on(tmp_path: Path) -> None:
         assert done.verdict == verdict
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("one_way", [False, True])
 def test_a_partition_without_quorum_halts_and_heals(one_way: bool, tmp_path: Path) -> None:
     done = faulty(
@@ -150,6 +159,7 @@ def test_a_partition_without_quorum_halts_and_heals(one_way: bool, tmp_path: Pat
     assert done.dropped()["link_rule"] > 0
 
 
+@pytest.mark.integration
 def test_a_one_way_partition_loses_one_direction_only(tmp_path: Path) -> None:
     """Who is deaf but not mute is heard: with one receiver cut off, nobody lacks its votes."""
     cut: dict[str, Any] = {"kind": "partition", "at": "1 s", "until": "4 s", "one_way": True}
@@ -168,6 +178,7 @@ def test_a_one_way_partition_loses_one_direction_only(tmp_path: Path) -> None:
     assert [t for t in times["mute"] if inside[0] < t < inside[1]]
 
 
+@pytest.mark.integration
 def test_a_partition_with_a_quorum_on_one_side_goes_on_there(tmp_path: Path) -> None:
     done = faulty(
         tmp_path,
@@ -180,6 +191,7 @@ def test_a_partition_with_a_quorum_on_one_side_goes_on_there(tmp_path: Path) -> 
     assert sorted(set(inside)) == [0, 1, 2, 3, 4]
 
 
+@pytest.mark.integration
 def test_flapping_cuts_and_heals_in_turns(tmp_path: Path) -> None:
     done = faulty(
         tmp_path,
@@ -208,6 +220,7 @@ def test_liveness_is_violated_by_a_halt_that_outlasts_the_bound(tmp_path: Path) 
     assert [row["monitor"] for row in done.rows("violations")] == ["liveness"]
 
 
+@pytest.mark.slow
 def test_a_slow_node_slows_its_own_views_and_recovers(tmp_path: Path) -> None:
     """Three verifications a vote at 200 times the cost: the quorum waits for a slow one."""
     pace = {"min_block_interval": None, "timer_base": "5 s"}
@@ -221,6 +234,7 @@ def test_a_slow_node_slows_its_own_views_and_recovers(tmp_path: Path) -> None:
     assert done.metric("timeouts") == 0
 
 
+@pytest.mark.slow
 def test_a_throttle_holds_while_it_lasts(tmp_path: Path) -> None:
     pace = {"min_block_interval": None, "timer_base": "5 s"}
     everyone = {"ids": list(range(7))}
@@ -233,6 +247,7 @@ def test_a_throttle_holds_while_it_lasts(tmp_path: Path) -> None:
     assert after * 10 > before * 9
 
 
+@pytest.mark.slow
 def test_the_strongest_of_overlapping_throttles_applies(tmp_path: Path) -> None:
     """The stronger one ends first: the weaker one is still in force, and then none."""
     pace = {"min_block_interval": None, "timer_base": "5 s"}

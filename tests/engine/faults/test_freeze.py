@@ -53,6 +53,7 @@ def check_silence(done: Ran, node: int, from_ms: int, to_ms: int) -> None:
     assert not heights_of(done, node, from_ms, to_ms)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", cases(*PROTOCOLS))
 def test_it_is_silent_loses_nothing_and_continues(kind: str, tmp_path: Path) -> None:
     done = ran_on(tmp_path, kind, fault("freeze", [6], 500, 900), duration="1500 ms", **TRACED)
@@ -66,6 +67,7 @@ def test_it_is_silent_loses_nothing_and_continues(kind: str, tmp_path: Path) -> 
     assert done.rows("violations") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CARRIERS)
 def test_it_holds_for_every_way_of_sending(name: str, tmp_path: Path) -> None:
     freeze = fault("freeze", [6], 200, 600)
@@ -77,6 +79,7 @@ def test_it_holds_for_every_way_of_sending(name: str, tmp_path: Path) -> None:
     assert done.rows("violations") == []
 
 
+@pytest.mark.integration
 def test_an_overdue_timer_fires_before_the_messages_that_waited(tmp_path: Path) -> None:
     done = ran_on(tmp_path, "creto", fault("freeze", [6], 500, 900), duration="1 s", **TRACED)
     later = [row for row in done.rows("messages", source=6) if row["sent_ns"] >= 900 * MS]
@@ -84,12 +87,14 @@ def test_an_overdue_timer_fires_before_the_messages_that_waited(tmp_path: Path) 
     assert (first["kind"], first["sent_ns"]) == ("timeout", 900 * MS)
 
 
+@pytest.mark.integration
 def test_the_transactions_of_a_frozen_validator_wait_for_it(tmp_path: Path) -> None:
     done = ran_on(tmp_path, "tendermint", fault("freeze", [6], 0))
     # Of 400 transactions, a seventh are its clients'. The last 200 ms may still be under way.
     assert 360 * 6 // 7 <= done.metric("transactions_committed") <= 400 * 6 // 7 + 1
 
 
+@pytest.mark.integration
 def test_ballots_that_are_counted_in_bulk_wait_too(tmp_path: Path) -> None:
     world = {"validators": {"count": 13, "placement": [WEST, EAST]}, "duration": "700 ms"}
     world["consensus"] = {"timer_base": "300 ms"}
@@ -99,6 +104,7 @@ def test_ballots_that_are_counted_in_bulk_wait_too(tmp_path: Path) -> None:
     assert not heights_of(bulk, 3, 121, 500)
 
 
+@pytest.mark.integration
 def test_a_frozen_third_pauses_the_chain_and_halts_it_if_that_lasts(tmp_path: Path) -> None:
     paused = ran_on(tmp_path, "tendermint", fault("freeze", THREE, 300, 800), duration="1 s")
     assert paused.commits_between(320 * MS, 800 * MS) == 0
@@ -108,6 +114,7 @@ def test_a_frozen_third_pauses_the_chain_and_halts_it_if_that_lasts(tmp_path: Pa
     assert halted.metric("signing_weight_ppm") == 4 * 10**6 // 7
 
 
+@pytest.mark.integration
 def test_overlapping_freezes_end_with_the_last(tmp_path: Path) -> None:
     freezes = fault("freeze", [6], 200, 500), fault("freeze", [6], 400, 700)
     done = ran_on(tmp_path, "tendermint", *freezes, duration="1200 ms", **TRACED)
@@ -115,6 +122,7 @@ def test_overlapping_freezes_end_with_the_last(tmp_path: Path) -> None:
     assert has_caught_up(done, 6)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("crash_ms", [(400, 500), (100, 500), (400, 800)])
 def test_a_crash_loses_what_waited_and_the_restart_awaits_both_ends(
     crash_ms: tuple[int, int], tmp_path: Path
@@ -128,6 +136,7 @@ def test_a_crash_loses_what_waited_and_the_restart_awaits_both_ends(
     assert has_caught_up(done, 6)
 
 
+@pytest.mark.integration
 def test_a_frozen_attacker_does_not_attack(tmp_path: Path) -> None:
     spam = {"kind": "timeout_spam", "nodes": {"ids": [6]}}
     freeze = fault("freeze", [6], 200, 500)
@@ -136,6 +145,7 @@ def test_a_frozen_attacker_does_not_attack(tmp_path: Path) -> None:
     assert any(row["sent_ns"] >= 500 * MS for row in done.rows("messages", source=6))
 
 
+@pytest.mark.integration
 def test_a_checkpoint_holds_what_waits(tmp_path: Path) -> None:
     sections = sections_of(tmp_path, "pbft", faults=[fault("freeze", [6], 100, 400)])
     world = build(scenario(tmp_path, **sections | CARRIERS["batches"]), 0, sink := NullRecorder())
@@ -151,6 +161,7 @@ def test_a_checkpoint_holds_what_waits(tmp_path: Path) -> None:
     assert min(states[0][1]) >= max(states[0][1]) - 1
 
 
+@pytest.mark.integration
 def test_the_viewer_shows_who_is_frozen(tmp_path: Path) -> None:
     sections = sections_of(tmp_path, "creto", faults=[fault("freeze", THREE, 300)], duration="1 s")
     text, data = read(sim.open_run(on_disk(tmp_path, **sections).run.path).view())

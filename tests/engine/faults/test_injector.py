@@ -10,6 +10,8 @@ import pytest
 from tests.engine.worlds import AGENTS, EAST, MS, SECOND, WEST, Ran, crash, ran
 from tests.faults.effects import refused, struck
 
+pytestmark = pytest.mark.integration
+
 SEVEN: dict[str, Any] = {"duration": "5 s", "validators": {"count": 7}}
 STILL: dict[str, Any] = {"cooldown_epochs": 1000, "missed": ["90 %", "95 %"]}
 PLACES = {"count": 6, "placement": {WEST: 3, EAST: 3}}
@@ -20,6 +22,7 @@ def nobody_is_accused(done: Ran) -> None:
     assert done.rows("violations") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_who_cannot_write_never_contradicts_itself(seed: int, tmp_path: Path) -> None:
     """Disks fail half of the time and are slow, and validators crash meanwhile: what left was
@@ -88,6 +91,7 @@ def test_a_slow_clock_that_is_set_right_gives_up_at_once(tmp_path: Path) -> None
     nobody_is_accused(jumped)
 
 
+@pytest.mark.slow
 def test_a_fault_and_an_attack_share_a_validator(tmp_path: Path) -> None:
     """The mind sits on a struck computer: its core cannot sign, so there is nothing to double."""
     double = {"kind": "double_vote", "nodes": {"ids": [3]}, "start": "1200 ms", "end": "2900 ms"}
@@ -129,6 +133,7 @@ def with_agents(folder: Path, *faults: dict[str, Any]) -> Ran:
     )
 
 
+@pytest.mark.slow
 def test_outages_and_links_strike_the_gateways_too(tmp_path: Path) -> None:
     """Agents feel what their gateways feel, and every message has an account."""
     window = {"at": "2 s", "until": "4 s"}
@@ -154,6 +159,7 @@ def test_outages_and_links_strike_the_gateways_too(tmp_path: Path) -> None:
     assert slow.metric(p99) > calm.metric(p99) + 800 * MS
 
 
+@pytest.mark.slow
 def test_a_skewed_clock_does_not_reach_the_agents(tmp_path: Path) -> None:
     """Only when blocks are committed may differ for them."""
     skew = {"kind": "clock_skew", "nodes": {"ids": [0]}, "at": "2 s", "ahead": "1 h"}

@@ -42,6 +42,7 @@ def on_agents(links: LinkRules, now_ns: int) -> dict[tuple[int, int], LinkEffect
     }
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "sections",
     [{"network": SLOWER_BY_RULE, "faults": [CUT]}, {"faults": [SLOWER, CUT]}],
@@ -63,6 +64,7 @@ def test_a_delay_does_not_join_the_sides_of_twins(tmp_path: Path) -> None:
     assert added_ns(links.judge(0, 2, 0, 0)) == 2 * MS
 
 
+@pytest.mark.integration
 def test_agents_and_validators_get_the_same_loss_and_delay(tmp_path: Path) -> None:
     """The first rule takes 20 % of the messages, and the second drops half of the others."""
     rules = [
@@ -102,6 +104,7 @@ def test_loss_of_the_network_compounds_with_that_of_faults_for_agents(tmp_path: 
     assert made.agent_model._world.links.loss_ppb[0, 2] == 1_000_000_000 - 900_000_000 // 4
 
 
+@pytest.mark.slow
 def test_a_cut_stays_shut_for_agents_while_another_fault_comes_and_goes(tmp_path: Path) -> None:
     """Registrations made behind the cut are lost with their hosts, unless their copies got out."""
     agents = {
@@ -163,6 +166,7 @@ _CUTS = st.tuples(
 _FAULTS = (_ON_LINKS | _CUTS).map(lambda parts: {k: v for part in parts for k, v in part.items()})
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(faults=st.lists(_FAULTS, min_size=2, max_size=5), data=st.data())
 def test_the_order_of_faults_changes_no_outcome_of_a_link(
@@ -181,6 +185,7 @@ def test_the_order_of_faults_changes_no_outcome_of_a_link(
     assert outcomes(data.draw(st.permutations(faults))) == outcomes(faults)
 
 
+@pytest.mark.integration
 def test_the_order_of_faults_changes_no_table_but_their_own(tmp_path: Path) -> None:
     faults = [
         {"kind": "crash", "nodes": {"random": 1}, "at": "500 ms", "until": "1 s"},

@@ -45,6 +45,7 @@ def test_a_release_that_does_not_start_on_half_of_tendermint_halts_it(tmp_path: 
     assert done.metric("halted_since_ns") < 400 * MS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", cases(*RULES, "program"))
 def test_a_bad_release_stops_the_chain_until_it_is_rolled_back(kind: str, tmp_path: Path) -> None:
     release = bad_release(THREE, bad_version={"noticed_after": "600 ms"})
@@ -57,6 +58,7 @@ def test_a_bad_release_stops_the_chain_until_it_is_rolled_back(kind: str, tmp_pa
     assert done.rows("violations") == []
 
 
+@pytest.mark.integration
 def test_a_rollout_on_a_baseline_is_aborted_when_commits_stop(tmp_path: Path) -> None:
     release = bad_release(THREE, abort_on={"no_commit_for": "1 s"})
     done = ran_on(tmp_path, "pbft", release, duration="3500 ms")
@@ -76,6 +78,7 @@ def test_only_monitors_that_watch_a_baseline_may_abort_its_rollout(tmp_path: Pat
         scenario(tmp_path, **sections_of(tmp_path, "pbft", faults=[release]))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", cases(*RULES))
 def test_validators_whose_disks_fail_do_not_vote(kind: str, tmp_path: Path) -> None:
     done = ran_on(tmp_path, kind, fault("failing_disk", THREE, 300, 800))
@@ -85,12 +88,14 @@ def test_validators_whose_disks_fail_do_not_vote(kind: str, tmp_path: Path) -> N
     assert done.rows("violations") == []
 
 
+@pytest.mark.integration
 def test_disks_that_fail_for_good_halt_a_baseline(tmp_path: Path) -> None:
     done = ran_on(tmp_path, "tendermint", fault("failing_disk", THREE, 300), duration="1 s")
     assert done.metric("halted_since_ns") < 350 * MS
     assert done.metric("signing_weight_ppm") == 4 * 10**6 // 7
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("kind", "follows"), [("failing_disk", True), ("full_disk", False)])
 def test_only_a_full_disk_keeps_a_validator_from_following_the_chain(
     kind: str, follows: bool, tmp_path: Path
@@ -102,6 +107,7 @@ def test_only_a_full_disk_keeps_a_validator_from_following_the_chain(
     assert has_caught_up(done, 6)
 
 
+@pytest.mark.integration
 def test_a_block_of_tendermint_waits_for_two_more_writes(tmp_path: Path) -> None:
     slow = fault("slow_disk", list(range(7)), 0) | {"write": "20 ms"}
     world = {"duration": "1 s", "consensus": {"timer_base": "500 ms"}}
@@ -118,6 +124,7 @@ def test_a_program_cannot_be_told_of_its_disk(kind: str, tmp_path: Path) -> None
         scenario(tmp_path, **sections_of(tmp_path, "program", faults=[stated]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", cases(*RULES, "program"))
 def test_a_validator_without_its_data_catches_up_from_genesis(kind: str, tmp_path: Path) -> None:
     done = ran_on(tmp_path, kind, fault("amnesia_crash", [6], 600, 700))
@@ -127,6 +134,7 @@ def test_a_validator_without_its_data_catches_up_from_genesis(kind: str, tmp_pat
     assert done.rows("violations") == []
 
 
+@pytest.mark.integration
 def test_it_takes_a_snapshot_if_its_peers_have_pruned_the_blocks(tmp_path: Path) -> None:
     pruning = {"store_blocks": 16, "min_block_interval": "10 ms"}
     world = {"duration": "1300 ms", "validators": {"count": 4}, "consensus": pruning}
@@ -135,6 +143,7 @@ def test_it_takes_a_snapshot_if_its_peers_have_pruned_the_blocks(tmp_path: Path)
     assert (row["node"], row["from_height"], row["outcome"]) == (3, 0, "rejoined")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["tendermint", "pbft"])
 @pytest.mark.parametrize(("restart", "forks"), [("crash", False), ("amnesia_crash", True)])
 def test_two_of_four_that_lose_their_data_sign_a_second_history(

@@ -55,6 +55,7 @@ def double_voting(folder: Path, strategy: Settings, abort_on: Settings | None) -
 # What calls it off
 
 
+@pytest.mark.integration
 def test_an_alert_calls_a_canary_off_before_the_others_follow(tmp_path: Path) -> None:
     done = double_voting(tmp_path, CANARY, {"alerts": ["offence_proved"], "reaction": "300 ms"})
     (row,) = done.rows("rollouts")
@@ -79,6 +80,7 @@ def test_an_alert_calls_a_canary_off_before_the_others_follow(tmp_path: Path) ->
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("attack", "rule"),
     [
@@ -101,6 +103,7 @@ def test_other_bad_versions_are_caught_on_two_of_ten(
     assert done.rows("violations") == []
 
 
+@pytest.mark.integration
 def test_the_same_version_at_once_is_guilty_over_the_limit(tmp_path: Path) -> None:
     done = double_voting(tmp_path, AT_ONCE, {"alerts": ["offence_proved"]})
     (row,) = done.rows("rollouts")
@@ -109,6 +112,7 @@ def test_the_same_version_at_once_is_guilty_over_the_limit(tmp_path: Path) -> No
     assert len({row["offender"] for row in done.rows("evidence")}) == 10
 
 
+@pytest.mark.slow
 def test_who_is_back_on_the_old_version_is_believed_again(tmp_path: Path) -> None:
     """All ten ran it: nobody's commits counted meanwhile, all of them do after."""
     done = double_voting(tmp_path, AT_ONCE, {"alerts": ["offence_proved"]})
@@ -118,6 +122,7 @@ def test_who_is_back_on_the_old_version_is_believed_again(tmp_path: Path) -> Non
     assert len([t for t in times if t > row["back_ns"]]) > 20
 
 
+@pytest.mark.slow
 def test_an_adversary_owns_whoever_runs_the_version_and_no_others(tmp_path: Path) -> None:
     strategy = {"kind": "rolling", "wave": 1, "pause": "800 ms"}
     done = double_voting(tmp_path, strategy, {"alerts": ["offence_proved"]})
@@ -132,6 +137,7 @@ def test_an_adversary_owns_whoever_runs_the_version_and_no_others(tmp_path: Path
     assert {row["offender"] for row in done.rows("evidence")} == {0}
 
 
+@pytest.mark.slow
 def test_no_commit_calls_off_a_version_that_does_not_come_up(tmp_path: Path) -> None:
     faults = [rollout(AT_ONCE, {"no_commit_for": "2 s"}, bad_version={})]
     done = ran(tmp_path, **TEN, faults=faults)
@@ -144,6 +150,7 @@ def test_no_commit_calls_off_a_version_that_does_not_come_up(tmp_path: Path) -> 
     assert done.metric("blocks_committed") > 20
 
 
+@pytest.mark.integration
 def test_a_monitor_calls_it_off_only_for_what_breaks_after_it_began(tmp_path: Path) -> None:
     """Twins of four of ten part the others before anything is rolled out to the other six."""
     twins = {"kind": "twins", "nodes": {"ids": [0, 1, 2, 3]}, "end": "5 s"}
@@ -160,6 +167,7 @@ def test_a_monitor_calls_it_off_only_for_what_breaks_after_it_began(tmp_path: Pa
     assert row["seen_ns"] >= early.rows("violations", monitor="agreement")[0]["time_ns"]
 
 
+@pytest.mark.slow
 def test_a_good_version_is_not_called_off_nor_is_one_that_is_watched_no_longer(
     tmp_path: Path,
 ) -> None:
@@ -177,6 +185,7 @@ def test_a_good_version_is_not_called_off_nor_is_one_that_is_watched_no_longer(
     assert late.rows("rollouts")[0]["outcome"] == "complete"
 
 
+@pytest.mark.integration
 def test_a_stated_time_comes_first_where_it_is_first(tmp_path: Path) -> None:
     bad = {"factor": 4, "noticed_after": "500 ms"}
     faults = [rollout(CANARY, {"no_commit_for": "1 s"}, bad_version=bad)]
@@ -186,6 +195,7 @@ def test_a_stated_time_comes_first_where_it_is_first(tmp_path: Path) -> None:
     assert row["reached"] == 2
 
 
+@pytest.mark.slow
 def test_a_rollout_that_the_run_cuts_short_is_unfinished(tmp_path: Path) -> None:
     slow = {"kind": "rolling", "wave": 1, "pause": "2 s"}
     done = ran(tmp_path, **TEN, faults=[rollout(slow, {"monitors": ["agreement"]})])
@@ -196,6 +206,7 @@ def test_a_rollout_that_the_run_cuts_short_is_unfinished(tmp_path: Path) -> None
 # The same whoever looks
 
 
+@pytest.mark.slow
 def test_aborts_depend_on_the_run_alone(tmp_path: Path) -> None:
     """Twice the same digest; and the same abort where no table is kept."""
     abort_on = {"alerts": ["offence_proved"]}
@@ -212,6 +223,7 @@ def test_aborts_depend_on_the_run_alone(tmp_path: Path) -> None:
     assert list(release.course.reached) == [0, 1]
 
 
+@pytest.mark.slow
 def test_a_stretch_before_the_abort_is_replayed_alike(tmp_path: Path) -> None:
     done = double_voting(tmp_path, CANARY, {"alerts": ["offence_proved"]})
     again = open_run(replay(done.run, Stretch(0, 0, 500 * MS, 1500 * MS)).path)
@@ -221,6 +233,7 @@ def test_a_stretch_before_the_abort_is_replayed_alike(tmp_path: Path) -> None:
     assert "rollouts" not in found.left_out
 
 
+@pytest.mark.integration
 def test_the_report_tells_what_called_it_off(tmp_path: Path) -> None:
     done = double_voting(tmp_path, CANARY, {"alerts": ["offence_proved"]})
     page = render(done.run)
@@ -234,6 +247,7 @@ def test_every_monitor_that_can_call_off_is_there(tmp_path: Path) -> None:
     assert set(MONITORS) <= there
 
 
+@pytest.mark.slow
 def test_a_probe_counts_who_ran_the_version_and_no_others() -> None:
     """Two of ten may sign twice: safety is owed. All ten: it is not."""
     found = [
@@ -304,6 +318,7 @@ def test_metrics_of_rollouts_need_one(tmp_path: Path) -> None:
 # The scenarios
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["canary_with_safety_bug", "blue_green_under_load"])
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")

@@ -115,6 +115,7 @@ def for_protocol(sections: dict[str, Any]) -> dict[str, Any]:
     return sections | {"quorum": None, "consensus": {"epoch_blocks": None, **paced}}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", HALTS)
 def test_a_quorum_that_is_lost_for_good_is_a_halt(name: str, tmp_path: Path) -> None:
     found = stood(tmp_path, **for_protocol(HALTS[name]))
@@ -122,6 +123,7 @@ def test_a_quorum_that_is_lost_for_good_is_a_halt(name: str, tmp_path: Path) -> 
     assert found.signing_ppm == 500_000 < found.quorum_ppm
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", STALLS)
 def test_a_stop_that_may_end_is_no_halt(name: str, tmp_path: Path) -> None:
     found = stood(tmp_path, **for_protocol(STALLS[name]))
@@ -147,6 +149,7 @@ def test_a_cut_that_others_relay_around_is_no_halt(tmp_path: Path) -> None:
     assert stood(tmp_path, has_stopped=False, **lost).signing_ppm == 1_000_000
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("at_ms", range(400, 1000, 45))
 def test_a_chain_called_halted_never_reaches_another_epoch(at_ms: int, tmp_path: Path) -> None:
     """Votes in flight may still close an epoch: until they have arrived, the answer is open."""
@@ -161,6 +164,7 @@ def test_a_chain_called_halted_never_reaches_another_epoch(at_ms: int, tmp_path:
     assert standing(built).halted_since_ns == built.chain_rows.last_commit_ns
 
 
+@pytest.mark.slow
 def test_a_protocol_of_ones_own_halts_below_its_own_quorum(tmp_path: Path) -> None:
     """Minimmit advances views with 2f + 1 of 5f + 1, so only fewer than that are a certain halt."""
     found = []
@@ -190,6 +194,7 @@ def leads(lines: list[str], label: str) -> bool:
     return first.startswith(label)
 
 
+@pytest.mark.slow
 def test_views_lost_to_leaders_who_are_down_are_a_stall(tmp_path: Path) -> None:
     """Five of seven sign, and the run ends while the next leader is one of the other two."""
     slow = {"timer_base": "4 s", "epoch_blocks": 1_000}
@@ -202,6 +207,7 @@ def test_views_lost_to_leaders_who_are_down_are_a_stall(tmp_path: Path) -> None:
     assert leads(lines, "stalled")
 
 
+@pytest.mark.slow
 def test_a_halt_after_a_longer_gap_is_found_and_leads_output_and_report(tmp_path: Path) -> None:
     faults = [crash([2, 3], "500 ms", "3 s"), crash([2, 3], "4400 ms", None)]
     lines, run = printed(tmp_path, faults=faults)
@@ -214,6 +220,7 @@ def test_a_halt_after_a_longer_gap_is_found_and_leads_output_and_report(tmp_path
     assert page.index(">Halt:</b>") < page.index("<h2>Verdict</h2>")
 
 
+@pytest.mark.integration
 def test_silence_that_waits_for_a_level_halts_at_that_level(tmp_path: Path) -> None:
     adversaries = [
         {"kind": "double_vote", "nodes": {"ids": [9]}},
@@ -226,6 +233,7 @@ def test_silence_that_waits_for_a_level_halts_at_that_level(tmp_path: Path) -> N
     assert done.metric("signing_weight_ppm") == pytest.approx(7 / 9 * 10**6, abs=10_000)
 
 
+@pytest.mark.integration
 def test_a_halted_chain_meets_no_liveness_expectation(tmp_path: Path) -> None:
     gap = {"metric": "longest_commit_gap"}
     expect = [LIVE, gap | {"at_most": "2 s"}, gap | {"at_least": "4 s"}]
@@ -234,6 +242,7 @@ def test_a_halted_chain_meets_no_liveness_expectation(tmp_path: Path) -> None:
     assert "has no quorum left" in done.evidence
 
 
+@pytest.mark.integration
 def test_a_shortened_run_knows_the_restart_that_it_does_not_reach(tmp_path: Path) -> None:
     text = scenario_text(duration="60 s", faults=[crash([2, 3], "1 s", "30 s")])
     done = Ran(sim.run(sim.load_scenario(written(tmp_path, text), ["duration=3s"]), tmp_path))
@@ -241,6 +250,7 @@ def test_a_shortened_run_knows_the_restart_that_it_does_not_reach(tmp_path: Path
     assert done.metric("stalled_since_ns") < 1.1 * SECOND
 
 
+@pytest.mark.slow
 def test_a_fork_leads_although_it_is_expected(tmp_path: Path) -> None:
     twins = [{"kind": "twins", "nodes": {"ids": [0, 1, 2, 3]}, "start": "1 s", "end": "5 s"}]
     steady = {"epoch_blocks": 1_000, "timer_backoff": 1}
@@ -253,6 +263,7 @@ def test_a_fork_leads_although_it_is_expected(tmp_path: Path) -> None:
     assert run.summary["replicates"][0]["metrics"]["signing_weight_ppm"] < 1_000_000
 
 
+@pytest.mark.integration
 def test_a_study_says_in_how_many_runs_limits_refused_requests(tmp_path: Path) -> None:
     limited = AGENTS | {"admission": {"rate": "1000 /s", "burst": 5}, "retries": {"limit": 0}}
     sweep = {"grid": {"agents.admission.rate": ["10 /s", "1000 /s"]}}
@@ -260,6 +271,7 @@ def test_a_study_says_in_how_many_runs_limits_refused_requests(tmp_path: Path) -
     assert leads(lines, "overloaded    in 1 of 2 runs, at 1 of 2 points, first at point 0")
 
 
+@pytest.mark.integration
 def test_a_study_says_in_how_many_runs_the_chain_halted(tmp_path: Path) -> None:
     sweep = {"grid": {"faults.0.nodes.ids": [[3], [2, 3]]}}
     sections = {"duration": "2 s", "faults": [crash([3], "1 s", None)], "sweep": sweep}
@@ -268,6 +280,7 @@ def test_a_study_says_in_how_many_runs_the_chain_halted(tmp_path: Path) -> None:
     assert "<b>Halted</b> <span>in 1 of 2 runs" in render(run)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("as_study", [True, False])
 def test_an_interrupted_study_is_inconclusive(as_study: bool, tmp_path: Path) -> None:
     asked, sent = scenario(tmp_path, duration="1 s", replicates=50), []

@@ -6,6 +6,8 @@ import sim
 from sim.analysis.story.answer import answer
 from sim.engine.probe import Probe
 
+pytestmark = pytest.mark.integration
+
 EVERYONE = {"ids": [0, 1, 2, 3]}
 HALF = {"ids": [0, 1]}
 NETWORK = {
@@ -53,6 +55,7 @@ def test_a_chain_has_not_halted_while_delayed_votes_can_still_commit():
     assert Probe(scenario.set({"duration": "12 s"})).run().metrics["halted_since_ns"] is not None
 
 
+@pytest.mark.slow
 def test_the_answer_names_the_pause_that_missed_the_bound():
     periods = (("1 s", "7 s"), ("10 s", "13 s"))
     cuts = [{"kind": "partition", "groups": [HALF], "at": a, "until": b} for a, b in periods]
@@ -93,6 +96,7 @@ def test_the_blocks_that_a_dag_commits_at_once_do_not_shorten_its_usual_gap():
     assert Probe(scenario).run().metrics["stalled_since_ns"] is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "hotstuff"])
 def test_a_partition_that_heals_is_not_the_whole_cause_of_a_halt(protocol):
     faults = [

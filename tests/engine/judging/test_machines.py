@@ -69,6 +69,7 @@ def overloaded(tmp_path_factory: pytest.TempPathFactory):
     return sim.run(gateways(), tmp_path_factory.mktemp("overloaded"), progress=False)
 
 
+@pytest.mark.integration
 def test_the_traffic_with_agents_loads_the_link(overloaded) -> None:
     """2 Gbit/s with agents and 5 % of that with peers are 134 % of 1.562 Gbit/s."""
     (result,) = overloaded.results
@@ -83,12 +84,14 @@ def test_the_traffic_with_agents_loads_the_link(overloaded) -> None:
     assert limits.needed.connections == 50 + 3
 
 
+@pytest.mark.integration
 def test_the_same_traffic_fits_a_larger_machine() -> None:
     probe = Probe(gateways("validators.machine=aws:c6i.4xlarge")).run()
     assert probe.verdict.outcome == "met"
     assert probe.metrics["utilisation_ppm"] == pytest.approx(1_344_000 / 4, rel=0.1)
 
 
+@pytest.mark.slow
 def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Path) -> None:
     assert sim.cost(overloaded).warnings[0].startswith("This deployment is overloaded: from the")
     scenario = str(overloaded.path / "scenario.yaml")
@@ -100,6 +103,7 @@ def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Pat
     assert CliRunner().invoke(app, other).exit_code == 2
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("lacks_a_table", [False, True])
 def test_a_bill_lacks_no_traffic_if_the_run_did_not_slow_down(
     lacks_a_table: bool, tmp_path: Path
@@ -116,6 +120,7 @@ def test_a_bill_lacks_no_traffic_if_the_run_did_not_slow_down(
     assert warning.endswith("its results are too optimistic.")
 
 
+@pytest.mark.slow
 def test_an_overloaded_gateway_has_no_headroom(tmp_path: Path) -> None:
     """The link is full at 1 / 1.34 of the load, whatever the scenario expects."""
     scenario = gateways("expect=[{safety: held}]")
@@ -125,6 +130,7 @@ def test_an_overloaded_gateway_has_no_headroom(tmp_path: Path) -> None:
     assert (found.confirmed, found.bottleneck.lane) == (True, "whole")
 
 
+@pytest.mark.integration
 def test_all_cores_count_together() -> None:
     """A gateway's ingress and egress each keep 250 x 5 ms = 1.25 cores busy, of the machine's 2."""
     slow = [f"agents.{stage}={{servers: 4, service: 5 ms}}" for stage in ("ingress", "egress")]
@@ -138,6 +144,7 @@ def test_all_cores_count_together() -> None:
     assert unstated.needed.cores == pytest.approx(2.5, rel=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "resource", "used_ppm"),
     [
@@ -180,6 +187,7 @@ def test_an_overload_is_a_lasting_excess_or_a_long_burst(percent, expected) -> N
     assert [each[2:5] for each in link_account(*percent).overloads] == expected
 
 
+@pytest.mark.integration
 def test_a_throttle_lowers_the_capacity_of_a_link() -> None:
     throttle = {"kind": "throttle", "nodes": {"ids": [0]}, "bandwidth_left": "10 %"}
     scenario = clients("pbft", faults=[throttle | {"at": "1.5 s", "until": "3 s"}])
@@ -188,6 +196,7 @@ def test_a_throttle_lowers_the_capacity_of_a_link() -> None:
     assert rows["from_users_bytes"].to_list() == [250 * 512] * 4
 
 
+@pytest.mark.integration
 def test_a_leaders_uplink_is_seen_although_each_leads_rarely() -> None:
     """A leader sends 15 x 1,500 x 512 B per second of its views: 92 % of its lane of 100 Mbit/s."""
     sections = {"duration": "12 s", "clients": {"rate": "1500 /s", "costs": {"verify": "0 s"}}}
@@ -198,6 +207,7 @@ def test_a_leaders_uplink_is_seen_although_each_leads_rarely() -> None:
     assert limits.busiest.located == "leader's uplink during its own views"
 
 
+@pytest.mark.slow
 def test_a_curve_names_the_leaders_uplink(tmp_path: Path) -> None:
     scenario = clients("hotstuff", "validators.count=16", "clients.costs={}", "duration=12 s")
     curves = sim.curve(scenario, points=3, replicates=1, workers=0, out=tmp_path, progress=False)
@@ -205,6 +215,7 @@ def test_a_curve_names_the_leaders_uplink(tmp_path: Path) -> None:
     assert "The limit is the leader's uplink during its own views" in text
 
 
+@pytest.mark.slow
 def test_a_lane_that_limits_an_idle_link_is_named_with_its_share() -> None:
     """Each of four sends 3 x 10,000 x 512 B per second: 123 Mbit/s, on a lane of 100."""
     batches = {"rate": "40000 /s", "batches": {"size": "500 kB", "age": "50 ms"}}
@@ -217,6 +228,7 @@ def test_a_lane_that_limits_an_idle_link_is_named_with_its_share() -> None:
     assert wide.limit is None
 
 
+@pytest.mark.integration
 def test_a_flow_limit_is_not_taken_for_the_size_of_blocks() -> None:
     """A leader sends each peer 4 Mbit/s of transactions through a flow of 2 Mbit/s."""
     narrow = clients("pbft", "network.flow_limit=2 Mbit/s", "consensus.max_block_transactions=100")
@@ -225,6 +237,7 @@ def test_a_flow_limit_is_not_taken_for_the_size_of_blocks() -> None:
     assert relief(narrow, "flow", limits.limit.lane).after == "4 Mbit/s"
 
 
+@pytest.mark.slow
 def test_an_unlimited_link_between_clouds_is_named_with_its_rate(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -260,6 +273,7 @@ def test_a_relief_doubles_each_machines_own_lane() -> None:
             assert new.bits_per_s("uplink", lane, node) == pytest.approx(factor * before, rel=1e-5)
 
 
+@pytest.mark.integration
 def test_a_resource_that_fills_up_late_or_briefly_is_named() -> None:
     """The executor is asked for 250 % of its time, from the first commit on."""
     costs = {"rate": "2500 /s", "costs": {"verify": "0 s", "execute": "1 ms"}}
@@ -293,6 +307,7 @@ def test_an_uplink_sends_no_more_than_its_flows_carry() -> None:
     assert 700_000 < most <= 750_000  # It waits for the votes between two blocks.
 
 
+@pytest.mark.integration
 def test_the_flow_limit_binds_the_messages_of_agents(tmp_path: Path) -> None:
     """Of 200 messages of 100 kB a second, 50 stay at their gateway and 12 flows carry 15."""
     messages = {"arrivals": {"kind": "poisson", "rate": "5 /s"}, "size": "100 kB"}

@@ -77,6 +77,7 @@ def fault(kind: str, at_ms: int, until_ms: int | None, node: int = 3, **more: An
     return {"kind": kind, "nodes": {"ids": [node]}, "at": f"{at_ms} ms", **until, **more}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("protocol", "stated"),
     [
@@ -101,6 +102,7 @@ def test_an_attack_without_an_occasion_is_not_tested(protocol: str, stated: Sett
     assert verdict.lines[0].found == f"no invariant broke, but {name} had no effect"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("kind", "settings", "has_effect"),
     [
@@ -128,6 +130,7 @@ def test_only_the_primary_of_pbft_can_keep_transactions_out_of_blocks(
     assert verdict_of("pbft", adversaries=[stated]).outcome == outcome
 
 
+@pytest.mark.integration
 def test_the_result_of_a_run_shows_the_warnings_of_its_scenario(tmp_path: Path) -> None:
     scenario = network("creto", "star", duration="200 ms", title="A\u00a0title")
     assert "no-break spaces" in " ".join(str(sim.run(scenario, tmp_path, progress=False)).split())
@@ -165,6 +168,7 @@ def test_a_double_vote_that_reaches_nobody_is_not_tested() -> None:
     assert "none of its messages could leave" in found["adversaries.0 (double_vote)"]
 
 
+@pytest.mark.integration
 def test_a_silence_whose_level_never_comes_is_named() -> None:
     stated = attack("level_then_silence", provokers=1) | {"nodes": {"ids": [1, 2]}}
     expect = [{"metric": "violations", "at_most": 0}]
@@ -172,6 +176,7 @@ def test_a_silence_whose_level_never_comes_is_named() -> None:
     assert "the silence of adversaries.0 (level_then_silence) never" in verdict.lines[0].found
 
 
+@pytest.mark.integration
 def test_an_attack_that_a_defence_repels_is_tested() -> None:
     consensus = {"epoch_blocks": 6, "leader_seed": "vrf", "leader": "weighted"}
     grinders = attack("stake_grinding", tries=2) | {"nodes": {"ids": [0, 1, 2]}}
@@ -184,6 +189,7 @@ def test_an_attack_that_a_defence_repels_is_tested() -> None:
         assert not reasons(verdict)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "rule",
     [
@@ -197,6 +203,7 @@ def test_a_rule_that_selects_messages_but_changes_none_is_not_tested(rule: Setti
     assert list(reasons(verdict)) == [f"adversaries.0.rules.0 ({rule['action']})"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("victim", "has_effect"), [(3, True), (0, False)])
 def test_a_flood_can_be_withheld_only_from_neighbours(victim: int, has_effect: bool) -> None:
     whom = {"ids": [victim]}
@@ -206,6 +213,7 @@ def test_a_flood_can_be_withheld_only_from_neighbours(victim: int, has_effect: b
         assert bool(reasons(verdict_of("creto", "ring", adversaries=[stated]))) != has_effect
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("expect", [HELD, [{"metric": "timeouts", "at_most": 0}]])
 def test_a_rule_without_an_occasion_is_named_if_another_one_acts(expect: list[Settings]) -> None:
     rules = [LATE_VOTES, {"message": "timeouts", "action": "drop"}]
@@ -221,6 +229,7 @@ OUTAGE = {"kind": "region_outage", "regions": [EAST], "at": "150 ms"}
 """It strikes only validator 3."""
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("faults", "reason"),
     [
@@ -242,6 +251,7 @@ def test_a_fault_of_validators_needs_one_that_would_run(faults: Any, reason: str
     assert reasons(verdict_of(faults=faults, validators=validators)) == expected
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("times", [1, 2])
 def test_users_faults_are_judged_too(times: int, tmp_path: Path) -> None:
     (tmp_path / "own.py").write_text(OWN, encoding="utf-8")
@@ -249,6 +259,7 @@ def test_users_faults_are_judged_too(times: int, tmp_path: Path) -> None:
     assert list(reasons(verdict_of(faults=[stated])).values()) == [UNCHANGED] * (times == 1)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("broadcast", "more", "has_effect"),
     [
@@ -271,6 +282,7 @@ LIAR = {"kind": "lying_host", "lie": "deny"}
 ONE_SHARD = {"directory": {"shards": 1}}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("stated", "agents", "reason"),
     [

@@ -20,6 +20,8 @@ from sim.world.pages import fresh_bytes
 from tests.release.facts import ROOT, STORED, read
 from tests.release.worlds import WORLDS
 
+pytestmark = pytest.mark.integration
+
 S = 10**9
 
 
@@ -47,6 +49,7 @@ def interrupted(scenario, out, at_ns):
     return run(scenario, out, progress=progress)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [pytest.param(n, marks=[pytest.mark.slow] * bool(i % 4)) for i, n in enumerate(WORLDS)]
 )
@@ -70,6 +73,7 @@ def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog)
         assert stored.get(f"point 0, replicate 0: table {table}", fact) == fact, table
 
 
+@pytest.mark.slow
 def test_ctrl_c_stops_agents_in_their_thread_and_another_process_goes_on(tmp_path, monkeypatch):
     monkeypatch.setattr("sim.engine.agents.kernel_choice.takes_sources", lambda _: False)
     scenario = sim.load_scenario(
@@ -81,6 +85,7 @@ def test_ctrl_c_stops_agents_in_their_thread_and_another_process_goes_on(tmp_pat
     assert resume_study(first.path, workers=1).digest == sim.run(scenario, tmp_path).digest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "how", ["{kind: coded, chunks: 8}", "{kind: mesh, graph: {file: ring.txt}}"]
 )
@@ -112,6 +117,7 @@ def test_an_interrupted_run_has_the_headlines_of_one_as_short(tmp_path):
     assert told[0]["busiest"] == told[1]["busiest"]
 
 
+@pytest.mark.slow
 def test_a_chain_longer_than_the_stack_is_saved(tmp_path):
     scenario = seven_nodes("duration=10 h", "consensus.store_blocks=2000")
     stop = StopRequest()
@@ -195,6 +201,7 @@ def test_views_share_their_memory_again_and_zeros_take_no_room(tmp_path):
     assert (backwards[:3].tolist(), turned[2].tolist(), other) == ([7, 8, 0], [9, 5], "other")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["own/disorder", "own/waves", "baselines/mysticeti_equivocation"])
 def test_classes_of_ones_own_go_on_in_another_process(name, tmp_path):
     scenario = sim.load_scenario(ROOT / f"scenarios/{name}.yaml", ["duration=4 s"])

@@ -39,6 +39,7 @@ def test_polars_errors_of_a_full_disk_become_os_errors(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("stops", [False, True])
 def test_a_checkpoint_that_finds_the_disk_full_loses_no_rows(
     tmp_path, monkeypatch, caplog, fill_disk, stops
@@ -61,6 +62,7 @@ def test_a_checkpoint_that_finds_the_disk_full_loses_no_rows(
     assert outcome.digest == expected
 
 
+@pytest.mark.integration
 def test_a_run_that_a_full_disk_ends_resumes_from_its_last_checkpoint(
     tmp_path, monkeypatch, caplog, fill_disk
 ):

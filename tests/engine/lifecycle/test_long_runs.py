@@ -40,6 +40,7 @@ def runs(tmp_path_factory):
     return pair(tmp_path_factory.mktemp("steps"), "thousand_agents", *BRIEF)
 
 
+@pytest.mark.integration
 def test_a_step_changes_no_metric_and_sums_up_the_seconds(runs):
     (fine, one), (coarse, other) = runs
     assert one.results[0].metrics == other.results[0].metrics
@@ -59,6 +60,7 @@ def test_a_step_changes_no_metric_and_sums_up_the_seconds(runs):
             assert other.results[0].tables[name] == digest
 
 
+@pytest.mark.integration
 def test_the_backlog_of_clients_is_known_by_second_too(tmp_path):
     halt = "faults=[{kind: crash, nodes: {ids: [0, 1, 2, 3]}, at: 1 s}]"
     (_, one), (_, other) = pair(tmp_path, "live", "duration=10s", "clients={rate: 100 /s}", halt)
@@ -66,6 +68,7 @@ def test_the_backlog_of_clients_is_known_by_second_too(tmp_path):
     assert one.results[0].metrics == other.results[0].metrics
 
 
+@pytest.mark.slow
 def test_rates_and_loads_are_still_those_of_a_second(runs):
     both = [data for data, _ in runs]
     fine, coarse = (d.by_second(d.table("traffic").collect(), "messages") for d in both)
@@ -78,6 +81,7 @@ def test_rates_and_loads_are_still_those_of_a_second(runs):
         assert one.peak_ppm >= other.peak_ppm
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("hours", "unit"), [(1, "min"), (24, "h")])
 def test_long_runs_are_drawn_by_the_minute(runs, hours, unit):
     data = runs[0][0]
@@ -86,6 +90,7 @@ def test_long_runs_are_drawn_by_the_minute(runs, hours, unit):
     assert f"({unit}); means of 60 s" in figures.throughput(long).axes[-1].get_xlabel()
 
 
+@pytest.mark.slow
 def test_a_replay_that_ends_inside_a_step_agrees(runs):
     run = runs[1][0].run
     again = replay(run, Stretch(point=0, replicate=0, from_ns=3 * SECOND, to_ns=6 * SECOND))
@@ -94,6 +99,7 @@ def test_a_replay_that_ends_inside_a_step_agrees(runs):
     assert not compared.different
 
 
+@pytest.mark.integration
 def test_messages_expire_though_their_agents_never_return(tmp_path):
     gone = ["agents.sessions.on_scale=1d", "agents.sessions.off_scale=1d", "duration=8s"]
     scenario = sim.load_scenario(SCENARIOS / "thousand_agents.yaml", [*BRIEF, *gone])
@@ -111,6 +117,7 @@ def test_a_step_is_whole_seconds():
         sim.load_scenario(SCENARIOS / "smoke.yaml", ["record.step=1500ms"])
 
 
+@pytest.mark.integration
 def test_the_day_begins_in_the_american_evening(tmp_path):
     scenario = sim.load_scenario(SCENARIOS / "a_day.yaml", ["duration=3s", "agents.count=50000"])
     rows = sim.open_run(sim.run(scenario, tmp_path).path).table("traffic").collect()

@@ -89,6 +89,7 @@ def growth(early: Counter[str], late: Counter[str]) -> dict[str, tuple[int, int]
     }
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("small_memories")
 def test_a_run_three_times_as_long_holds_no_more(tmp_path: Path) -> None:
     built = world(tmp_path, **LONG)

@@ -87,6 +87,7 @@ def ended(process: subprocess.Popen[str]) -> tuple[int, str]:
     return process.returncode, output
 
 
+@pytest.mark.integration
 def test_ctrl_c_finishes_the_slice_and_flushes(tmp_path: Path) -> None:
     with running(tmp_path) as (process, path):
         assert open_run(path).state == "running"
@@ -110,6 +111,7 @@ def test_ctrl_c_finishes_the_slice_and_flushes(tmp_path: Path) -> None:
     assert again.digests() == done.digests()
 
 
+@pytest.mark.slow
 def test_a_second_ctrl_c_stops_at_once(tmp_path: Path) -> None:
     """Not at the end of the slice, which is ten simulated minutes away; what is held is kept."""
     with running(tmp_path, str(600 * SECOND)) as (process, path):
@@ -129,6 +131,7 @@ def test_a_second_ctrl_c_stops_at_once(tmp_path: Path) -> None:
     assert (path / "DONE").read_text().startswith("interrupted")
 
 
+@pytest.mark.integration
 def test_a_killed_run_is_readable_and_said_to_be_dead(tmp_path: Path) -> None:
     with running(tmp_path) as (process, path):
         assert open_run(path).state == "running"
@@ -146,6 +149,7 @@ def test_a_killed_run_is_readable_and_said_to_be_dead(tmp_path: Path) -> None:
             done.table(name).collect()
 
 
+@pytest.mark.integration
 def test_earlier_runs_stay_untouched(tmp_path: Path) -> None:
     first = on_disk(tmp_path, duration="1 s")
     before = _content(first.outcome.path)
@@ -220,6 +224,7 @@ def test_a_refused_root_starts_nothing(tmp_path: Path) -> None:
     assert blocked.read_text() == "a file where the root should be"
 
 
+@pytest.mark.integration
 def test_exit_codes(tmp_path: Path) -> None:
     met = on_disk(tmp_path / "met", duration="1 s")
     missed = on_disk(
@@ -235,6 +240,7 @@ def _content(path: Path) -> dict[str, bytes]:
     return {str(f.relative_to(path)): f.read_bytes() for f in path.rglob("*") if f.is_file()}
 
 
+@pytest.mark.integration
 def test_a_run_directory_names_no_absolute_path(tmp_path: Path) -> None:
     done: Run = on_disk(tmp_path, duration="1 s").run
     for name, content in _content(done.path).items():

@@ -4,6 +4,8 @@ import pytest
 
 from tests.engine.links.real_tcp import compared_ms, measured_rows
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(scope="module")
 def compared(tmp_path_factory):

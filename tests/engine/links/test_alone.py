@@ -78,6 +78,7 @@ class Traffic:
             self.seen.append((lane.wait_ns, lane.backlog_ns(now_ns), lane.next_end_ns()))
 
 
+@pytest.mark.integration
 @pytest.mark.skipif(IS_PACKED, reason="the methods of compiled classes cannot be replaced")
 def test_the_shortcut_changes_no_time_no_order_and_no_sum(monkeypatch):
     seeds = range(40)

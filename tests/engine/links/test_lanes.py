@@ -116,6 +116,7 @@ def test_with_one_busy_link_the_ends_are_exactly_max_min_fair(busy):
         assert received_ns(flows, rates) == pytest.approx(max_min_ns(flows, rates), rel=1e-6)
 
 
+@pytest.mark.integration
 def test_with_many_busy_links_the_ends_are_close_to_max_min_fairness():
     """A link does not see that other traffic at the far end slows one of its connections."""
     rng = random.Random(2)
@@ -148,6 +149,7 @@ def test_messages_of_any_size_keep_the_order_of_their_connection(messages):
     assert max(ends) >= MS + 1_000 * sum(flow.size_bytes for flow in flows) - 1_000
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("is_shared", "expected"), [(True, 2.0), (False, 1.5)])
 def test_the_mean_time_is_that_of_processor_sharing_or_of_m_d_1(is_shared, expected):
     """At half load, sharing gives 1 / (1 - 0.5) service times, and one connection 1 + 0.5."""

@@ -18,6 +18,7 @@ def cut(nodes, at_ms, until_ms):
     return {"kind": "partition", "groups": [{"ids": nodes}], **times}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("fault", [crash([1, 2], 200), cut([1, 2], 200, 4_000)])
 def test_the_rest_of_a_lost_message_takes_nothing_of_the_downlink(tmp_path, fault):
     messages = [(1, 0, 3 * MB, 100), (2, 0, 3 * MB, 100), (3, 0, MB, 1_000)]

@@ -11,6 +11,8 @@ import sim
 from sim.engine.probe import Probe
 from sim.engine.validators.servers import Servers
 
+pytestmark = pytest.mark.integration
+
 REGION = "aws:eu-north-1"
 TWO_CORES = {"machine": "aws:c6i.xlarge", "workers": {"consensus": 1, "agents": 1}}
 POISSON = {"arrivals": {"kind": "poisson", "rate": "1 /s"}}
@@ -27,6 +29,7 @@ def on_two_cores(**agents: Any) -> dict[str, Any]:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stage", ["ingress", "egress", "directory"])
 def test_servers_beyond_the_cores_do_not_help(stage: str) -> None:
     def latency_ns(servers: int) -> int:
@@ -45,6 +48,7 @@ def test_edge_gateways_bring_cores_for_ingress_and_egress() -> None:
     assert [servers.at(name, "agents", 0) for name in ("ingress", "egress", "shard")] == [4, 4, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "workload", [LOOKUPS, {"lookups": {"by_capability": POISSON}}, {"renewals": POISSON}]
 )

@@ -45,6 +45,7 @@ def laned(folder: Path, lanes: str, agents: dict[str, Any], **more: Any) -> Ran:
     return ran(folder, **settings | more)
 
 
+@pytest.mark.slow
 def test_consensus_is_faster_with_what_agents_leave(tmp_path: Path) -> None:
     """Blocks of 28 kB to six others take 68 ms a hop on half of the link, 34 ms on all of it."""
     alone, idle, eager = (
@@ -63,6 +64,7 @@ def test_consensus_is_faster_with_what_agents_leave(tmp_path: Path) -> None:
     assert idle.metric("blocks_committed") > 1.3 * alone.metric("blocks_committed")
 
 
+@pytest.mark.integration
 def test_agents_are_faster_with_what_consensus_leaves(tmp_path: Path) -> None:
     """A fifth of the link is what 4,000 messages a second are too many for; validators are slow."""
     seldom = {"timer_base": "4 s", "min_block_interval": "1 s"}
@@ -86,6 +88,7 @@ def carried_into(made: Replicate, node: Node, way: int, cell: int) -> int:
     return int(made.agent_model._world.use.bits[way, node.id, cell % CELLS]) + BATCH_BITS
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("share", ["20 %", "70 %"])
 def test_a_link_is_overcommitted_by_what_the_cell_before_left_at_most(
     share: str, tmp_path: Path
@@ -142,6 +145,7 @@ TROUBLED: dict[str, Any] = {
 }
 
 
+@pytest.mark.slow
 def test_lent_bandwidth_does_not_depend_on_step_sizes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -155,6 +159,7 @@ def test_lent_bandwidth_does_not_depend_on_step_sizes(
     assert on_disk(tmp_path / "apart", **{**TROUBLED, "network": network}).digest != whole.digest
 
 
+@pytest.mark.integration
 def test_a_throttled_lane_gets_its_part_of_what_is_left(tmp_path: Path) -> None:
     """Two fifths of 30 Mbit/s from 1,650 ms on: half of that reserved, the other half lent."""
     made = world(tmp_path, **TROUBLED)

@@ -16,6 +16,8 @@ from sim.engine.probe import Probe
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
 from sim.scenario.model import Scenario
 
+pytestmark = pytest.mark.integration
+
 SECOND = 10**9
 EUROPE = ["aws:eu-north-1", "aws:eu-south-1", "aws:eu-west-3", "aws:eu-west-1"]
 TWO_CORES = {"machine": "aws:c6i.xlarge", "workers": {"consensus": 1, "agents": 1}}
@@ -109,6 +111,7 @@ def test_agents_get_what_the_validators_leave_of_the_uplink() -> None:
     assert p99_s(probe, "commit") < 1.2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("ingress_us", "egress_us"), [(1_500, 500), (500, 1_500)])
 def test_a_spike_waits_for_the_cores(ingress_us: int, egress_us: int) -> None:
     """500 x 2 ms per second are one of two cores. 2 s at 150 % leave 1 s of work for both."""
@@ -205,6 +208,7 @@ def test_the_transactions_of_clients_wait_for_the_downlink(tmp_path: Path, kind:
     assert probe.metrics["machine_overloaded_since_ns"] is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["clients.costs={verify: 0 s}", "clients.size=12500 B"])
 def test_a_transaction_is_not_proposed_before_it_has_arrived(tmp_path: Path, kind: str) -> None:
     """Each validator gets 10 per second. From 2 s on, the link of one carries at most 2.5."""
@@ -240,6 +244,7 @@ def test_execution_waits_for_the_cores(tmp_path: Path) -> None:
     assert probe.metrics["machine_overloaded_since_ns"] is None
 
 
+@pytest.mark.slow
 def test_execution_workers_beyond_the_cores_do_not_help(tmp_path: Path) -> None:
     def latency_s(workers: int) -> float:
         changes = [f"validators.{key}={value}" for key, value in TWO_CORES.items()]
@@ -249,6 +254,7 @@ def test_execution_workers_beyond_the_cores_do_not_help(tmp_path: Path) -> None:
     assert latency_s(1) > latency_s(2) == latency_s(8)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("users", ["agents", "clients"])
 def test_a_run_that_stops_while_work_waits_goes_on_alike(tmp_path: Path, users: str) -> None:
     scenario = sudden_spike() if users == "agents" else spike_of_execution(tmp_path)
@@ -267,6 +273,7 @@ def test_a_run_that_stops_while_work_waits_goes_on_alike(tmp_path: Path, users: 
     assert {name: rest.tables[name] for name in digests} == digests
 
 
+@pytest.mark.slow
 def test_a_short_spike_does_not_cut_the_capacity(tmp_path: Path) -> None:
     """At x times the load, the spike asks for 1.33 x of the link for 3 s.
 

@@ -78,6 +78,7 @@ def assert_nothing_is_left() -> None:
     assert not list(Path(here).glob("creto-sim-program-*"))
 
 
+@pytest.mark.integration
 def test_a_message_costs_its_declared_size_and_signatures() -> None:
     sender = """
         if on == "start" and me == 0:
@@ -93,6 +94,7 @@ def test_a_message_costs_its_declared_size_and_signatures() -> None:
     assert arrived[1] == 5 + 10 + 3 * 7
 
 
+@pytest.mark.integration
 def test_a_transaction_counts_once_when_a_quorum_has_committed_it() -> None:
     """Validator 0 passes its transactions on twice, and the others lose theirs."""
     repeater = """
@@ -109,6 +111,7 @@ def test_a_transaction_counts_once_when_a_quorum_has_committed_it() -> None:
     assert metrics["block_latency_p50_ns"] is metrics["timeouts"] is None
 
 
+@pytest.mark.integration
 def test_a_validator_gets_the_batches_that_it_missed_when_it_restarts() -> None:
     """Its batch is due at 250 ms, and no other is due between its restart and the end."""
     crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "100 ms", "until": "800 ms"}
@@ -167,6 +170,7 @@ def test_a_crash_can_lose_only_a_write_that_follows_the_messages(at: str, kept: 
     assert [list(e["disk"]) for e in events if e["event"] == "start" and e["now"]] == [kept]
 
 
+@pytest.mark.integration
 def test_a_twin_runs_with_its_own_command_and_settings() -> None:
     teller = """
         if on == "start" and me == 0:
@@ -180,6 +184,7 @@ def test_a_twin_runs_with_its_own_command_and_settings() -> None:
     assert heard == {1: honest, 2: honest, 3: "['patched'] {'a': 2, 'b': 1}"}
 
 
+@pytest.mark.integration
 def test_every_reply_enters_the_digest() -> None:
     digests = {
         Probe(scenario(f"emit('persist', name='a', data='{x}')")).run().digest for x in "aab"
@@ -187,6 +192,7 @@ def test_every_reply_enters_the_digest() -> None:
     assert len(digests) == 2
 
 
+@pytest.mark.integration
 def test_different_replies_to_the_same_events_are_reported() -> None:
     leaky = """
         if on == "start" and me == 2:
@@ -202,6 +208,7 @@ def test_different_replies_to_the_same_events_are_reported() -> None:
     assert_nothing_is_left()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("handle", "error"),
     [
@@ -285,6 +292,7 @@ def at_its_end(statement: str) -> str:
     return f"if on == 'start' and me == 0: import atexit; atexit.register(lambda: {statement})"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("ending", ["well", "with an error", "in a search"])
 def test_a_program_sees_the_end_of_its_input_and_may_exit_by_itself(ending: str, caplog) -> None:
     """It first writes more than a pipe holds."""
@@ -303,6 +311,7 @@ def test_a_program_sees_the_end_of_its_input_and_may_exit_by_itself(ending: str,
     assert_nothing_is_left()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("statement", "trouble"),
     [("time.sleep(600)", "did not exit within 200 ms"), ("os._exit(66)", "exited with code 66")],
@@ -357,6 +366,7 @@ def test_a_command_that_is_no_program_is_an_error(command: list[str], error: str
     assert_nothing_is_left()
 
 
+@pytest.mark.slow
 def test_a_hung_program_does_not_outlive_a_killed_simulator() -> None:
     hung = ["sh", "-c", "echo $$; sleep 600"]
     script = (
@@ -371,6 +381,7 @@ def test_a_hung_program_does_not_outlive_a_killed_simulator() -> None:
     assert_nothing_is_left()
 
 
+@pytest.mark.integration
 def test_only_a_run_starts_the_command_and_a_stored_run_needs_consent() -> None:
     mark = Path("started").absolute()
     Path("toy.yaml").write_text(scenario(f"open({str(mark)!r}, 'w').close()").to_yaml())
@@ -409,6 +420,7 @@ def test_faults_that_a_program_does_not_claim_to_survive_are_excused() -> None:
     assert "only crashes" in excuse(scenario("", {"resilience": 2}, adversaries=twins), 10**9)
 
 
+@pytest.mark.integration
 def test_a_program_gets_a_batch_only_when_it_has_crossed_the_link() -> None:
     """Each validator's clients send 200 x 12.5 kB per second to a link that carries 100."""
     network = {"bandwidth": "10 Mbit/s", "delays": {"kind": "constant", "delay": "10 ms"}}

@@ -21,6 +21,8 @@ from sim.search.explore.programs.tactics import TACTICS
 from sim.search.explore.programs.trials import run_trial, under_test
 from tests.engine.programs.planting import limit_runs, planted
 
+pytestmark = pytest.mark.integration
+
 Starter = Callable[[str], Path]
 LANGUAGES = ["python", *(pytest.param(name, marks=pytest.mark.slow) for name in ("go", "rust"))]
 
@@ -80,6 +82,7 @@ def test_pysyncobj_forks_only_while_it_forgets_its_term(starter: Starter) -> Non
     assert findings == ({"agreement"} if version("pysyncobj") == "0.3.14" else set())
 
 
+@pytest.mark.slow
 def test_a_fork_is_shrunk_to_a_scenario_that_run_repeats(
     starter: Starter, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -165,6 +168,7 @@ def test_searches_that_read_messages_refuse_a_program(starter: Starter) -> None:
         sim.worst(file, goal="fork", stake="30 %")
 
 
+@pytest.mark.slow
 def test_rules_are_searched_by_the_labels_of_a_program(starter: Starter, tmp_path: Path) -> None:
     changes = {"protocol.run_twice": False, "clients.rate": "20 /s"}
     scenario = sim.load_scenario(starter("python"), changes)

@@ -11,6 +11,8 @@ from sim.search.explore.programs.series import Series, run_series
 from sim.search.explore.programs.trials import under_test
 from tests.engine.programs.planting import limit_runs, planted
 
+pytestmark = pytest.mark.integration
+
 SERVE = "serve(Validator, reset=lambda: None)"
 COUNTING = """
 begun = []
@@ -27,6 +29,7 @@ OTHERS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["python", *OTHERS])
 def test_an_example_that_is_reset_replies_as_a_new_process_does(name, starter) -> None:
     tested = under_test(sim.load_scenario(starter(name)), None)

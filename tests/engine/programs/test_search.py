@@ -25,9 +25,12 @@ from tests.engine.programs.planting import (
     small_raft,
 )
 
+pytestmark = pytest.mark.integration
+
 QUIETLY = {"budget": "60 min", "workers": 0, "progress": False}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flaw", "runs"),
     [

@@ -31,6 +31,7 @@ def run(tmp_path_factory):
     return run
 
 
+@pytest.mark.integration
 def test_the_block_keeps_its_one_row(run):
     first = run.frame("blocks").filter(height=1)
     assert first.select("proposer", "status").rows() == [(FIRST_LEADER, "committed")]

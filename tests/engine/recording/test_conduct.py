@@ -10,6 +10,8 @@ import pytest
 import sim
 from sim.analysis.diagnosis.views import scheduled_leaders, views_of
 
+pytestmark = pytest.mark.integration
+
 CRASHED = 2
 FORGER = 5
 

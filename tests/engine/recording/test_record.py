@@ -10,6 +10,8 @@ import pytest
 
 from tests.engine.worlds import AGENTS, BUSY, SECOND, WEST, Ran, ran
 
+pytestmark = pytest.mark.integration
+
 LEVELS = {0: 67, 1: 75, 2: 82}
 
 
@@ -153,6 +155,7 @@ def test_messages_are_delivered_lost_or_under_way(done: Ran) -> None:
             assert under_way >= 0, kind
 
 
+@pytest.mark.slow
 def test_seconds_lie_within_the_run(done: Ran) -> None:
     duration = done.outcome.results[0].simulated_ns
     last = -(-duration // SECOND)

@@ -48,6 +48,7 @@ def test_a_block_that_was_proposed_again_keeps_one_row():
     assert statuses("a ab a z", "ab", proposed="ab") == {"committed": "a ab", "orphaned": "z"}
 
 
+@pytest.mark.integration
 def test_every_commit_of_a_long_range_attack_is_in_the_table(tmp_path):
     run = sim.run("threats/long_range_fresh_node", tmp_path)
     first_commits = run.frame("commits").filter(node=13).group_by("block").agg(pl.min("time_s"))
@@ -56,6 +57,7 @@ def test_every_commit_of_a_long_range_attack_is_in_the_table(tmp_path):
     assert rivals["committed_s"].to_list() == rivals["time_s"].to_list()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["creto", "hotstuff", "pbft", "tendermint"])
 def test_a_long_history_that_everybody_has_lost_is_orphaned(protocol, tmp_path):
     scenario = sim.load_scenario(
@@ -93,6 +95,7 @@ def test_one_order_of_a_dag_survives(logs, expected):
     assert surviving_order(by_height) == {block: at for at, block in enumerate(expected, 1)}
 
 
+@pytest.mark.integration
 def test_a_forked_dag_counts_the_blocks_of_one_history(tmp_path):
     sides = [{"ids": [2]}, {"ids": [3]}]
     twins = {"kind": "twins", "nodes": {"ids": [0, 1]}, "sides": sides, "start": "1 s"}
@@ -118,6 +121,7 @@ def test_a_forked_dag_counts_the_blocks_of_one_history(tmp_path):
     assert blocks.filter(pl.col("committed_s").is_not_null(), status="orphaned").height > 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost_at_s", [2, 5], ids=["open blocks", "written blocks"])
 @pytest.mark.parametrize("protocol", ["mysticeti", "bullshark"])
 def test_a_dag_that_lost_all_disks_counts_only_its_new_history(protocol, lost_at_s, tmp_path):
@@ -143,6 +147,7 @@ def test_a_dag_that_lost_all_disks_counts_only_its_new_history(protocol, lost_at
     assert 0 < committed <= offered
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["creto", "hotstuff", "pbft"])
 @pytest.mark.parametrize("sides", [([1], [2, 3]), ([2, 3], [1])], ids=["second", "first"])
 def test_either_copy_of_a_twin_completes_the_quorum_of_a_commit(protocol, sides, tmp_path):

@@ -128,6 +128,7 @@ def test_the_shares_of_all_validators_are_those_of_each(tmp_path: Path) -> None:
         assert [pacing.ready_ns(node, each) for each in range(4)] == alone[node].ready_ns
 
 
+@pytest.mark.integration
 def test_a_checkpoint_holds_the_ballots_on_their_way(tmp_path: Path) -> None:
     asked = scenario(tmp_path, validators=FAR_APART, **rules("pbft"))
     world = build(asked, 0, sink := NullRecorder())

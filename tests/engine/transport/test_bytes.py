@@ -13,6 +13,8 @@ from sim.record.folder.compare import check_digests
 from sim.record.metrics.histogram import bucket_edges
 from tests.engine.worlds import AGENTS, EAST, EUROPE, SECOND, WEST, crash, ran
 
+pytestmark = pytest.mark.integration
+
 TRANSACTION_BYTES = 5_120
 TRANSACTIONS = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.1 /s"}}}
 ACROSS = pl.col("source_region") != pl.col("destination_region")
@@ -48,6 +50,7 @@ def median_ns(run, region):
     return bucket_edges(below["bucket"][0])[1]
 
 
+@pytest.mark.slow
 def test_an_overloaded_gateway_delays_only_its_own_transactions(tmp_path):
     """The one gateway of the west is asked for 1.5 times the rate of its uplink's lane."""
 
@@ -120,6 +123,7 @@ def random_sections(seed):
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_bytes_add_up_in_random_scenarios(tmp_path, seed):
     run = ran(tmp_path, **random_sections(seed))
@@ -156,6 +160,7 @@ def test_the_answers_of_a_one_hop_directory_load_links_on_their_way_back(tmp_pat
     assert billed == 1_000 * answers
 
 
+@pytest.mark.slow
 def test_the_lookups_of_a_dht_overload_narrow_links(tmp_path):
     def overloaded_since_ns(routing):
         workload = {"lookups": {"by_id": {"arrivals": {"kind": "poisson", "rate": "5 /s"}}}}
@@ -195,6 +200,7 @@ def test_batches_of_clients_are_recorded(tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_overloaded_uplinks_record_no_more_batches_of_clients_than_they_carry(tmp_path):
     clients = {"rate": "10000 /s", "size": "500 B", "batches": {"size": "10 kB"}}
     network = {"bandwidth": "16 Mbit/s", "consensus_share": "50 %"}
@@ -204,6 +210,7 @@ def test_overloaded_uplinks_record_no_more_batches_of_clients_than_they_carry(tm
     assert 0.98 * 16e6 < total(run, "bytes", lane="batches", outcome="offered") <= 16e6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "kind"),
     [("clouds/lose_a_region", "replication"), ("compliance/revocation_race", "compliance")],

@@ -39,6 +39,7 @@ def withholding(*nodes: int) -> list[dict[str, Any]]:
     return [{"kind": "bad_chunks", "nodes": {"ids": list(nodes)}}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("count", "gbit_per_s"), [(70, 0.1), pytest.param(1000, 10, marks=pytest.mark.slow)]
 )
@@ -90,6 +91,7 @@ def test_the_chance_of_too_few_chunks_among_a_thousand_validators() -> None:
         assert failed == pytest.approx(by_hand, rel=0.05, abs=1e-5)
 
 
+@pytest.mark.slow
 def test_a_block_needs_every_one_of_its_slices() -> None:
     """With 40 % of 1,000 relays down, 3.6 % of the slices fail, and 55 % of blocks of 22."""
     failed = 0
@@ -124,6 +126,7 @@ def second_block(path: Path, count: int, code: dict[str, Any], **more: Any) -> t
     return run.rows("blocks", view=2)[0], run.frame("messages").filter(view=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "signed"), [(30, "block"), (100, "block"), (100, "slice")])
 def test_the_bytes_and_messages_of_slices(count: int, signed: str, tmp_path: Path) -> None:
     block, sent = second_block(tmp_path, count, {"signed": signed})
@@ -141,6 +144,7 @@ def test_the_bytes_and_messages_of_slices(count: int, signed: str, tmp_path: Pat
     assert len(sent.filter(kind="proposal", outcome="delivered")) == count - 1
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("how", ["crash", "withhold", "cut off"])
 def test_a_repair_brings_exactly_what_the_failed_relays_of_each_slice_leave_missing(
     how: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -179,6 +183,7 @@ def test_a_repair_brings_exactly_what_the_failed_relays_of_each_slice_leave_miss
     assert len(sent.filter(kind="proposal", outcome="delivered")) == 59
 
 
+@pytest.mark.integration
 def test_alpenglow_signs_each_slice_unless_told_otherwise(tmp_path: Path) -> None:
     def chunk_bytes(code: dict[str, Any]) -> int:
         consensus = {"epoch_blocks": None, "min_block_interval": "200 ms"}
@@ -190,6 +195,7 @@ def test_alpenglow_signs_each_slice_unless_told_otherwise(tmp_path: Path) -> Non
     assert chunk_bytes({"signed": "block"}) < 5 * 8 * SIGNATURE_BYTES
 
 
+@pytest.mark.slow
 def test_blocks_fail_as_often_as_too_many_relays_withhold(tmp_path: Path) -> None:
     world = coded(
         10,
@@ -219,6 +225,7 @@ def test_each_validator_relays_its_share_of_the_chunks() -> None:
     assert counts[3] == pytest.approx(2500, abs=70)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("relays", "share"), [("by_stake", 7 / 10), ("evenly", 1 / 4)])
 def test_relays_are_drawn_by_stake_or_evenly(relays: str, share: float, tmp_path: Path) -> None:
     stake = {"kind": "listed", "amounts": [10**6] * 4 + [7 * 10**6]}
@@ -230,6 +237,7 @@ def test_relays_are_drawn_by_stake_or_evenly(relays: str, share: float, tmp_path
     assert relayed_bytes / first_hops["size_bytes"].sum() == pytest.approx(share)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "protocol",
     ["creto", "pbft", "hotstuff", "tendermint", "streamlet", "simplex", "mysticeti", "bullshark"],
@@ -244,6 +252,7 @@ def test_every_protocol_commits_coded_blocks(protocol: str, tmp_path: Path) -> N
     assert total(run, "proposal", column="bytes") == total(run, "repair_request") == 0
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "trouble",
     [

@@ -51,6 +51,7 @@ def test_a_busy_receiver_leaves_its_share_of_the_uplink_to_the_others(tmp_path):
     assert max(arrived) == pytest.approx(3_110, abs=15)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("healed_ms", "attempt"), [(300, 0), (600, 2), (2_000, 4)])
 def test_a_connection_resumes_at_its_first_attempt_after_the_outage(tmp_path, healed_ms, attempt):
     faults = [cut([1], 50, healed_ms)]

@@ -34,6 +34,7 @@ def block_latency_ns(done: Ran, start_ns: int, end_ns: int) -> int:
     return taken[len(taken) // 2]
 
 
+@pytest.mark.slow
 def test_a_delay_rule_delays_while_it_lasts(tmp_path: Path) -> None:
     """A commit takes four hops after the proposal leaves: 30 ms on each are 120 ms."""
     rule = {"kind": "delay", "from": EVERYONE, "amount": "30 ms", "start": "1 s", "end": "3 s"}
@@ -45,6 +46,7 @@ def test_a_delay_rule_delays_while_it_lasts(tmp_path: Path) -> None:
     assert after == pytest.approx(before, abs=2 * MS)
 
 
+@pytest.mark.slow
 def test_a_drop_rule_loses_its_share(tmp_path: Path) -> None:
     """Lossy links cost views, not safety; what is lost has its reason (5 sigma about 8 %)."""
     done = ruled(tmp_path, {"kind": "drop", "from": EVERYONE, "probability": "8 %"})
@@ -56,6 +58,7 @@ def test_a_drop_rule_loses_its_share(tmp_path: Path) -> None:
     assert done.verdict == "met"
 
 
+@pytest.mark.integration
 def test_a_duplicate_rule_delivers_twice(tmp_path: Path) -> None:
     plain = ruled(tmp_path / "plain")
     twice = ruled(
@@ -85,6 +88,7 @@ def test_a_corrupt_rule_breaks_signatures(tmp_path: Path) -> None:
     assert done.rows("evidence") == []
 
 
+@pytest.mark.integration
 def test_the_first_matching_rule_decides(tmp_path: Path) -> None:
     spare = {"kind": "delay", "from": {"ids": [6]}, "amount": "1 us"}
     cut = {"kind": "drop", "from": {"ids": [6]}}
@@ -112,6 +116,7 @@ SPREADS: dict[str, dict[str, Any]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", list(SPREADS))
 def test_every_way_of_spreading_reaches_everyone(kind: str, tmp_path: Path) -> None:
     """Everyone enters every view by its certificate, and commits every block."""
@@ -143,6 +148,7 @@ def test_every_way_of_spreading_reaches_everyone(kind: str, tmp_path: Path) -> N
         assert done.metric("consensus_bytes") == pytest.approx(sent, rel=0.05)
 
 
+@pytest.mark.integration
 def test_a_tree_takes_the_load_off_the_leader(tmp_path: Path) -> None:
     """On slow lines a star's last copy leaves late; a tree's branches send at the same time."""
     taken = {
@@ -162,6 +168,7 @@ def test_a_tree_takes_the_load_off_the_leader(tmp_path: Path) -> None:
     assert taken["tree"] * 3 < taken["star"] * 2
 
 
+@pytest.mark.slow
 def test_a_shared_lane_borrows_what_an_isolated_one_may_not(tmp_path: Path) -> None:
     """Without agents, consensus at 25 % reserve sends four times as fast on shared lanes."""
     slow = {"bandwidth": "40 Mbit/s", "flow_limit": "40 Mbit/s", "consensus_share": "25 %"}
@@ -185,6 +192,7 @@ def test_a_shared_lane_borrows_what_an_isolated_one_may_not(tmp_path: Path) -> N
     assert blocks["isolated"] * 2 < blocks["shared"] < whole
 
 
+@pytest.mark.slow
 def test_a_flow_limit_binds(tmp_path: Path) -> None:
     """A proposal of 40 kB at 2 Mbit/s a flow takes 160 ms, whatever the line could do."""
     fast = ran(tmp_path / "fast", validators=SEVEN, consensus=FREE_PACE)
@@ -197,6 +205,7 @@ def test_a_flow_limit_binds(tmp_path: Path) -> None:
     assert slow.metric("blocks_committed") * 3 < fast.metric("blocks_committed")
 
 
+@pytest.mark.slow
 def test_distance_shows(tmp_path: Path) -> None:
     """A quorum that spans the Atlantic waits for it; one that does not, doesn't."""
     far = ran(
@@ -208,6 +217,7 @@ def test_distance_shows(tmp_path: Path) -> None:
     assert block_latency_ns(far, 0, 3 * SECOND) > block_latency_ns(near, 0, 3 * SECOND) + 150 * MS
 
 
+@pytest.mark.slow
 def test_packet_loss_costs_time_not_messages(tmp_path: Path) -> None:
     """The transport below is reliable: a lost packet is sent again, one round trip later."""
     clean = ran(

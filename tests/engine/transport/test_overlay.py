@@ -92,6 +92,7 @@ def test_a_route_avoids_a_validator_only_while_it_is_down(tmp_path: Path) -> Non
     assert next_hops == [4, 6, 4]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["tree", "gossip", "mesh"])
 def test_a_silent_validator_forwards_nothing(kind: str, tmp_path: Path) -> None:
     silent = [0, 2, 6]
@@ -110,6 +111,7 @@ def test_a_silent_validator_forwards_nothing(kind: str, tmp_path: Path) -> None:
         assert not {row["source"] for row in attacked} & {*silent}
 
 
+@pytest.mark.integration
 def test_an_edge_limits_the_bandwidth_and_pauses_add_to_its_latency(tmp_path: Path) -> None:
     run = over(tmp_path, RING.replace("1 2 10ms", "1 2 10ms 200kbit/s"))
     wire_ms = run.rows("messages", kind="proposal", view=1)[0]["size_bytes"] * 8 / 200
@@ -125,6 +127,7 @@ def test_a_graph_that_falls_apart_halts_the_chain(tmp_path: Path) -> None:
     assert run.metric("blocks_committed") == run.metric("halted_since_ns") == 0
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("generator", "protocol"),
     [("small_world", "creto"), ("scale_free", "tendermint"), ("regular", "mysticeti")],
@@ -167,6 +170,7 @@ def test_the_cut_of_a_large_graph_is_found_but_not_proven() -> None:
     assert smallest_cut(nx.path_graph(3), [1, 1, 9], 8, of_nodes=False) is None
 
 
+@pytest.mark.slow
 def test_resilience_confirms_the_cuts_by_runs(tmp_path: Path) -> None:
     how = {"kind": "mesh", "graph": nx.barbell_graph(4, 0)}
     below = nx.Graph([("a", "hub"), ("b", "hub"), ("c", "hub"), ("d", "hub")])

@@ -64,6 +64,7 @@ def withholding(**rule):
     return [{"kind": "message_rules", "nodes": {"ids": [0]}, "rules": rules}]
 
 
+@pytest.mark.integration
 def test_only_paths_judges_a_message_or_crosses_a_tunnel():
     callers = {
         path.relative_to(SOURCES).as_posix()
@@ -92,6 +93,7 @@ def test_the_round_trip_of_a_lost_packet_includes_the_delay_of_link_rules(both_w
     assert paths.wire_ns((0, 1), (0, 0), 10 * 1_460, 10, 0, 0) == expected_ns
 
 
+@pytest.mark.integration
 def test_a_block_reaches_the_living_as_if_the_dead_did_not_exist():
     dead = {"kind": "crash", "nodes": {"ids": [7, 8, 9]}, "at": "0 s"}
     found = arrivals_ms(probe_of(ONE_BLOCK, {"validators.count": 10, "faults": [dead]}))
@@ -111,6 +113,7 @@ def test_honest_peers_relay_a_block_that_its_leader_withholds(tmp_path, rule, ex
     assert (found[1], found[3]) == (130, expected_ms)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "dissemination",
     [{"kind": "mesh", "fanout": 3}, {"kind": "gossip", "fanout": 6}, {"kind": "coded"}],
@@ -143,6 +146,7 @@ def slow_messages(tmp_path, protocol, changes):
     return probe_of(scenario, changes).tables("messages").collect()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("protocol", ["simplex", "alpenglow"])
 @pytest.mark.parametrize(
     ("dissemination", "copies"),
@@ -157,6 +161,7 @@ def test_a_slow_block_is_not_sent_again_while_relays_pass_it_on(
     assert messages.filter(pl.col("size_bytes") > 10**5).height == copies
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("protocol", ["tendermint", "pbft"])
 def test_a_slow_block_is_not_sent_again_while_it_is_on_its_way(tmp_path, protocol):
     large = slow_messages(tmp_path, protocol, {}).filter(pl.col("size_bytes") > 10**6)
@@ -164,6 +169,7 @@ def test_a_slow_block_is_not_sent_again_while_it_is_on_its_way(tmp_path, protoco
     assert not large.filter(pl.col("kind").is_in(["again", "blocks_response"])).height
 
 
+@pytest.mark.integration
 def test_replication_is_no_faster_than_its_tunnel_and_starves_nobody():
     recovery = RECOVERY | {"records": [{"at": "0 s", "rate": "100 Mbit/s"}]}
     changes = {
@@ -183,6 +189,7 @@ BATCHES = {"size": "50 kB", "age": "200 ms"}
 TRANSACTIONS = {"transactions": {"arrivals": {"kind": "poisson", "rate": "1 /s"}}}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "load",
     [
@@ -203,6 +210,7 @@ def test_promoted_standbys_are_no_longer_behind_the_partition_of_their_region(lo
     assert late["transactions"].sum() == pytest.approx(1_000, rel=0.2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "load",
     [

@@ -8,6 +8,8 @@ import pytest
 import sim
 from tests.engine.transport.test_paths import ONE_BLOCK, arrivals_ms, probe_of
 
+pytestmark = pytest.mark.integration
+
 MESH = {"consensus.dissemination": {"kind": "mesh", "fanout": 3}}
 """Among four validators, it connects each with all others."""
 LOST = {"crash": {"nodes": {"ids": [2, 3]}}, "partition": {"groups": [{"ids": [2, 3]}]}}

@@ -3,6 +3,8 @@
 from collections import Counter
 from operator import itemgetter
 
+import pytest
+
 from sim.engine.probe import Probe
 from sim.engine.transport.draws import FEW
 from sim.engine.transport.message_trace import MessageTrace
@@ -22,6 +24,7 @@ def test_only_messages_of_different_senders_to_one_receiver_change_places():
     assert min(orders.values()) > 150
 
 
+@pytest.mark.integration
 def test_replicates_try_different_orders_and_each_repeats(tmp_path):
     asked = scenario(tmp_path, duration="100 ms", record={"detail": "messages"}, **EVEN)
 
@@ -35,6 +38,7 @@ def test_replicates_try_different_orders_and_each_repeats(tmp_path):
     assert voters(3) == orders[3]
 
 
+@pytest.mark.integration
 def test_messages_in_bulk_draw_the_same_order_as_single_events(tmp_path):
     asked = scenario(
         tmp_path,
@@ -63,6 +67,7 @@ def test_a_run_without_ties_is_not_changed(tmp_path):
     assert Probe(asked).run().digest == undrawn.run().digest
 
 
+@pytest.mark.integration
 def test_relayed_messages_of_one_connection_keep_their_order_in_a_tie(tmp_path):
     run = ran(
         tmp_path,

@@ -36,6 +36,7 @@ def sections(kind: str, **more: Any) -> dict[str, Any]:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_the_scenario_meets_what_it_expects(path: Path) -> None:
     outcome = shared_run(path)
@@ -43,6 +44,7 @@ def test_the_scenario_meets_what_it_expects(path: Path) -> None:
     assert path.read_text(encoding="utf-8").splitlines()[0] == COMMENT
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_same_seed_gives_the_same_datasets(kind: str, tmp_path: Path) -> None:
     troubled = sections(
@@ -58,6 +60,7 @@ def test_the_same_seed_gives_the_same_datasets(kind: str, tmp_path: Path) -> Non
     assert other.digests() != first.digests()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_signatures_real_or_modelled_give_the_same_run(kind: str, tmp_path: Path) -> None:
     """Whole view changes included: the first leader is down from the start."""
@@ -70,6 +73,7 @@ def test_signatures_real_or_modelled_give_the_same_run(kind: str, tmp_path: Path
     assert real.reasons("rejected").get("invalid_signature", 0) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_f_silent_of_n_are_stood_and_one_more_is_not(kind: str, tmp_path: Path) -> None:
     def late_commits(silent: int) -> int:
@@ -84,6 +88,7 @@ def test_f_silent_of_n_are_stood_and_one_more_is_not(kind: str, tmp_path: Path) 
     assert late_commits(3) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_trees_and_gossip_carry_proposals_too(kind: str, tmp_path: Path) -> None:
     for way in ({"kind": "tree", "fanout": 2}, {"kind": "gossip", "fanout": 3}):
@@ -93,6 +98,7 @@ def test_trees_and_gossip_carry_proposals_too(kind: str, tmp_path: Path) -> None
         assert found.metric("blocks_committed") >= 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_commits_come_back_after_partitions_with_one_of_four_down(kind, tmp_path) -> None:
     now_and_then = {"kind": "exponential", "mean": "1 s"}
@@ -106,6 +112,7 @@ def test_commits_come_back_after_partitions_with_one_of_four_down(kind, tmp_path
     assert found.verdict == "met", found.evidence
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_agents_submit_to_every_protocol(kind, tmp_path) -> None:
     found = ran(tmp_path, **sections(kind, agents=AGENTS, validators={"count": 4}))
@@ -113,6 +120,7 @@ def test_agents_submit_to_every_protocol(kind, tmp_path) -> None:
     assert 800_000 < found.metric("commit_share_ppm") <= 1_000_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*KINDS, "creto"])
 def test_clients_submit_to_every_protocol(kind, tmp_path) -> None:
     found = ran(tmp_path, **sections(kind, duration="3 s", clients={"rate": "2500 /s"}))
@@ -124,6 +132,7 @@ def test_clients_submit_to_every_protocol(kind, tmp_path) -> None:
     assert all(row["size_bytes"] > 512 * row["transactions"] for row in found.rows("blocks"))
 
 
+@pytest.mark.slow
 def test_blocks_of_clients_fill_the_primarys_link(tmp_path) -> None:
     """Half of 100 Mbit/s, six copies of 1,000 bytes: 1,041 transactions a second at most."""
     asked = sections("pbft", duration="10 s", network={"bandwidth": "100 Mbit/s"})
@@ -134,6 +143,7 @@ def test_blocks_of_clients_fill_the_primarys_link(tmp_path) -> None:
     assert found.metric("overloaded_since_ns") <= 2 * SECOND
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["creto", "hotstuff"])
 def test_a_scheme_decides_size_and_cost_of_certificates(kind, tmp_path) -> None:
     slow = {"kind": "custom", "size": "10 B", "sign": "0 s", "verify": "5 ms"}
@@ -149,6 +159,7 @@ def test_a_scheme_decides_size_and_cost_of_certificates(kind, tmp_path) -> None:
     assert (2.2 if kind == "hotstuff" else 1.5) < busy[3] / busy[4] < 2.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("attack", ON_WORDS)
 def test_attacks_act_on_the_messages_of_baselines(attack, tmp_path) -> None:
     needs = {
@@ -165,12 +176,14 @@ def test_attacks_act_on_the_messages_of_baselines(attack, tmp_path) -> None:
     assert attacked.metric("consensus_messages") != calm.metric("consensus_messages")
 
 
+@pytest.mark.integration
 def test_names_of_messages_are_told_apart_in_traffic(tmp_path: Path) -> None:
     kinds = {row["kind"] for row in ran(tmp_path, **sections("pbft")).rows("traffic")}
     assert {"proposal", "prepare", "commit", "checkpoint"} <= kinds
     assert all(re.fullmatch(r"[a-z_]+", kind) for kind in kinds)
 
 
+@pytest.mark.slow
 def test_full_blocks_are_named_as_the_limit(tmp_path) -> None:
     asked = sections("simplex", duration="8 s", validators={"count": 4}, clients={"rate": "500 /s"})
     asked["consensus"]["max_block_transactions"] = 5

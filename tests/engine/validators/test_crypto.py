@@ -60,6 +60,7 @@ def both_ways(folder: Path, **sections: Any) -> tuple[Ran, Ran]:
     return ran(folder / "modelled", **sections, crypto=FAST), real
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [4, 7])
 def test_real_signatures_change_nothing(count: int, tmp_path: Path) -> None:
     modelled, real = both_ways(tmp_path, duration="2 s", validators={"count": count})
@@ -67,6 +68,7 @@ def test_real_signatures_change_nothing(count: int, tmp_path: Path) -> None:
     assert real.metric("blocks_committed") >= 25
 
 
+@pytest.mark.slow
 def test_real_signatures_change_nothing_under_faults_and_attacks(tmp_path: Path) -> None:
     modelled, real = both_ways(tmp_path, **BUSY)
     assert modelled.metric("offenders_punished") == 1
@@ -74,6 +76,7 @@ def test_real_signatures_change_nothing_under_faults_and_attacks(tmp_path: Path)
     assert real.digests() == modelled.digests()
 
 
+@pytest.mark.integration
 def test_every_vote_of_a_certificate_is_truly_signed_and_checked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -193,6 +196,7 @@ def observations(made: Replicate, kind: type[Any]) -> list[tuple[int, Any]]:
     return listening.seen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("signatures", ["modelled", "real"])
 @pytest.mark.parametrize(
     "what",

@@ -9,6 +9,8 @@ import pytest
 
 from tests.engine.worlds import AGENTS, MS, Ran, crash, ran
 
+pytestmark = pytest.mark.integration
+
 KINDS = ("mysticeti", "bullshark")
 ATTACKS: dict[str, dict[str, Any]] = {
     "twins": {"cut": False},
@@ -78,6 +80,7 @@ def test_a_validator_that_was_unheard_loses_no_transactions(
     assert 760 < committed(done) <= 800
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("attack", ATTACKS)
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_byzantine_validator_stops_nothing(tmp_path: Path, kind: str, attack: str) -> None:
@@ -87,6 +90,7 @@ def test_a_byzantine_validator_stops_nothing(tmp_path: Path, kind: str, attack: 
     assert committed(done) > 220
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*KINDS, "tusk"])
 def test_batches_that_travel_ahead_of_the_blocks_are_committed(tmp_path: Path, kind: str) -> None:
     batches = {"size": "1 kB", "age": "10 ms", "acknowledged": True}
@@ -94,6 +98,7 @@ def test_batches_that_travel_ahead_of_the_blocks_are_committed(tmp_path: Path, k
     assert 340 < committed(dag(tmp_path, kind, clients=clients, duration="1 s")) <= 400
 
 
+@pytest.mark.slow
 def test_the_transactions_of_agents_are_committed(tmp_path: Path) -> None:
     done = dag(tmp_path, "mysticeti", clients=None, agents=AGENTS, duration="1 s")
     assert done.metric("transactions_committed") > 0

@@ -32,6 +32,7 @@ def world(kind: str = "tendermint", **more: Any) -> dict[str, Any]:
     return more | {name: own and own | more.get(name, {}) for name, own in sections.items()}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["creto", "hotstuff"])
 def test_shuffled_leaders_keep_one_order(tmp_path: Path, kind: str) -> None:
     run = ran(tmp_path, **world(kind, consensus={"leader": "shuffled"}))
@@ -41,11 +42,13 @@ def test_shuffled_leaders_keep_one_order(tmp_path: Path, kind: str) -> None:
     assert {(b - a) % 7 for a, b in pairwise(leaders)} != {1}
 
 
+@pytest.mark.integration
 def test_the_commit_wait_comes_on_top_and_fires_no_timer(tmp_path: Path) -> None:
     found = measure(scenario(tmp_path, **world(protocol={"commit_wait": "1.2 s"})))
     assert found["interval"] == pytest.approx(1200 + 3 * 50, abs=15)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("leaves", "timeouts"), [(True, 1), (False, 2)])
 def test_timeouts_of_a_dead_leader(tmp_path: Path, leaves: bool, timeouts: int) -> None:
     protocol = {"leave_on_vote": leaves, "repeat_votes": False}
@@ -55,6 +58,7 @@ def test_timeouts_of_a_dead_leader(tmp_path: Path, leaves: bool, timeouts: int) 
     )
 
 
+@pytest.mark.integration
 def test_a_mesh_costs_hops_pauses_and_transmission(tmp_path: Path) -> None:
     def interval(limit: str = "5 Gbit/s", **mesh: Any) -> float:
         spread = {"dissemination": {"kind": "mesh", "fanout": 6} | mesh}
@@ -89,6 +93,7 @@ def test_a_small_segment_waits_for_more_or_for_an_acknowledgement() -> None:
     assert left == [0, 80, 100]
 
 
+@pytest.mark.slow
 def test_batches_cost_their_filling_and_their_way(tmp_path: Path) -> None:
     def client(**batches: Any) -> float:
         clients = {"batches": {"size": "10 KiB"} | batches}
@@ -103,6 +108,7 @@ def test_batches_cost_their_filling_and_their_way(tmp_path: Path) -> None:
     assert client(tcp={"initial_window": 1, "nagle": False}) > full + 150
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["creto", "hotstuff"])
 def test_batches_stay_out_of_blocks_and_outlast_a_crash(tmp_path: Path, kind: str) -> None:
     clients = {"size": "100 kB", "batches": {"size": "200 kB"}}

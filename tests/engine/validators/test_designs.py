@@ -23,6 +23,7 @@ class Deaf(Pbft):
 RULES = {"quorum": None, "consensus": {"epoch_blocks": None, "min_block_interval": None}}
 
 
+@pytest.mark.slow
 def test_a_lost_hoster_halts_the_specified_design_but_not_the_repaired_one(tmp_path):
     repaired = sim.load_scenario("designs/lost_hoster")
     specified = repaired.set({"quorum": None, "consensus.leader_reputation": None})
@@ -43,6 +44,7 @@ def test_two_lost_regions_halt_the_specified_design_and_each_option_helps():
     assert 2 * specified < fixed < both / 2
 
 
+@pytest.mark.integration
 def test_validators_without_a_seat_at_genesis_do_not_vote(tmp_path):
     stake = {"kind": "listed", "amounts": [1_000_000, 200_000, *[1_000_000] * 3, 300_000]}
     found = ran(tmp_path, validators={"count": 6, "stake": stake}, ledger={"max_seats": 4})
@@ -56,6 +58,7 @@ def test_other_protocols_refuse_leader_reputation(tmp_path):
         ran(tmp_path, protocol={"kind": "pbft"}, quorum=None, consensus=consensus)
 
 
+@pytest.mark.integration
 @pytest.mark.interpreted
 @pytest.mark.parametrize(
     "kept", ["()", "tuple(ref for ref in draw(next_tx) if ref.gateway != 2)"], ids=["all", "some"]
@@ -75,6 +78,7 @@ def test_a_pbft_primary_that_leaves_requests_waiting_is_replaced_after_one_timer
     assert found.metric("transactions_committed") >= 190
 
 
+@pytest.mark.integration
 def test_an_honest_pbft_primary_stays_under_overload(tmp_path):
     consensus = RULES["consensus"] | {"max_block_transactions": 1}
     found = ran(

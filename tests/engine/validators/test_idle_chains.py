@@ -91,6 +91,7 @@ def assert_calm(done):
     assert (table(done, "blocks")["transactions"] > 0).all()
 
 
+@pytest.mark.integration
 def test_a_chain_without_load_is_idle_and_not_stalled(tmp_path):
     done = ran(tmp_path)
     assert_calm(done)
@@ -129,6 +130,7 @@ def test_the_primary_waits_for_every_kind_of_client(clients, closed_within_ms, t
     assert (proposed_ms % 4_000).max() < closed_within_ms
 
 
+@pytest.mark.integration
 def test_the_primary_waits_for_the_batches_of_agents(tmp_path):
     flow = {"arrivals": {"kind": "poisson", "rate": "0.1 /s"}}
     agents = {"count": 8, "placement": ["aws:us-east-1"], "workload": {"transactions": flow}}
@@ -145,6 +147,7 @@ def test_a_transaction_that_a_link_delays_is_proposed_when_it_reaches_the_primar
     assert (blocks["proposed_ns"] // MS).to_list() == [4_000, 8_070]
 
 
+@pytest.mark.integration
 def test_a_transaction_at_a_crashed_backup_waits_in_an_idle_chain(tmp_path):
     done = ran(tmp_path, clients=RARE, faults=[crash(1, "7 s", until="10 s")], duration="11 s")
     assert (done.verdict.outcome, done.metrics["timeouts"]) == ("met", 0)
@@ -167,6 +170,7 @@ def test_a_partition_of_an_idle_chain_changes_no_view(tmp_path):
     assert (done.metrics["blocks_committed"], done.metrics["timeouts"]) == (2, 0)
 
 
+@pytest.mark.integration
 def test_a_transaction_that_waits_in_vain_is_a_stall_with_a_cause(tmp_path):
     down = {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "7 s", "until": "20 s"}
     decoy = {"kind": "slow_node", "nodes": {"ids": [1]}, "factor": 1.05, "at": "1 s"}
@@ -185,6 +189,7 @@ def test_one_block_at_a_time_takes_three_delays_for_each(one_at_a_time, delays, 
     assert {(b - a) // DELAY for a, b in pairwise(blocks["proposed_ns"])} == {delays}
 
 
+@pytest.mark.integration
 def test_a_users_protocol_is_called_when_a_transaction_arrives_and_does_not_poll(tmp_path):
     consensus = {"timer_base": "1 min"}
     done = ran(tmp_path, protocol={"kind": "own.py:Watcher"}, clients=RARE, consensus=consensus)
@@ -200,6 +205,7 @@ def test_a_subclass_of_pbft_has_its_options_as_settings(tmp_path):
     assert_calm(ran(tmp_path, protocol=protocol, clients=RARE))
 
 
+@pytest.mark.integration
 def test_the_timeline_of_a_fault_takes_idle_time_for_no_gap(tmp_path):
     run = sim.run(scenario_of(tmp_path, clients=RARE, faults=[crash(3, "5 s")]), tmp_path)
     seen = course(open_run(run.path))
@@ -220,12 +226,14 @@ def test_explore_takes_an_idle_chain_for_no_standstill(has_batches):
         assert len(execution.chain) >= 2
 
 
+@pytest.mark.integration
 def test_fuzz_gives_the_protocol_transactions_and_finds_nothing():
     drawn = draw_around({"protocol": ON_DEMAND}, 1, 0)
     assert "clients" in drawn
     assert probe(drawn).monitors == ()
 
 
+@pytest.mark.integration
 def test_commands_that_drop_the_load_keep_the_chain_going(tmp_path):
     scenario = scenario_of(tmp_path)
     for calm in (unloaded(scenario), full_network(scenario).calm):

@@ -52,6 +52,7 @@ def cars_of(replica: Replica) -> list[Car]:
     return [word for word in replica.mine.values() if type(word) is Car and word.value]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("source", SOURCES)
 def test_a_car_leaves_when_its_batch_is_ready_and_no_lane_polls(tmp_path, source):
     running = probe(tmp_path, source=source).run(to_ns=1)
@@ -69,6 +70,7 @@ def test_a_car_leaves_when_its_batch_is_ready_and_no_lane_polls(tmp_path, source
     assert running.metrics["transactions_committed"] >= 8
 
 
+@pytest.mark.integration
 def test_a_lane_goes_on_after_a_restart(tmp_path):
     done = probe(tmp_path, faults=[crash([2], "100 ms", "300 ms")], duration="2 s").run()
     replica = done.world.driver.nodes[2].validator
@@ -85,6 +87,7 @@ def test_an_attacker_that_drops_its_transactions_polls_for_them(tmp_path):
     assert peer.rules.tips[2] >= 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimistic", [False, True])
 @pytest.mark.parametrize("source", ["even stream", "acknowledged batches"])
 def test_leaving_consensus_alone_changes_no_result(tmp_path, monkeypatch, source, optimistic):

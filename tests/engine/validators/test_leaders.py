@@ -18,6 +18,7 @@ def first_leaders(asked: Scenario, seed: int, replicate: int, rule: str) -> tupl
     return tuple(leader(first, view, rule) for view in range(1, 61))
 
 
+@pytest.mark.integration
 def test_replicates_have_different_first_leaders(tmp_path: Path) -> None:
     result = ran(
         tmp_path,
@@ -32,6 +33,7 @@ def test_replicates_have_different_first_leaders(tmp_path: Path) -> None:
     assert all(len(order) == 8 for order in orders)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("rule", ["weighted", "round_robin", "shuffled"])
 @pytest.mark.parametrize("protocol", ["creto", "hotstuff"])
 def test_every_seed_and_replicate_draws_its_own_leaders(

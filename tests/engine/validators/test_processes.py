@@ -11,6 +11,8 @@ from sim.live.process import ProcessReport
 from sim.settings.errors import ScenarioErrors
 from tests.live.agreement import plan
 
+pytestmark = pytest.mark.integration
+
 FREE = dict.fromkeys(("receive", "send", "block", "propose", "storage", "sign", "verify"), "0 s")
 
 

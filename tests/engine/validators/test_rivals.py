@@ -13,6 +13,8 @@ from sim.scenario.notes.warnings import warnings_of
 from tests.engine.validators.test_dags import ATTACKS, committed, dag
 from tests.engine.worlds import AGENTS, MS, Ran, crash, ran
 
+pytestmark = pytest.mark.integration
+
 BATCHED = {"rate": "400 /s", "size": "100 B", "batches": {"size": "1 kB", "age": "50 ms"}}
 
 
@@ -35,11 +37,13 @@ def test_transactions_are_committed_under_an_attack(tmp_path: Path, kind: str, a
     assert committed(rival(tmp_path, kind, adversaries=[adversary])) > 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["autobahn", "alpenglow"])
 def test_agents_supply_the_transactions(tmp_path: Path, kind: str) -> None:
     assert committed(rival(tmp_path, kind, clients=None, agents=AGENTS)) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "reputation"),
     [
@@ -88,6 +92,7 @@ def distant(path: Path, kind: str, delay: str, consensus: Any, **sections: Any) 
     return ran(path, consensus=consensus, **fixed | sections)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimistic", [False, True])
 def test_autobahn_fills_its_links_past_the_knee(tmp_path: Path, optimistic: bool) -> None:
     done = distant(

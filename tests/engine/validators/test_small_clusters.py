@@ -9,6 +9,7 @@ import pytest
 from tests.engine.worlds import ran
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("count", "level", "votes"),
     [(4, 0, 3), (4, 1, 3), (4, 2, 4), (7, 0, 5), (7, 1, 6), (7, 2, 6), (10, 0, 7), (10, 2, 9)],
@@ -41,6 +42,7 @@ def test_the_effective_cap(count: int, tmp_path: Path) -> None:
     assert caps <= ({150_000} if count >= 7 else {floor, floor + 1})
 
 
+@pytest.mark.integration
 def test_a_cap_that_holds_binds(tmp_path: Path) -> None:
     """Of one large stake among small ones, 15 % of the weight counts and no more."""
     amounts = [100_000_000, *[1_000_000] * 9]

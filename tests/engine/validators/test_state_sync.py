@@ -19,6 +19,8 @@ from sim.settings.quantities import AtLeast
 from tests.engine.worlds import AGENTS, MS, SECOND, Ran, crash, on_disk, ran, scenario
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 
 def absent(state_sync: Any = None, consensus: Any = None, **sections: Any) -> dict[str, Any]:
     """Validator 0 misses about 60 blocks, of which its peers keep 16."""
@@ -116,6 +118,7 @@ def test_the_snapshot_carries_the_state_of_leader_reputation(tmp_path: Path) -> 
     assert any(row["proposed_ns"] > back_ns for row in done.rows("blocks", proposer=0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("megabytes", "megabits"), [(30, 600), (50, 1000), (20, 400)])
 def test_the_time_to_rejoin_is_the_size_over_the_consensus_lanes_rate(
     tmp_path: Path, megabytes: int, megabits: int
@@ -146,6 +149,7 @@ def test_the_applications_state_defaults_to_the_registry(tmp_path: Path) -> None
     assert size(agents=AGENTS, consensus={"state_sync": {"application_state": "0 B"}}) == 0
 
 
+@pytest.mark.slow
 def test_transactions_commit_once_across_a_snapshot(tmp_path: Path) -> None:
     done = ran(tmp_path, **absent(agents=AGENTS, duration="3 s"))
     back_ns = rejoin(done)["ended_ns"]
@@ -153,6 +157,7 @@ def test_transactions_commit_once_across_a_snapshot(tmp_path: Path) -> None:
     assert sum(row["transactions"] for row in own if row["proposed_ns"] > back_ns) > 0
 
 
+@pytest.mark.slow
 def test_a_validator_that_is_still_fetching_gives_a_lower_bound(tmp_path: Path) -> None:
     expect = [{"metric": "rejoin_time", "at_most": "500 ms"}]
     sections = absent({"application_state": "1 GB"}, expect=expect)
@@ -182,6 +187,7 @@ def test_a_download_adapts_to_a_link_that_is_far_slower_than_stated(tmp_path: Pa
     assert rejoin(done)["ended_ns"] > 1300 * MS + 1024 * MS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["0 B", "5 MB"])
 @pytest.mark.parametrize("lie", ["chunks", "offers", "silence"])
 def test_lying_peers_delay_a_validator_but_do_not_mislead_it(
@@ -213,6 +219,7 @@ def _richer(value: Any) -> Any:
     return replace(value, transactions=1) if isinstance(value, LedgerState) else value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kind", ["hotstuff", "pbft", "simplex", "streamlet", "tendermint", "waves.py:Waves"]
 )
@@ -239,6 +246,7 @@ def test_protocols_written_as_rules_rejoin_in_the_same_way(tmp_path: Path, kind:
         assert 2_200 < sum(row["transactions"] for row in own) <= 2_500
 
 
+@pytest.mark.slow
 def test_a_run_that_stops_during_a_download_has_the_same_digests(tmp_path: Path) -> None:
     asked = scenario(tmp_path, **absent({"application_state": "60 MB"}, duration="3 s"))
 

@@ -26,6 +26,7 @@ def judged(scenario, survivals=None):
     return judge_all(loss_figures(scenario, survivals), limits_of())
 
 
+@pytest.mark.integration
 def test_a_recovery_time_that_depends_on_a_possible_halt_stays_open():
     scenario = topology(**{"quorum.adaptive": True})
     expected = survivals_of(scenario, {"region": None})
@@ -40,6 +41,7 @@ def test_a_recovery_time_that_depends_on_a_possible_halt_stays_open():
     assert rto.verdict == "missed"
 
 
+@pytest.mark.slow
 def test_a_topology_recovers_as_its_losses_say():
     rto, rpo = judged(topology())
     assert (rto.verdict, rto.reason, rpo.verdict) == ("met", "", "met")
@@ -53,6 +55,7 @@ def test_a_topology_recovers_as_its_losses_say():
     assert (rto.verdict, rpo.verdict, rpo.figure.value) == ("met", "missed", None)
 
 
+@pytest.mark.integration
 def test_the_data_lost_is_the_percentile_of_the_assumed_lag():
     """The lag is lognormal with a median of 30 s and a sigma of 1."""
     scenario = topology()
@@ -61,6 +64,7 @@ def test_the_data_lost_is_the_percentile_of_the_assumed_lag():
     assert (rto.verdict, rto.reason) == ("open", "the outcome of a loss is not confirmed by a run")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("load", "stays_unserved", "verdict", "has_reason"),
     [
@@ -80,6 +84,7 @@ def test_the_load_after_a_loss_enters_the_verdict(load, stays_unserved, verdict,
     assert (rto.verdict, bool(rto.reason)) == (verdict, has_reason)
 
 
+@pytest.mark.slow
 def test_the_recovery_is_unclear_unless_a_run_followed_the_most_crowded_region():
     shares = dict(zip(REGIONS, ("70 %", "10 %", "10 %", "10 %"), strict=True))
     scenario = four_regions({"agents.placement": shares})
@@ -94,12 +99,14 @@ def test_the_recovery_is_unclear_unless_a_run_followed_the_most_crowded_region()
         assert (REGIONS[0] in rto.reason) == (place.name != REGIONS[0])
 
 
+@pytest.mark.integration
 def test_a_protocol_that_cannot_have_a_standby_is_not_told_to_add_one():
     scenario = sim.load_scenario({"validators": {"count": 4}, "protocol": {"kind": "pbft"}})
     _, rpo = judged(scenario, survivals_of(scenario, {"region": None}))
     assert (rpo.verdict, rpo.reason) == ("open", "only the main protocol can have standbys")
 
 
+@pytest.mark.slow
 def test_many_harmless_regions_do_not_hide_one_whose_loss_halts_the_chain():
     others = {f"site{degrees}@{degrees},10": 1 for degrees in range(30, 54)}
     placement = {"aws:us-east-1": 16} | others

@@ -10,6 +10,8 @@ from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all
 from sim.record.folder.runs import Run
 
+pytestmark = pytest.mark.integration
+
 AT_ITS_SIZE = {"agents": 400, "validators": 4}
 MS = 1_000_000
 
@@ -72,6 +74,7 @@ def test_quick_answers_do_not_meet_the_target_where_many_lookups_fail(smoke, tmp
     assert main_rows(smoke, limits)["agent_query"].verdict == "met"
 
 
+@pytest.mark.slow
 def test_light_forbids_ten_milliseconds_only_beyond_three_thousand_kilometres(tmp_path):
     def routing(*regions):
         places = {"validators.placement": regions, "agents.placement": regions}

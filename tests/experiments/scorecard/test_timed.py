@@ -19,6 +19,7 @@ from sim.experiments.scorecard.timings import (
 MS = 1_000_000
 
 
+@pytest.mark.integration
 def test_every_measurement_does_its_work() -> None:
     assert len(weigh("additive", 3).times_ns) == 3
     found = aggregate("pycryptodome", "as they come", rounds=1)

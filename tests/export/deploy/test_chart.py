@@ -32,6 +32,7 @@ def rendered(plans, *options):
     return {item["kind"]: item for item in read.load_all(text)}
 
 
+@pytest.mark.integration
 def test_without_a_scenario_there_are_seven_validators(tmp_path):
     told = export("--to", tmp_path)
     assert told.exit_code == 0, told.output
@@ -43,6 +44,7 @@ def test_without_a_scenario_there_are_seven_validators(tmp_path):
     assert read.load(tmp_path / "helm/chart/values.yaml")["network"]["validators"] == 7
 
 
+@pytest.mark.integration
 def test_the_chart_has_the_scenarios_protocol_and_signatures(tmp_path):
     settings = ["--set", "protocol.kind=pbft", "--set", "signatures={kind: ed25519}"]
     assert export("live", *settings, "--to", tmp_path).exit_code == 0
@@ -71,6 +73,7 @@ def test_the_chart_carries_a_users_protocol(own):
     assert network_id(deployed) == network_id(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("region", ["aws-us-gov-west-1", "az-usgovtexas"])
 def test_manifests_are_what_helm_renders(own, region):
     plans = own[1]
@@ -94,6 +97,7 @@ def test_a_rebuilt_image_is_pulled(own):
     assert container["imagePullPolicy"] == "Always"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("size", "is_packed", "said"),
     [(510_000, False, "only 500,000"), (390_000, True, "when Helm compresses them")],
@@ -103,6 +107,7 @@ def test_files_that_kubernetes_would_refuse_are_not_exported(tmp_path, size, is_
         _files(with_table(tmp_path, size, is_packed=is_packed))
 
 
+@pytest.mark.slow
 def test_small_values_ask_for_no_machine_type_and_no_storage_class(own):
     plans = own[1]
     objects = rendered(plans, "--values", plans / "helm/small.values.yaml")
@@ -118,6 +123,7 @@ def test_small_values_ask_for_no_machine_type_and_no_storage_class(own):
     assert spec["volumeClaimTemplates"][0]["spec"]["storageClassName"] is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ["replicas=3", "allow.metricsFrom=[]"])
 def test_helm_refuses_unknown_values_and_a_policy_that_admits_everybody(own, value):
     command = [program("helm"), "template", own[1] / "helm/chart", "--set-json", value]

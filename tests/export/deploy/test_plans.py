@@ -50,12 +50,14 @@ def made(main: CloudDeployment) -> dict[str, dict[str, Any]]:
     return templates(main)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_plans_pass_their_own_inspection(name: str) -> None:
     whole = deployment(scenario(name))
     assert inspect(whole, templates(whole)) == []
 
 
+@pytest.mark.integration
 def test_both_ends_of_a_tunnel_agree_on_their_as_numbers(made: dict[str, dict[str, Any]]) -> None:
     own = {}
     expected = []
@@ -215,6 +217,7 @@ PLANTED = (
 )
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("plant", "check"), PLANTED, ids=lambda x: getattr(x, "__name__", x))
 def test_planted_faults_are_refused(
     plant: Any, check: str, main: CloudDeployment, made: dict[str, Any]
@@ -229,6 +232,7 @@ def test_every_check_has_a_planted_fault() -> None:
     assert {check for _, check in PLANTED} == set(CHECKS) - {"votes_signed_as_simulated"}
 
 
+@pytest.mark.slow
 def test_a_refused_plan_is_not_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     careful = deployer.template
 
@@ -248,6 +252,7 @@ def test_a_refused_plan_is_not_written(tmp_path: Path, monkeypatch: pytest.Monke
 # -- against the providers' own rules -----------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_cloudformation_is_valid_for_its_region(made: dict[str, Any]) -> None:
     api = pytest.importorskip("cfnlint.api", reason="extra: cloud")
     config = pytest.importorskip("cfnlint.config")
@@ -258,6 +263,7 @@ def test_cloudformation_is_valid_for_its_region(made: dict[str, Any]) -> None:
         assert [str(match) for match in api.lint(text, config=asked)] == []
 
 
+@pytest.mark.integration
 def test_the_longest_name_fits_the_limits_of_both_providers() -> None:
     two = "validators.placement=[aws:us-gov-west-1, az:usgovvirginia]"
     aws, azure = templates(deployment(scenario("seven_nodes", f"name={'n' * 60}", two))).values()
@@ -269,6 +275,7 @@ def test_the_longest_name_fits_the_limits_of_both_providers() -> None:
     assert len(start) + 13 <= 80  # `uniqueString` returns 13 characters.
 
 
+@pytest.mark.slow
 def test_aws_plan_carried_out_is_the_simulated_topology(
     main: CloudDeployment, made: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -295,6 +302,7 @@ def test_aws_plan_carried_out_is_the_simulated_topology(
             assert found["backups"] == [main.backup_keep_days]
 
 
+@pytest.mark.integration
 def test_what_the_double_gets_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
     """The double is not AWS: each of these would be otherwise there. One that fails is mended."""
     boto3, moto = (pytest.importorskip(name, reason="extra: cloud") for name in ("boto3", "moto"))
@@ -333,11 +341,13 @@ def _bicep_findings(template: dict[str, Any], folder: Path) -> list[str]:
     return re.findall(r"(?:Warning|Error) (BCP\d+.*)", done.stderr)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("region", ["az:usgovvirginia", "az:usgovtexas"])
 def test_bicep_accepts_the_arm_templates(region: str, made: dict[str, Any], tmp_path: Path) -> None:
     assert _bicep_findings(made[region], tmp_path) == []
 
 
+@pytest.mark.slow
 def test_bicep_notices_an_unknown_api_version(made: dict[str, Any], tmp_path: Path) -> None:
     broken = copy.deepcopy(made["az:usgovtexas"])
     broken["resources"][0]["apiVersion"] = "2023-11-02"
@@ -348,6 +358,7 @@ def _of_type(template: dict[str, Any], kind: str) -> list[dict[str, Any]]:
     return [each["Properties"] for each in template["Resources"].values() if each["Type"] == kind]
 
 
+@pytest.mark.integration
 def test_one_stack_of_each_pair_creates_the_peering_and_both_route_through_it(main, made) -> None:
     sites = [site for site in main.sites if site.partition == "aws"]
     pairs = [
@@ -363,6 +374,7 @@ def test_one_stack_of_each_pair_creates_the_peering_and_both_route_through_it(ma
         }
 
 
+@pytest.mark.integration
 def test_aws_machines_can_start_pull_images_and_get_volumes(made: dict[str, Any]) -> None:
     plan = made["aws:us-east-1"]
     zones = {subnet["AvailabilityZoneId"] for subnet in _of_type(plan, "AWS::EC2::Subnet")}
@@ -379,6 +391,7 @@ def test_aws_machines_can_start_pull_images_and_get_volumes(made: dict[str, Any]
     assert rule["SourceSelectionCriteria"] == {"SseKmsEncryptedObjects": {"Status": "Enabled"}}
 
 
+@pytest.mark.integration
 def test_a_failed_creation_leaves_nothing_that_blocks_the_next(made: dict[str, Any]) -> None:
     resources = made["aws:us-east-1"]["Resources"]
     kept = {name: r["DeletionPolicy"] for name, r in resources.items() if "DeletionPolicy" in r}
@@ -388,6 +401,7 @@ def test_a_failed_creation_leaves_nothing_that_blocks_the_next(made: dict[str, A
     assert before_the_trail <= set(resources["Trail"]["DependsOn"])
 
 
+@pytest.mark.integration
 def test_azure_s_disks_may_read_their_key_before_they_are_created(made: dict[str, Any]) -> None:
     resources = made["az:usgovtexas"]["resources"]
     (disks,) = (each for each in resources if each["type"].endswith("/diskEncryptionSets"))
@@ -399,6 +413,7 @@ def test_azure_s_disks_may_read_their_key_before_they_are_created(made: dict[str
     assert "diskEncryptionSets" not in json.dumps(role)
 
 
+@pytest.mark.integration
 def test_a_plan_uses_only_zones_that_offer_its_machines() -> None:
     def planned(region: str, machine: str) -> CloudDeployment:
         settings = f"validators.placement=[{region}]", f"validators.machine={machine}"
@@ -413,6 +428,7 @@ def test_a_plan_uses_only_zones_that_offer_its_machines() -> None:
         planned("aws:eu-central-2", "aws:c6i.8xlarge")
 
 
+@pytest.mark.integration
 def test_the_zones_of_every_built_in_machine_type_offer_it() -> None:
     moto = pytest.importorskip("moto", reason="extra: cloud")
     folder = Path(moto.__file__).parent / "ec2/resources/instance_type_offerings"
@@ -441,6 +457,7 @@ def test_a_cluster_s_services_avoid_the_networks_of_the_scenario() -> None:
 # -- what was simulated -------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 def test_rules_that_close_a_link_are_exported_as_they_are_simulated() -> None:
     whole = deployment(scenario("clouds/narrow_rules"))
     port = whole.clouds.ports.validators
@@ -453,6 +470,7 @@ def test_rules_that_close_a_link_are_exported_as_they_are_simulated() -> None:
         assert len(blocks) == (3 if site.region == "aws:us-gov-east-1" else 4)
 
 
+@pytest.mark.integration
 def test_files_are_repeatable_and_never_overwritten(tmp_path: Path) -> None:
     asked = scenario("seven_nodes")
     made = write(asked, tmp_path)
@@ -464,6 +482,7 @@ def test_files_are_repeatable_and_never_overwritten(tmp_path: Path) -> None:
     assert first.read_text() == "mine"
 
 
+@pytest.mark.integration
 def test_their_readme_says_what_was_checked_and_what_was_not(tmp_path: Path) -> None:
     written = {plan.path for plan in write(scenario("seven_nodes"), tmp_path / "new")}
     assert "README.md" in written

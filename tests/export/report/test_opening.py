@@ -34,6 +34,7 @@ def _without_matplotlib(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "matplotlib", None)
 
 
+@pytest.mark.slow
 def test_a_halt_stands_beside_its_fault(tmp_path: Path) -> None:
     (tmp_path / "halting.yaml").write_text(HALTING)
     halted = open_run(run(load_scenario(tmp_path / "halting.yaml"), tmp_path).path)
@@ -54,6 +55,7 @@ def test_a_halt_stands_beside_its_fault(tmp_path: Path) -> None:
     assert places == sorted(places)
 
 
+@pytest.mark.integration
 def test_requests_that_only_attackers_sent_get_no_curve(tmp_path: Path) -> None:
     transactions = {"arrivals": {"kind": "poisson", "rate": "1 /s"}}
     settings = {
@@ -66,6 +68,7 @@ def test_requests_that_only_attackers_sent_get_no_curve(tmp_path: Path) -> None:
     assert [curve.kind for curve in content(spammed)["picture"].curves] == ["block", "transaction"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(folder.name for folder in STORED.iterdir()))
 def test_the_runs_of_earlier_releases_have_a_picture(name: str) -> None:
     stored = open_run(STORED / name)
@@ -74,6 +77,7 @@ def test_the_runs_of_earlier_releases_have_a_picture(name: str) -> None:
     assert blocks.scale == f"{committed:,} at the end"
 
 
+@pytest.mark.integration
 def test_an_interval_is_given_only_if_its_ends_differ() -> None:
     for name in ("smoke", "stall_4149a9c1"):
         tiles = content(open_run(STORED / name))["tiles"]

@@ -79,6 +79,7 @@ def page(finished: Run) -> str:
     return render(finished)
 
 
+@pytest.mark.slow
 def test_every_figure_is_drawn_and_takes_the_colours_of_the_page(finished: Run) -> None:
     data = RunData(finished, load_scenario(finished.path / "scenario.yaml"))
     for draw in FIGURES:
@@ -92,6 +93,7 @@ def test_every_figure_is_drawn_and_takes_the_colours_of_the_page(finished: Run) 
         assert svg(draw(data)) == text
 
 
+@pytest.mark.integration
 def test_utilisation_is_busy_time_over_capacity(finished: Run) -> None:
     data = RunData(finished, load_scenario(finished.path / "scenario.yaml"))
     rows = {(row["class"], row["lane"]): row for row in utilisation(data).iter_rows(named=True)}
@@ -103,6 +105,7 @@ def test_utilisation_is_busy_time_over_capacity(finished: Run) -> None:
     assert rows["ingress", "agents"]["largest"] == ingress["busy_ns"].max() / 4e9 * 100
 
 
+@pytest.mark.integration
 def test_the_page_says_what_the_run_says(finished: Run, page: str) -> None:
     text = html.unescape(re.sub(r"<[^>]*>", " ", re.sub(r"<svg.*?</svg>", "", page, flags=re.S)))
     assert "A <small> world" in text
@@ -124,6 +127,7 @@ def test_the_page_says_what_the_run_says(finished: Run, page: str) -> None:
         assert quantity(name, metric) in text
 
 
+@pytest.mark.slow
 def test_a_damaged_table_is_named_and_the_rest_is_shown(
     finished: Run, page: str, tmp_path: Path
 ) -> None:
@@ -144,6 +148,7 @@ def test_a_damaged_table_is_named_and_the_rest_is_shown(
     assert "<h2>Damaged tables</h2>" not in page
 
 
+@pytest.mark.slow
 def test_the_page_needs_nothing_from_outside(page: str) -> None:
     assert "<script" not in page
     assert not re.search(r"(?:src|href)=\"(?!#|data:)", page)
@@ -151,6 +156,7 @@ def test_the_page_needs_nothing_from_outside(page: str) -> None:
     assert "@import" not in page
 
 
+@pytest.mark.slow
 def test_the_report_lies_in_the_run_and_is_small(finished: Run) -> None:
     path = write_report(finished)
     assert path == finished.path / "report.html"
@@ -173,6 +179,7 @@ def test_every_bias_has_a_part_a_method_and_an_effect() -> None:
     assert all(len(row) == 3 and all(row) for row in rows)
 
 
+@pytest.mark.integration
 def test_what_happened_stands_on_one_time_axis(finished: Run) -> None:
     data = RunData(finished, load_scenario(finished.path / "scenario.yaml"))
     found = {lane.name: lane for lane in lanes(data)}
@@ -192,6 +199,7 @@ def test_what_happened_stands_on_one_time_axis(finished: Run) -> None:
         assert rules[row["rule"]].first_ns == row["first_ns"]
 
 
+@pytest.mark.integration
 def test_faults_and_attacks_keep_their_lanes_where_alerts_would_crowd_them_out(
     finished: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -203,6 +211,7 @@ def test_faults_and_attacks_keep_their_lanes_where_alerts_would_crowd_them_out(
     assert axis.get_title(loc="left").endswith("more not shown)")
 
 
+@pytest.mark.slow
 def test_forks_are_counted_once_however_many_saw_them(tmp_path: Path) -> None:
     asked = load_scenario(ROOT / "scenarios" / "threats" / "equivocation.yaml", ["duration=3 s"])
     finished = open_run(run(asked, tmp_path).path)
@@ -216,6 +225,7 @@ def test_forks_are_counted_once_however_many_saw_them(tmp_path: Path) -> None:
     assert "<h2>Forks</h2>" in render(finished)
 
 
+@pytest.mark.integration
 def test_the_registrys_load_is_by_host(finished: Run) -> None:
     data = RunData(finished, load_scenario(finished.path / "scenario.yaml"))
     figure = registry(data)
@@ -228,6 +238,7 @@ def test_the_registrys_load_is_by_host(finished: Run) -> None:
     assert {text.get_text() for text in figure.axes[0].get_legend().texts} >= {"reads"}
 
 
+@pytest.mark.integration
 def test_a_pair_of_regions_has_its_median_and_its_tail(finished: Run) -> None:
     data = RunData(finished, load_scenario(finished.path / "scenario.yaml"))
     middle, tail = pair_quantiles(data, 50), pair_quantiles(data, 99)
@@ -243,6 +254,7 @@ def test_a_pair_of_regions_has_its_median_and_its_tail(finished: Run) -> None:
     assert middle.filter(**pair)["latency_s"][0] == pytest.approx(wanted_ns / 1e9)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dark", [False, True], ids=["light", "dark"])
 @pytest.mark.parametrize("width", [390, 1280], ids=["phone", "desktop"])
 def test_nothing_is_clipped_or_overlaps_in_a_browser(
@@ -257,6 +269,7 @@ def test_nothing_is_clipped_or_overlaps_in_a_browser(
     assert width < 1280 or seen["opening_px"] < 600
 
 
+@pytest.mark.integration
 def test_without_matplotlib_the_page_has_its_picture_and_names_the_extra(
     finished: Run,
     tmp_path: Path,

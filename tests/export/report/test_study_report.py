@@ -84,6 +84,7 @@ def test_maps_are_told_apart_by_what_differs() -> None:
     assert path_name("consensus.timer_base") == "timer base"
 
 
+@pytest.mark.integration
 def test_means_stand_at_their_places(grid: Run) -> None:
     found = Study(grid)
     assert [metric.name for metric in found.metrics] == ["blocks_committed", "block_latency_p50_ns"]
@@ -100,6 +101,7 @@ def test_means_stand_at_their_places(grid: Run) -> None:
     assert fast.estimate > 2 * slowest.estimate
 
 
+@pytest.mark.slow
 def test_differences_are_of_replicates_with_the_same_chance(grid: Run) -> None:
     found = Study(grid)
     rows = against_first(found, found.metrics[0])
@@ -110,6 +112,7 @@ def test_differences_are_of_replicates_with_the_same_chance(grid: Run) -> None:
     assert rows[3].clear
 
 
+@pytest.mark.slow
 def test_every_figure_says_seed_and_replicates(grid: Run) -> None:
     found = Study(grid)
     blocks = found.metrics[0]
@@ -123,6 +126,7 @@ def test_every_figure_says_seed_and_replicates(grid: Run) -> None:
     assert "validators count" in text
 
 
+@pytest.mark.integration
 def test_indices_are_drawn_for_a_sobol_sweep_only(sobol: Run, grid: Run) -> None:
     text = svg(sensitivity(Study(sobol), Study(sobol).metrics[0]))  # type: ignore[arg-type]
     assert "What matters for blocks committed" in text
@@ -136,6 +140,7 @@ def test_indices_are_drawn_for_a_sobol_sweep_only(sobol: Run, grid: Run) -> None
     assert len(gridded["figures"]) == 2 * 3 + 1
 
 
+@pytest.mark.integration
 def test_the_page_tells_points_pairs_and_failures(grid: Run, tmp_path: Path) -> None:
     copy = tmp_path / grid.path.name
     shutil.copytree(grid.path, copy)
@@ -154,6 +159,7 @@ def test_the_page_tells_points_pairs_and_failures(grid: Run, tmp_path: Path) -> 
     assert "<script" not in page
 
 
+@pytest.mark.integration
 def test_show_prints_the_indices(
     sobol: Run, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -170,10 +176,12 @@ def test_show_prints_the_indices(
     assert "takes part in (Sobol)" in " ".join(said.split())
 
 
+@pytest.mark.integration
 def test_a_single_run_has_no_section(tmp_path: Path) -> None:
     assert study_section(finished(tmp_path)) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("which", "width", "dark"),
     [

@@ -45,6 +45,7 @@ def place(page, chart: str, time_s: float, down: float = 0.5) -> tuple[float, fl
     return box["x"] + box["width"] * time_s / 4, box["y"] + box["height"] * down
 
 
+@pytest.mark.slow
 def test_one_cursor_follows_the_mouse_in_all_charts(page) -> None:
     x, y = place(page, "weight", 3)
     page.mouse.move(x, y)
@@ -54,6 +55,7 @@ def test_one_cursor_follows_the_mouse_in_all_charts(page) -> None:
     assert lefts == pytest.approx([x] * 6, abs=1.5)
 
 
+@pytest.mark.slow
 def test_the_charts_come_first_and_the_explanation_on_request(page) -> None:
     assert page.locator("#events").bounding_box()["y"] < 250
     expect(page.locator("#happened")).to_be_hidden()
@@ -62,6 +64,7 @@ def test_the_charts_come_first_and_the_explanation_on_request(page) -> None:
     page.click("summary")
 
 
+@pytest.mark.slow
 def test_a_drag_zooms_all_charts(page) -> None:
     page.mouse.move(*place(page, "views", 1))
     page.mouse.down()
@@ -72,6 +75,7 @@ def test_a_drag_zooms_all_charts(page) -> None:
     assert page.is_hidden("#detail")
 
 
+@pytest.mark.slow
 def test_a_click_shows_messages_or_how_to_record_them(page) -> None:
     page.mouse.click(*place(page, "views", 0.2))
     expect(page.locator("#detail .rows")).to_contain_text("proposal")
@@ -85,6 +89,7 @@ def test_a_click_shows_messages_or_how_to_record_them(page) -> None:
     expect(page.locator("#detail")).to_be_hidden()
 
 
+@pytest.mark.slow
 def test_users_text_stays_text(page, markup: str) -> None:
     page.mouse.click(*place(page, "views", 0.2))
     expect(page.locator("#detail .rows")).to_contain_text(markup)
@@ -99,6 +104,7 @@ def test_users_text_stays_text(page, markup: str) -> None:
     page.click("#close")
 
 
+@pytest.mark.slow
 def test_a_notebook_displays_the_page_in_a_frame(page, run_of) -> None:
     notebook = page.context.browser.new_page(offline=True)
     notebook.set_content(run_of("partition").view()._repr_html_(), timeout=PATIENCE_MS)
@@ -106,6 +112,7 @@ def test_a_notebook_displays_the_page_in_a_frame(page, run_of) -> None:
     notebook.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scheme", "paper", "ink"),
     [

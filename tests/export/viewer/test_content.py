@@ -23,6 +23,8 @@ from sim.study.replay import replay
 from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 STORED = ROOT / "tests/release/stored"
 
 
@@ -34,6 +36,7 @@ def read(viewer) -> tuple[str, dict]:
     return " ".join(unescape(header).split()), json.loads(data)
 
 
+@pytest.mark.slow
 def test_an_outage_beyond_the_quorum_is_explained(run_of) -> None:
     text, data = read(run_of("outage").view())
     assert "halted since" in text
@@ -77,6 +80,7 @@ def test_a_raised_quorum_with_silent_attackers_is_explained(run_of) -> None:
     assert data["weight"]["voting"][-1] == pytest.approx(measured, abs=1e-3)
 
 
+@pytest.mark.slow
 def test_newcomers_have_weight_once_they_are_members(run_of) -> None:
     text, data = read(run_of("newcomers").view())
     assert "8 validators with" in text
@@ -101,6 +105,7 @@ def test_validators_are_not_shown_committing_after_the_halt(run_of) -> None:
     assert not "".join(read(run.view(start="3 s"))[1]["commits"]).strip()
 
 
+@pytest.mark.slow
 def test_events_are_not_named_like_validators_or_forks(run_of) -> None:
     def names(run: str) -> set[str]:
         return {lane["name"] for lane in read(run_of(run).view())[1]["lanes"]}
@@ -126,6 +131,7 @@ def test_conflicting_certificates_without_a_fork_are_explained(run_of) -> None:
     assert "violated Expected: safety held. Found: certificate uniqueness broken" in text
 
 
+@pytest.mark.slow
 def test_a_fault_that_adds_to_a_halt_is_drawn_but_not_blamed(run_of) -> None:
     text, data = read(run_of("both").view(start="3.5 s"))
     assert "were down due to the fault “region outage” (faults.0)" in text
@@ -134,6 +140,7 @@ def test_a_fault_that_adds_to_a_halt_is_drawn_but_not_blamed(run_of) -> None:
     assert data["weight"]["signing"][-1] == pytest.approx(300 / 7, abs=0.05)
 
 
+@pytest.mark.slow
 def test_a_throttle_is_blamed_and_not_the_attackers_that_sign(run_of) -> None:
     text, data = read(run_of("throttle").view())
     assert "for the uplink due to the fault “throttle” (faults.0)" in text
@@ -143,6 +150,7 @@ def test_a_throttle_is_blamed_and_not_the_attackers_that_sign(run_of) -> None:
     assert uplink["values"][0] < 50 < 99 < uplink["values"][-1]
 
 
+@pytest.mark.slow
 def test_a_fork_far_behind_the_chain_is_explained_and_drawn(run_of) -> None:
     run = run_of("late_fork")
     text, data = read(run.view())
@@ -157,6 +165,7 @@ def test_a_fork_far_behind_the_chain_is_explained_and_drawn(run_of) -> None:
     assert sorted(recorded.filter(height=15)["status"].cast(str)) == ["committed", "orphaned"]
 
 
+@pytest.mark.slow
 def test_an_overload_leads_with_the_requests_of_honest_users(run_of) -> None:
     run = run_of("spam")
     text, data = read(run.view())
@@ -196,6 +205,7 @@ def test_a_fork_has_two_branches_and_two_quorums(run_of) -> None:
     assert {row.rstrip()[-1] for row in data["commits"][2:]} == {"0", "1"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "start"), [("born_split", None), ("fork", "250 ms")])
 def test_every_branch_is_joined_to_its_parent(run_of, name: str, start: str | None) -> None:
     """One chain forks at the genesis block, and the other before the window begins."""
@@ -208,6 +218,7 @@ def test_every_branch_is_joined_to_its_parent(run_of, name: str, start: str | No
         assert first["parent"] < 0.25 <= first["proposed"]
 
 
+@pytest.mark.slow
 def test_only_validators_that_are_corrupted_at_the_time_count_as_attacking(run_of) -> None:
     run = run_of("corruption")
     text, data = read(run.view())
@@ -217,6 +228,7 @@ def test_only_validators_that_are_corrupted_at_the_time_count_as_attacking(run_o
     assert weight_ppm == pytest.approx(1e6 / 7, rel=0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["crash", "vrf"])
 def test_views_without_a_proposal_name_their_scheduled_leader(run_of, name: str) -> None:
     run = run_of(name)
@@ -244,6 +256,7 @@ def test_a_run_of_an_earlier_release_keeps_the_vrf_of_its_last_proposer(
     assert set(failed["leader"]) == {2}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["pbft", "tendermint", "hotstuff"])
 def test_protocols_written_as_rules(run_of, kind: str) -> None:
     run = run_of("outage", f"protocol: {{kind: {kind}}}")
@@ -255,6 +268,7 @@ def test_protocols_written_as_rules(run_of, kind: str) -> None:
     assert min(data["certificates"]["share"]) >= 71.4
 
 
+@pytest.mark.slow
 def test_a_study_shows_its_worst_run_unless_one_is_named(run_of) -> None:
     study = run_of("crash", "sweep: {grid: {faults.0.nodes: [{ids: [2]}, {ids: [1, 2]}]}}")
     worst, named = study.view(), study.view(point=0)

@@ -32,6 +32,7 @@ def searched(kind: str, seed: int, liars: int, count: int) -> Cluster:
     return cluster
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("kind", NAMES)
 def test_f_byzantine_validators_break_neither_safety_nor_liveness(kind: str, seed: int) -> None:
@@ -46,6 +47,7 @@ def test_f_byzantine_validators_break_neither_safety_nor_liveness(kind: str, see
     assert min(after) >= max(before) + 5, (before, after)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", NAMES)
 def test_f_twins_of_n_cannot_part_the_rest_and_f_plus_one_can(kind: str) -> None:
     """Two quorums of n - f share more than f: one twin of four is not enough, two are."""
@@ -57,6 +59,7 @@ def test_f_twins_of_n_cannot_part_the_rest_and_f_plus_one_can(kind: str) -> None
     assert parted.conflicts(parted.honest)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", NAMES)
 def test_a_quorum_one_smaller_is_unsafe(kind: str) -> None:
     """n - f is the least that serves: with n - f - 1 votes a single twin parts the rest."""
@@ -109,6 +112,7 @@ def test_hotstuff_in_turn_bears_one_of_four_down_only_by_repeating_votes() -> No
         assert min(cluster.heights([0, 2, 3])) >= 5 if repeat_votes else not any(cluster.heights())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", NAMES)
 def test_random_schedules_end_without_conflict_or_hang(kind: str) -> None:
     seen: Counter[str] = Counter()
@@ -116,6 +120,7 @@ def test_random_schedules_end_without_conflict_or_hang(kind: str) -> None:
     assert min(seen[reason] for reason in ("below_quorum", "wrong_type", "malformed_block")) > 0
 
 
+@pytest.mark.integration
 def test_the_same_schedules_find_a_missing_lock() -> None:
     assert any(play(NoLock, number, Counter()) == "conflict" for number in range(300))
 
@@ -130,6 +135,7 @@ def test_votes_count_by_stake(kind: str) -> None:
         assert (cluster.heights([1])[0] > 2) is lives
 
 
+@pytest.mark.integration
 def test_a_flood_of_words_and_blocks_crowds_out_nobody() -> None:
     cluster = Cluster("simplex", 4).start().run(SECOND)
     victim, before = cluster.validators[0], cluster.heights()[0]
@@ -143,6 +149,7 @@ def test_a_flood_of_words_and_blocks_crowds_out_nobody() -> None:
     assert cluster.run(4 * SECOND).heights()[0] > before + 5
 
 
+@pytest.mark.slow
 @pytest.mark.interpreted
 @pytest.mark.parametrize("kind", NAMES)
 def test_memory_does_not_grow_with_the_chain(kind: str) -> None:

@@ -212,6 +212,7 @@ def test_blocks_below_the_floor_are_neither_needed_nor_committed(rules):
     assert partial.order == complete.order
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("rules", PROTOCOLS)
 def test_validators_agree_on_random_dags_in_any_order_of_arrival(rules):
     found = [disagreement(rules, seed) for seed in range(12)]
@@ -219,11 +220,13 @@ def test_validators_agree_on_random_dags_in_any_order_of_arrival(rules):
     assert sum(commits for _, commits in found) > 12 * 8
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("rules", PLANTED)
 def test_random_dags_expose_a_planted_bug(rules):
     assert any(disagreement(rules, seed)[0] for seed in range(300))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("rules", PROTOCOLS)
 def test_random_schedules_with_byzantine_validators_end_in_agreement_and_commits(rules):
     seen = Counter()

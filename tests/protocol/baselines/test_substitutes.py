@@ -34,6 +34,7 @@ def timeouts_after(cluster: Timed, delays: int) -> int:
     return sum(isinstance(each, ViewChanged) and each.reason == "timeout" for each in views)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("rules", [*CHAINS, Mysticeti, Bullshark])
 def test_a_crashed_leader_stops_costing_timers(rules):
     run = partial(Timed, rules, 150, 5, down=[4], timer_ms=100, **OWN.get(rules, {}))
@@ -57,12 +58,14 @@ def test_nothing_changes_while_all_leaders_work(rules):
     assert Timed(rules, 30, consensus=ON).log == Timed(rules, 30).log
 
 
+@pytest.mark.integration
 def test_a_leader_of_a_chain_is_tried_again_after_a_hundred_of_its_turns():
     cluster = Timed("simplex", 900, down=[3], timer_ms=50, consensus=ON)
     first, second = [e.view for e in cluster.seen(ViewChanged, 0) if e.reason == "timeout"]
     assert second - first == 4 * 101
 
 
+@pytest.mark.integration
 def test_a_validator_of_a_dag_leads_again_when_it_is_back():
     cluster = Timed(Mysticeti, 2, timer_ms=50, consensus=ON)
     cluster.crash(3)

@@ -2,6 +2,8 @@
 
 from collections import Counter
 
+import pytest
+
 from sim.protocol.duties.fetching import FETCH_TIMER, SOURCE_TIMER, Fetching
 from sim.protocol.effects import Broadcast, RequestBlocks, Send, SetTimer
 from sim.protocol.events import MessageReceived, Started, TimerFired
@@ -74,6 +76,7 @@ def test_a_repeated_claim_is_asked_for_again_once_the_request_seems_lost():
     assert asked(core.handle(claim(8), 500 * MS)) == [8]
 
 
+@pytest.mark.integration
 def test_a_validator_far_behind_draws_one_source_at_a_time_by_weight():
     """Twenty identities with a fifth of the stake get a fifth of the turns."""
     genesis = [GenesisAccount(stake=20 * STAKE)] * 5 + [GenesisAccount(stake=STAKE)] * 20

@@ -103,6 +103,7 @@ def mesh(graph: Any) -> dict[str, Any]:
     return {"dissemination": {"kind": "mesh", "graph": graph}}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("form", ONE_EDGE)
 def test_every_format_gives_the_same_graph(form: str, tmp_path: Path) -> None:
     graph = read_graph(GraphFile(file=saved(tmp_path, ONE_EDGE[form])))
@@ -223,6 +224,7 @@ def test_stakes_with_decimals_keep_their_proportions() -> None:
     assert asked.validators.stake.amounts == (40, 25, 20, 15)
 
 
+@pytest.mark.integration
 def test_a_run_keeps_its_graphs(tmp_path: Path) -> None:
     delays = {"kind": "graph", "file": saved(tmp_path, SHADOW)}
     more = {"network": {"delays": delays}, "validators": {"count": 4}, "duration": "1 s"}

@@ -155,6 +155,7 @@ AUTUMN = "|".join(
 SPARSE = "t (s),count|0,8|1,4|2,8|6,4"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("table", "keys", "advice", "rates"),
     [
@@ -252,6 +253,7 @@ def test_a_header_may_state_the_order_of_day_and_month() -> None:
     assert steps(f"date (MM/DD/YYYY){rows}")[0][1] == 31 * 86_400
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("seed", range(25))
 def test_a_restated_load_keeps_its_rates(seed: int) -> None:
     """The six half hours include the night in which Europe's clocks go back."""

@@ -53,6 +53,7 @@ def test_an_owner_on_another_machine_is_known_by_its_heartbeat(tmp_path, monkeyp
     lock.release()
 
 
+@pytest.mark.integration
 def test_a_silent_owner_is_waited_for_and_then_replaced(tmp_path, caplog):
     path = tmp_path / "RUNNING"
     left_by_another_machine(path, locks.STALE_S + 1)

@@ -224,6 +224,7 @@ def _child(tmp_path: Path, body: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.integration
 def test_a_killed_run_is_seen_to_have_died(tmp_path: Path) -> None:
     child = _child(
         tmp_path,
@@ -243,6 +244,7 @@ def test_a_killed_run_is_seen_to_have_died(tmp_path: Path) -> None:
     assert run.table("views").collect()["time_ns"].to_list() == list(range(100))
 
 
+@pytest.mark.integration
 def test_a_full_disk_is_reported_by_the_manifest(tmp_path: Path) -> None:
     # The largest file this process may write stands for a full disk: a real error from the system.
     earlier = start(tmp_path)

@@ -54,6 +54,7 @@ def test_no_negative_latency() -> None:
         bucket_of(-1)
 
 
+@pytest.mark.integration
 @given(st.lists(st.integers(0, 10**12), min_size=1), st.integers(0, 1_000_000))
 def test_a_quantile_has_the_exact_one_in_its_range(values: list[int], ppm: int) -> None:
     exact = sorted(values)[max(1, -(-len(values) * ppm // 1_000_000)) - 1]

@@ -19,6 +19,7 @@ def metrics(agents, until):
     return Probe(absent).run().metrics
 
 
+@pytest.mark.integration
 def test_a_loss_counts_only_for_the_messages_that_could_be_delivered():
     found = metrics(AGENTS | LOSSY, until="60 s")
     # A message crosses two access links, each of which passes four in five.
@@ -26,6 +27,7 @@ def test_a_loss_counts_only_for_the_messages_that_could_be_delivered():
     assert found["agent_availability_ppm"] == pytest.approx(640_000, abs=40_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("until", ["6 s", "7990 ms", "8 s"])
 def test_a_healthy_network_is_in_time_whenever_the_receivers_return(until):
     assert metrics(AGENTS, until)["served_in_time_ppm"] == 1_000_000

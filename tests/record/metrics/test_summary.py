@@ -241,6 +241,7 @@ OPTIONAL += [metric.name for metric in METRICS if metric.name.startswith(("attac
 OPTIONAL += ["mean_honest_wait_ns", "machine_overloaded_since_ns"]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("detail", ["rounds", "messages"])
 def test_every_metric_counts_what_it_says(tmp_path: Path, detail: str) -> None:
     run = small_run(tmp_path, ROWS, detail)
@@ -287,6 +288,7 @@ def test_scenarios_may_name_metrics_that_exist() -> None:
     assert {f"{name}_ns" for name in DURATION_METRICS} <= known
 
 
+@pytest.mark.integration
 def test_equal_runs_have_no_difference(tmp_path: Path) -> None:
     left = small_run(tmp_path, ROWS)
     right = small_run(tmp_path, ROWS[::-1], buffer_rows=3, piece_rows=2)

@@ -66,6 +66,7 @@ def test_without_ages_the_quantile_is_that_of_what_ended() -> None:
     assert LatencyHistogram.of_values({}).quantile_ns(500_000, {}) is None
 
 
+@pytest.mark.slow
 def test_quantiles_are_those_of_the_product_limit_estimate() -> None:
     random = np.random.default_rng(2)
     for _ in range(50):
@@ -155,6 +156,7 @@ def test_orphans_take_until_the_block_in_their_place() -> None:
     assert ages == {33 * S: 1}
 
 
+@pytest.mark.integration
 def test_a_block_that_was_lost_with_its_proposer_does_not_wait(tmp_path: Path) -> None:
     lost = {"kind": "crash", "at": "0 s", "nodes": {"ids": [2, 5]}}
     sections = {"duration": "3 s", "validators": {"count": 7}, "faults": [lost]}

@@ -62,6 +62,7 @@ def twin(table: TableDefinition, rows: list[tuple[Any, ...]]) -> list[tuple[Any,
     return sorted(merged.values(), key=codes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["rounds", "stations", "traffic", "forks", "samples", "levels"])
 @pytest.mark.parametrize("integers", [SMALL, WIDE], ids=["small", "wide"])
 @settings(max_examples=25, deadline=None)

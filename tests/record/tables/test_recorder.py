@@ -33,6 +33,7 @@ def counted(second: int, bucket: int, count: int) -> dict[str, int]:
     return {"second": second, "bucket": bucket, "count": count} | codes
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "table", [t for name, t in TABLES.items() if name != "runs"], ids=lambda t: t.name
 )
@@ -224,6 +225,7 @@ def test_a_slow_disk_holds_the_run_up_only_once_many_parts_wait(tmp_path: Path) 
     assert recorder.close()["views"].rows == 700
 
 
+@pytest.mark.integration
 def test_buffers_stay_bounded_and_parts_disappear(tmp_path: Path) -> None:
     recorder = Recorder(tmp_path / "r", buffer_rows=100, vocabularies=VOCABULARIES)
     for i in range(1050):
@@ -295,6 +297,7 @@ def test_all_tables_together_have_a_limit(tmp_path: Path) -> None:
     assert recorder.close()["levels"].rows == 500
 
 
+@pytest.mark.integration
 def test_a_large_table_becomes_sorted_pieces_with_the_same_digest(tmp_path: Path) -> None:
     rng = np.random.default_rng(11)
     times = rng.integers(0, 40, 3000)
@@ -313,6 +316,7 @@ def test_a_large_table_becomes_sorted_pieces_with_the_same_digest(tmp_path: Path
     assert pl.concat([pl.read_parquet(file) for file in files]).equals(whole)
 
 
+@pytest.mark.integration
 @settings(max_examples=40, deadline=None)
 @given(
     rows=st.lists(st.tuples(st.integers(0, 3), st.integers(0, 2), st.integers(1, 9)), max_size=30),

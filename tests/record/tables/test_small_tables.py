@@ -69,6 +69,7 @@ def test_a_full_disk_leaves_whole_files_only(
         assert pl.read_parquet(tmp_path / "r" / PARTS / f"{THREE[2]}-000000.parquet").height == 1
 
 
+@pytest.mark.integration
 def test_tables_in_memory_have_the_digests_and_rows_of_those_that_went_through_parts(
     tmp_path: Path,
 ) -> None:
@@ -87,6 +88,7 @@ def test_a_large_table_does_not_stay_in_memory(tmp_path: Path) -> None:
     assert (list(recorder.tables.frames), list(recorder.tables.files)) == (["rounds"], ["views"])
 
 
+@pytest.mark.integration
 def test_what_is_remembered_of_empty_tables_is_not_taken_for_tables_with_rows(
     tmp_path: Path,
 ) -> None:

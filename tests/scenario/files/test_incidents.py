@@ -199,6 +199,7 @@ def test_a_bad_table_gets_its_cause(table: str, keys: Any, said: str) -> None:
         scenario(table, **keys)
 
 
+@pytest.mark.integration
 def test_incidents_give_the_run_of_the_same_faults_written_out() -> None:
     table = f"from,until,region\n{HOUR},us-east-1"
     run = sim.run(scenario(table, start="2024-11-21 08:00"))

@@ -189,6 +189,7 @@ def test_a_selection_of_nobody_is_refused(labels, message):
     assert found.endswith(message)
 
 
+@pytest.mark.integration
 def test_labels_select_for_faults_attacks_and_partitions():
     Path("v.csv").write_text(HOSTED)
     Path("s.yaml").write_text("""
@@ -211,6 +212,7 @@ def test_overlapping_groups_of_a_partition_are_refused():
     assert "`4` is in two groups" in found
 
 
+@pytest.mark.integration
 def test_the_chain_halts_exactly_when_the_label_holds_too_much_stake():
     def blocks(hoster):
         scenario = loaded(faults=crash(hoster=hoster), consensus={"timer_base": "400 ms"})
@@ -219,6 +221,7 @@ def test_the_chain_halts_exactly_when_the_label_holds_too_much_stake():
     assert blocks("Third") > 0 == blocks("Big, Inc.")
 
 
+@pytest.mark.integration
 def test_each_validator_has_its_own_bandwidth_and_cores():
     text = "stake,bandwidth,cores\n1,100 Mbit/s,16\n1,,3\n1,,1\n1,,\n"
     scenario = loaded(text, keys={"workers": {"consensus": 1, "agents": 3}})
@@ -266,6 +269,7 @@ def test_a_file_replaces_the_validators_of_a_parent_or_under_an_override():
     assert child.validators.count == changed.validators.count == 5
 
 
+@pytest.mark.integration
 def test_a_scenario_with_a_file_survives_saving_pickling_and_sweeps():
     scenario = loaded(faults=crash(hoster="Third"))
     assert "count" not in scenario.to_dict()["validators"]
@@ -289,6 +293,7 @@ def test_agents_live_where_the_validators_are():
     assert "in 1,001 regions, but agents can be simulated in at most 255" in found
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("protocol", ["creto", "tendermint"])
 def test_a_stored_run_leads_back_to_the_rows_without_the_file(protocol):
     frame = pl.DataFrame({"name": list("vwxyz"), "stake": [2 * 10**17 + 1, 0, *[10**17 + 3] * 3]})

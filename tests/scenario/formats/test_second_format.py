@@ -66,6 +66,7 @@ def test_a_default_keeps_its_value(key: str, value: object) -> None:
     assert at(AGENTS, key) == value
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("base", "changes", "key", "value"),
     [
@@ -137,6 +138,7 @@ def test_a_stated_value_does_not_adapt() -> None:
         two.set({"validators.placement": REGIONS[:1]})
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("default", SWITCHABLE, ids=lambda each: each.key)
 def test_a_default_that_is_switched_off_stays_off(default: FormatDefault, tmp_path: Path) -> None:
     on = sim.load_scenario(having(default))

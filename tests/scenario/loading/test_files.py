@@ -128,6 +128,7 @@ def test_a_file_past_the_limit_is_refused_unread(
     assert _errors(path) == [message]
 
 
+@pytest.mark.integration
 def test_folders_devices_and_pipes(tmp_path: Path, minimal: str) -> None:
     with pytest.raises(IsADirectoryError):
         load_scenario(tmp_path)

@@ -83,6 +83,7 @@ def _text(value: Any) -> str:
 UNHURRIED = [HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
 
 
+@pytest.mark.integration
 @settings(max_examples=60, suppress_health_check=UNHURRIED)
 @given(data=st.data())
 def test_no_change_breaks_loading(tmp_path: Path, data: st.DataObject) -> None:

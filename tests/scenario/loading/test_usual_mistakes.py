@@ -35,6 +35,7 @@ def test_an_old_code_page_is_shown_by_the_cell_and_not_by_the_line():
         sim.load_scenario({"validators": {"file": "v.csv"}})
 
 
+@pytest.mark.integration
 def test_new_warns_of_unused_latencies_until_their_places_are_given():
     Path("v.csv").write_text("stake,lat,lon\n" + "1,10,10.1\n1,10,30.1\n" * 2)
     Path("rtt.csv").write_text("from,to,rtt_ms\nx,y,44\n")

@@ -21,6 +21,7 @@ from tests.benchmarks.estimates import FACTOR, OTHERS
 from tests.engine.worlds import EAST, EUROPE, WEST, on_disk, scenario
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "sections",
     [
@@ -108,6 +109,7 @@ def test_what_is_large_or_long_is_reported(monkeypatch: pytest.MonkeyPatch) -> N
         assert re.search(words, estimate_text(asked))
 
 
+@pytest.mark.integration
 def test_a_run_far_above_the_memory_is_refused_unless_asked_for(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr("sim.scenario.notes.estimate.machine_memory_bytes", lambda: 100 << 20)
     scenario(tmp_path, duration="500 ms")
@@ -175,6 +177,7 @@ def test_each_kind_of_work_is_counted(source, cpu_s):
     assert 1 / FACTOR < found.interpreted_s / cpu_s < FACTOR
 
 
+@pytest.mark.integration
 def test_a_long_search_estimates_its_time_before_its_first_run(tmp_path):
     class Said(Exception):
         pass
@@ -224,6 +227,7 @@ def test_compiling_is_not_advised_if_done_refused_or_elsewhere(uncompiled, monke
     assert compile_advice(asked) is None
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("more", [[], ["--replicates", "2", "--workers", "0"], ["--quiet"]])
 def test_run_prints_the_advice_once_after_its_banner(more, tmp_path, worthwhile) -> None:
     scenario(tmp_path, duration="300 ms")
@@ -244,6 +248,7 @@ def test_python_gives_the_advice_with_the_progress(run, progress, tmp_path, wort
     assert "creto-sim compile" not in "".join(capsys.readouterr())
 
 
+@pytest.mark.slow
 def test_a_search_advises_once_and_only_if_it_has_to_simulate(tmp_path, worthwhile) -> None:
     command = ["curve", "published/mysticeti", "--set", "validators.count=4", "--points", "3"]
     command += ["--set", "duration=2 s", "--set", "consensus.max_block_transactions=500"]
@@ -255,6 +260,7 @@ def test_a_search_advises_once_and_only_if_it_has_to_simulate(tmp_path, worthwhi
     assert "creto-sim compile" not in again
 
 
+@pytest.mark.integration
 def test_a_search_that_is_repeated_after_compiling_keeps_only_finished_studies(
     tmp_path, monkeypatch
 ) -> None:
@@ -269,6 +275,7 @@ def test_a_search_that_is_repeated_after_compiling_keeps_only_finished_studies(
     assert stored_study(path.parent, asked).path == path
 
 
+@pytest.mark.integration
 def test_check_and_run_print_the_estimate(tmp_path: Path) -> None:
     scenario(tmp_path, duration="500 ms")
     for command in (["check"], ["run", "--out", str(tmp_path)]):

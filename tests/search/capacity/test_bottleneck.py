@@ -70,6 +70,7 @@ def calm(tmp_path_factory: pytest.TempPathFactory) -> tuple[Ran, Scenario]:
     return with_scenario(tmp_path_factory.mktemp("calm"), hot_gateway(120))
 
 
+@pytest.mark.integration
 def test_the_loads_of_batches_are_those_of_hand_arithmetic(calm: tuple[Ran, Scenario]) -> None:
     done, asked = calm
     loads = {load.name: load for load in class_loads(done.run, asked)}
@@ -86,6 +87,7 @@ def test_the_loads_of_batches_are_those_of_hand_arithmetic(calm: tuple[Ran, Scen
     assert done.rows("alerts") == []
 
 
+@pytest.mark.integration
 def test_an_overloaded_gateway_is_named_and_alerted(tmp_path: Path) -> None:
     """Its uplink is asked for 180 x 4 x 40,960 bit/s, one and a half times its lane."""
     done, asked = with_scenario(tmp_path, hot_gateway(360))
@@ -99,6 +101,7 @@ def test_an_overloaded_gateway_is_named_and_alerted(tmp_path: Path) -> None:
     assert saturated[0]["worst"] == 1_000_000
 
 
+@pytest.mark.integration
 def test_the_batches_of_clients_are_not_taken_for_consensus(tmp_path: Path) -> None:
     """Each of four sends 1,000 x 512 B per second to three others: 12.3 Mbit/s on a lane of 10."""
     sections = {
@@ -117,6 +120,7 @@ def test_the_batches_of_clients_are_not_taken_for_consensus(tmp_path: Path) -> N
     assert Servers(wider.scenario).hardware[0].bandwidth_bits_per_s == 110_000_000
 
 
+@pytest.mark.integration
 def test_a_run_without_the_stations_of_batches_names_no_bottleneck(
     calm: tuple[Ran, Scenario], tmp_path: Path
 ) -> None:
@@ -133,6 +137,7 @@ def test_a_run_without_the_stations_of_batches_names_no_bottleneck(
         assert figure.axes[0].get_title("left").endswith("(transaction batches not recorded)")
 
 
+@pytest.mark.integration
 def test_figures_name_the_busiest_validator_and_count_each_byte_once(
     calm: tuple[Ran, Scenario],
 ) -> None:
@@ -155,6 +160,7 @@ def test_figures_name_the_busiest_validator_and_count_each_byte_once(
         assert megabits == pytest.approx(sent.filter(lanes)["bytes"].sum() * 8 / 1e6)
 
 
+@pytest.mark.slow
 def test_the_search_confirms_the_uplink_of_the_hot_gateway(tmp_path: Path) -> None:
     """The uplink saturates at 20 Mbit/s / (4 x 40,960 bit) = 122 of its own per second: 2.03x."""
     found = searched(tmp_path, hot_gateway(120))
@@ -171,6 +177,7 @@ def test_the_search_confirms_the_uplink_of_the_hot_gateway(tmp_path: Path) -> No
     assert "transaction batches from 20 Mbit/s to 40 Mbit/s moves the capacity to" in page(found)
 
 
+@pytest.mark.slow
 def test_one_growing_queue_fails_a_trial_although_little_traffic_stays_behind(
     tmp_path: Path,
 ) -> None:
@@ -188,6 +195,7 @@ def test_one_growing_queue_fails_a_trial_although_little_traffic_stays_behind(
     assert int(rate.split()[0]) == pytest.approx(190, rel=0.35)
 
 
+@pytest.mark.slow
 def test_a_busy_resource_that_is_not_the_limit_is_ruled_out(tmp_path: Path) -> None:
     """One validator's CPU is always full, but it is the ingress servers that delay messages."""
     sections = {
@@ -218,6 +226,7 @@ def test_a_busy_resource_that_is_not_the_limit_is_ruled_out(tmp_path: Path) -> N
     assert (older.confirmed, older.reliefs) == (False, found.reliefs[:1])
 
 
+@pytest.mark.slow
 def test_no_bottleneck_is_claimed_if_no_relief_moves_the_knee(tmp_path: Path) -> None:
     """A bound on the count of transactions fails at some load, whatever the resources."""
     expect = [{"metric": "transactions_committed", "at_most": 500}]
@@ -230,6 +239,7 @@ def test_no_bottleneck_is_claimed_if_no_relief_moves_the_knee(tmp_path: Path) ->
     assert said.count("does not move the capacity") == said.count("ruled out") == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("egress_ms", [10, 9])
 def test_two_limits_that_bind_together_are_both_named(egress_ms: int, tmp_path: Path) -> None:
     """Ingress and egress each serve about 100 messages per second, and a gateway gets 75."""
@@ -254,6 +264,7 @@ def test_two_limits_that_bind_together_are_both_named(egress_ms: int, tmp_path: 
     assert open_capacity(found.path).facts() == found.facts()
 
 
+@pytest.mark.slow
 def test_a_full_mempool_is_named_and_its_refusals_are_no_backlog(tmp_path: Path) -> None:
     """Four mempools of 50 are emptied within about 1.5 s, so they carry about 130 per second."""
     net = {
@@ -279,6 +290,7 @@ def with_budget(link_share: str) -> dict[str, Any]:
     return sections
 
 
+@pytest.mark.slow
 def test_savings_do_not_hide_the_limit_of_a_budget_for_transactions(tmp_path: Path) -> None:
     found = searched(tmp_path, with_budget("25 %"))
     sustained_per_s = 0.25 * LANE_BITS_PER_S / 4 / TRANSACTION_BITS
@@ -296,6 +308,7 @@ def test_a_budget_of_more_than_half_of_its_lane_is_doubled_with_the_lane(tmp_pat
     assert doubled.setting == "bandwidth for transaction batches"
 
 
+@pytest.mark.slow
 def test_more_load_is_not_taken_for_more_agents_than_can_connect(tmp_path: Path) -> None:
     sections = hot_gateway(40, duration="4 s")
     sections["validators"]["max_connections"] = 400

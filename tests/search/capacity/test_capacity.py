@@ -209,6 +209,7 @@ def test_noise_without_a_slope_seldom_rises() -> None:
 # -- what is turned -----------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 def test_load_multiplies_every_rate(slow: Scenario) -> None:
     loaded = turned(slow, "load", 2_500)
     assert loaded.agents is not None
@@ -218,6 +219,7 @@ def test_load_multiplies_every_rate(slow: Scenario) -> None:
     assert turned(slow, "load", 1_000) == slow
 
 
+@pytest.mark.integration
 def test_validators_keep_their_shares_and_bandwidth_is_one_number(slow: Scenario) -> None:
     more = trial_scenario(slow, "validators", 10, duration_ns=5 * SECOND, replicates=3)
     assert more.validators.placement.amounts == (5, 5)
@@ -236,6 +238,7 @@ def test_named_validators_keep_their_regions_and_candidates_stay_candidates(coun
         assert before[old.validator] == after[new.validator]
 
 
+@pytest.mark.integration
 def test_a_table_of_load_grows_with_the_number_of_agents(slow: Scenario, tmp_path: Path) -> None:
     (table := tmp_path / "load.csv").write_text(
         "time,value\n2024-01-01 00:00:00,100\n2024-01-01 00:00:05,100\n"
@@ -257,6 +260,7 @@ def test_validators_that_become_one_are_named_once() -> None:
     assert turned(wide, "validators", 5).faults[0].nodes.ids == (0, 2)
 
 
+@pytest.mark.integration
 def test_an_expected_utilisation_lowers_the_predicted_knee(found: Capacity) -> None:
     bound = ShareCheck(metric="gateway_utilisation", at_most_ppm=500_000)
     other = ShareCheck(metric="cpu_utilisation", at_most_ppm=400_000)
@@ -265,6 +269,7 @@ def test_an_expected_utilisation_lowers_the_predicted_knee(found: Capacity) -> N
     assert predicted_limit(found.trials[0], bounded) == pytest.approx(1_250, rel=0.15)
 
 
+@pytest.mark.integration
 def test_latency_is_stored_and_drawn_against_the_load(found: Capacity) -> None:
     again = open_capacity(found.path)
     rows = again.frame().filter(pl.col("doubled").is_null()).sort("load")
@@ -273,6 +278,7 @@ def test_latency_is_stored_and_drawn_against_the_load(found: Capacity) -> None:
     assert list(again.plot().axes[1].lines[0].get_ydata()) == latencies
 
 
+@pytest.mark.integration
 def test_a_predicted_overload_is_shown_by_a_short_run(slow: Scenario, tmp_path: Path) -> None:
     """At twice the load, the servers are 80 % in use; at four times, they are overloaded."""
     busy = replace(turned(slow, "load", 2_000), duration_ns=30 * SECOND)
@@ -302,6 +308,7 @@ def test_relief_doubles_what_a_machine_type_provides() -> None:
         capacity(typed, "bandwidth")
 
 
+@pytest.mark.integration
 def test_expected_traffic_grows_with_load_and_shrinks_with_time(slow: Scenario) -> None:
     checks = expectations(slow, 2.0, slow.duration_ns).checks
     assert [c.at_least for c in checks if isinstance(c, CountCheck)] == [3_200, 0]
@@ -310,6 +317,7 @@ def test_expected_traffic_grows_with_load_and_shrinks_with_time(slow: Scenario) 
     assert shorter.set_aside == ("offenders_punished at least 0",)
 
 
+@pytest.mark.integration
 def test_what_cannot_be_turned_is_refused_in_words(slow: Scenario) -> None:
     with pytest.raises(Unworkable, match=r"at 3 validators .* Byzantine agreement"):
         trial_scenario(slow, "validators", 3, duration_ns=SECOND, replicates=1)
@@ -317,6 +325,7 @@ def test_what_cannot_be_turned_is_refused_in_words(slow: Scenario) -> None:
         trial_scenario(replace(slow, agents=None), "load", 1_000, duration_ns=SECOND, replicates=1)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("station", "lane", "setting"),
     [
@@ -337,6 +346,7 @@ def test_relief_doubles_what_a_station_has(
     assert relief(slow, "ledger", lane) is None
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("lane", "expected_mbit"),
     [("consensus", (1_000, 250, 250)), ("batches", (500, 500, 250)), ("agents", (500, 250, 500))],
@@ -374,6 +384,7 @@ def found(slow: Scenario, tmp_path_factory: pytest.TempPathFactory) -> Capacity:
     return measure_capacity(slow, plan, out, workers=HERE)
 
 
+@pytest.mark.integration
 def test_the_knee_is_where_the_servers_saturate(found: Capacity) -> None:
     """One server of 4 ms takes 250 a second; its gateway gets a quarter of 400 a second."""
     saturation = 1_000 / SERVICE_MS / (AGENTS * RATE / 4)
@@ -410,6 +421,7 @@ def test_a_backlog_grows_is_steady_or_cannot_be_told(
     assert growth(1_000 * len(waiting), waiting, calm=calm) == share
 
 
+@pytest.mark.slow
 def test_a_load_that_meets_all_and_grows_a_backlog_does_not_hold(
     slow: Scenario, tmp_path: Path
 ) -> None:
@@ -423,6 +435,7 @@ def test_a_load_that_meets_all_and_grows_a_backlog_does_not_hold(
     assert trial.missed[0].endswith("of message traffic stays behind over 12 s")
 
 
+@pytest.mark.integration
 def test_relieving_the_bottleneck_moves_the_knee(found: Capacity) -> None:
     assert found.relieved is not None
     assert found.relieved.relief.setting == "agents.ingress.servers"
@@ -434,6 +447,7 @@ def test_relieving_the_bottleneck_moves_the_knee(found: Capacity) -> None:
     assert 1.6 <= held / before <= 2.6
 
 
+@pytest.mark.integration
 def test_the_line_below_the_knee_is_the_offered_work(found: Capacity) -> None:
     """Utilisation is arrivals a second times service time, so 10 M agents need that many times."""
     ahead = [f for f in found.forecasts if f.figure == "ingress, agents" and f.agents == 10**7]
@@ -443,6 +457,7 @@ def test_the_line_below_the_knee_is_the_offered_work(found: Capacity) -> None:
     assert forecast.run_up_to <= AGENTS * 4
 
 
+@pytest.mark.slow
 def test_an_interrupted_search_keeps_what_was_whole(found: Capacity, slow: Scenario) -> None:
     runs = sorted(found.path.glob("trials/*/*/DONE"))
     runs = [path for path in runs if not path.parent.is_symlink()]
@@ -454,6 +469,7 @@ def test_an_interrupted_search_keeps_what_was_whole(found: Capacity, slow: Scena
     assert {path: path.stat().st_mtime_ns for path in runs} == before
 
 
+@pytest.mark.integration
 def test_a_search_is_read_back_from_its_tables(found: Capacity) -> None:
     again = open_capacity(found.path)
     assert again.bracket == found.bracket
@@ -467,6 +483,7 @@ def test_a_search_is_read_back_from_its_tables(found: Capacity) -> None:
         open_capacity(found.path / "trials")
 
 
+@pytest.mark.slow
 def test_the_stored_tables_describe_the_search(found: Capacity) -> None:
     trials = pl.read_parquet(found.path / "trials.parquet")
     assert trials.height == len(found.trials)
@@ -480,6 +497,7 @@ def test_the_stored_tables_describe_the_search(found: Capacity) -> None:
         assert file.stat().st_size > 5_000
 
 
+@pytest.mark.integration
 def test_sustained_load_is_busy_time_after_the_warm_up(found: Capacity) -> None:
     trial = found.trials[0]
     tried = open_run(found.path / trial.folder)
@@ -504,6 +522,7 @@ def command(monkeypatch: pytest.MonkeyPatch, *words: object) -> int:
     return ended.value.code
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("columns", [80, 120])
 def test_the_page_fits_the_terminal(
     slow: Scenario,
@@ -529,6 +548,7 @@ def test_the_page_fits_the_terminal(
     assert amount_text("load", found.bracket.held) in page
 
 
+@pytest.mark.integration
 def test_the_command_searches_the_fewest_validators(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -543,6 +563,7 @@ def test_the_command_searches_the_fewest_validators(
     assert "validators punished at least 0 (the trials are too short for these)" in said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shorter", [("--duration", "2 s"), ("--set", "duration=2 s")])
 def test_short_trials_set_late_events_aside(
     shorter: tuple[str, str],
@@ -567,6 +588,7 @@ def test_short_trials_set_late_events_aside(
     assert tried.table("operations").collect()["amount"].unique().to_list() == [7]
 
 
+@pytest.mark.integration
 def test_what_cannot_be_searched_is_a_usage_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -583,6 +605,7 @@ def test_what_cannot_be_searched_is_a_usage_error(
     assert "scenario's own 5 s" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_the_notebook_function_finds_the_stored_search_and_says_what_it_tried(
     found: Capacity, slow: Scenario, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -594,6 +617,7 @@ def test_the_notebook_function_finds_the_stored_search_and_says_what_it_tried(
         capacity(slow, precision=0)
 
 
+@pytest.mark.integration
 def test_a_damaged_search_is_named(found: Capacity, tmp_path: Path) -> None:
     shutil.copytree(found.path, copy := tmp_path / "copy", ignore=shutil.ignore_patterns("trials"))
     (copy / "trials.parquet").write_bytes(b"PAR1")
@@ -604,6 +628,7 @@ def test_a_damaged_search_is_named(found: Capacity, tmp_path: Path) -> None:
         open_capacity(copy)
 
 
+@pytest.mark.integration
 def test_the_steady_latency_of_blocks_is_five_message_delays(tmp_path: Path) -> None:
     network = {"delays": {"kind": "constant", "delay": "10 ms"}, "loss": "0 %"}
     asked = load_scenario({"duration": "4 s", "validators": {"count": 4}, "network": network})

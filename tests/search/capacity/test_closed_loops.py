@@ -46,6 +46,7 @@ def test_the_capacity_of_a_closed_loop_is_where_its_latency_ends(tmp_path: Path)
     assert sim.open_capacity(found.path).answer() == found.answer()
 
 
+@pytest.mark.integration
 def test_a_closed_loop_is_judged_after_it_has_settled(tmp_path: Path) -> None:
     """With 20 s to think, 1,100 agents at 40 per second wait 7.5 s, but not in the first 10 s."""
     think = {"agents.workload.transactions.arrivals.think": "20 s"}
@@ -56,6 +57,7 @@ def test_a_closed_loop_is_judged_after_it_has_settled(tmp_path: Path) -> None:
     assert trial.runs[0].simulated_ns > 10**10
 
 
+@pytest.mark.slow
 def test_open_messages_beside_a_closed_loop_still_pile_up(tmp_path: Path) -> None:
     messages = {"arrivals": {"kind": "poisson", "rate": "0.5 /s"}}
     changes = {"agents.count": 100, "agents.workload.messages": messages}
@@ -64,6 +66,7 @@ def test_open_messages_beside_a_closed_loop_still_pile_up(tmp_path: Path) -> Non
     assert "of message traffic stays behind" in trial.missed[0]
 
 
+@pytest.mark.slow
 def test_a_load_just_above_a_full_lane_does_not_hold(tmp_path: Path) -> None:
     """Each validator sends its quarter to three peers, so 4 Mbit/s carry 667 per second."""
     network = {"bandwidth": "10 Mbit/s", "consensus_share": "60 %"}

@@ -60,6 +60,7 @@ def test_without_a_prediction_both_outcomes_are_begun_for_three_steps():
         assert set(amounts[number : number + 3]) <= set(guesses)
 
 
+@pytest.mark.slow
 def test_an_attack_that_ends_is_not_judged_by_its_first_seconds(tmp_path):
     messages = {"arrivals": {"kind": "poisson", "rate": "2 /s"}}
     scenario = sim.load_scenario(

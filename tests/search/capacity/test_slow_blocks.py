@@ -1,5 +1,7 @@
 """A backlog that only fills up and swings with slow blocks is neither an overload nor a refusal."""
 
+import pytest
+
 import sim
 from sim.analysis.load.judge import judge_study
 from sim.record.folder.runs import open_run
@@ -24,6 +26,7 @@ def slow_blocks(interval_s, refs, rate, duration):
     )
 
 
+@pytest.mark.slow
 def test_no_short_run_judges_requests_that_outlast_its_warm_up(tmp_path):
     asked = slow_blocks(3, refs=27, rate="40 /s", duration="90 s")
     found = sim.capacity(asked, of="load", workers=0, out=tmp_path, progress=False)
@@ -31,6 +34,7 @@ def test_no_short_run_judges_requests_that_outlast_its_warm_up(tmp_path):
     assert "short runs" not in dict(found.facts())
 
 
+@pytest.mark.integration
 def test_a_backlog_without_refusals_is_not_called_refused(tmp_path):
     asked = slow_blocks(2, refs=18, rate="52.2 /s", duration="15 s")
     run = open_run(sim.run(asked, out=tmp_path, progress=False).path)

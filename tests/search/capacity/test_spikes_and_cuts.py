@@ -59,6 +59,7 @@ def limits_of(scenario):
     return RunLimits(MachineAccount(scenario, probe.tables))
 
 
+@pytest.mark.integration
 def test_a_cut_carries_what_is_submitted_on_one_side():
     limits = limits_of(bridged(100))
     assert limits.busiest.lane == "cut"
@@ -70,6 +71,7 @@ def test_a_full_cut_is_the_limit():
     assert limits_of(bridged(500)).summary.startswith("the limit is the narrowest cut")
 
 
+@pytest.mark.integration
 def test_a_curve_that_stalls_says_why_it_has_tested_no_bottleneck(tmp_path):
     found = sim.curve(bridged(2_000), points=3, replicates=1, out=tmp_path, **QUIET)
     said = " ".join(str(found).split())
@@ -77,6 +79,7 @@ def test_a_curve_that_stalls_says_why_it_has_tested_no_bottleneck(tmp_path):
     assert "the busiest resource is the narrowest cut" in said
 
 
+@pytest.mark.integration
 def test_a_spike_that_waits_at_the_downlink_does_not_overload_the_uplink():
     account = limits_of(spiked()).account
     assert max(account.series("uplink", WHOLE, 0)) > 1
@@ -84,6 +87,7 @@ def test_a_spike_that_waits_at_the_downlink_does_not_overload_the_uplink():
     assert account.overloads == []
 
 
+@pytest.mark.slow
 def test_the_bottleneck_of_a_spike_is_named_at_its_peak(tmp_path):
     found = sim.capacity(spiked(), precision=50, out=tmp_path, **QUIET)
     # At twice the load, the spike leaves 2 s of work.

@@ -29,6 +29,7 @@ def own_trial(scenario, out):
     return measure_capacity(scenario, request, out, workers=0)
 
 
+@pytest.mark.slow
 def test_a_capacity_search_does_not_say_that_such_a_load_fails(tmp_path):
     median = own_trial(bounded(60 * SECOND), tmp_path).trials[0].runs[0].commit_latency_p50_ns
     found = own_trial(bounded(median.least), tmp_path)
@@ -40,6 +41,7 @@ def test_a_capacity_search_does_not_say_that_such_a_load_fails(tmp_path):
     assert (missed.exit_code, missed.has_failed) == (1, True)
 
 
+@pytest.mark.integration
 def test_a_plan_does_not_say_that_such_a_deployment_fails(tmp_path):
     def evidence(at_most_ns):
         scenario = bounded(at_most_ns)

@@ -176,6 +176,7 @@ def table_of(receive_us: float, verify_us: float, delay_ms: float) -> pl.DataFra
     return pl.DataFrame(rows, ["validators", "offered", "committed", "latency_ms"], orient="row")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("formula")
 @pytest.mark.parametrize("size", [4, [4, 8]])
 def test_the_fit_recovers_three_costs_in_few_runs(tmp_path: Path, size: Any) -> None:
@@ -189,6 +190,7 @@ def test_the_fit_recovers_three_costs_in_few_runs(tmp_path: Path, size: Any) -> 
     assert sim.load_scenario(fit.path / "fitted.yaml") == fit.scenario
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("formula")
 def test_a_cost_per_message_predicts_a_latency_that_grows_with_the_network(tmp_path: Path) -> None:
     # Each validator adds three messages of 5 ms to the latency.
@@ -200,6 +202,7 @@ def test_a_cost_per_message_predicts_a_latency_that_grows_with_the_network(tmp_p
     assert not sim.fit(NET, points, costs="delay", out=tmp_path, **QUIET).unseen[0].within
 
 
+@pytest.mark.integration
 def test_equal_knees_do_not_hide_a_capacity_that_is_too_high(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -221,6 +224,7 @@ def test_a_knee_between_distant_points_is_rough() -> None:
     assert not is_knee_coarse(points(2_500, 25_000, 48_000, 62_000))
 
 
+@pytest.mark.integration
 def test_a_solution_that_goes_too_far_is_moved_back(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -235,6 +239,7 @@ def test_a_solution_that_goes_too_far_is_moved_back(
     assert all(each.within for each in fit.checks)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("formula")
 def test_unseen_points_do_not_change_the_fit_and_show_a_wrong_cost(tmp_path: Path) -> None:
     points = table_of(400, 0, 30)
@@ -246,6 +251,7 @@ def test_unseen_points_do_not_change_the_fit_and_show_a_wrong_cost(tmp_path: Pat
     assert not knee.within
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -279,6 +285,7 @@ def test_mistakes_are_refused_before_any_run(tmp_path: Path, words: str, message
     assert not list(tmp_path.rglob("*.jsonl"))
 
 
+@pytest.mark.integration
 def test_a_simulated_curve_has_the_knee_of_its_costs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -301,6 +308,7 @@ def test_a_simulated_curve_has_the_knee_of_its_costs(
     assert sim.curve(net, **asked).frame().equals(found.frame())
 
 
+@pytest.mark.integration
 def test_two_resources_that_run_out_together_are_both_named(tmp_path: Path) -> None:
     """Checking and executing both allow 20,000 transactions per second."""
     costs = {"receive": "800 us", "verify": "0 s", "store_per_kib": "0 s", "execute": "50 us"}
@@ -318,6 +326,7 @@ def test_a_point_that_fills_a_resource_is_saturated() -> None:
     assert saturated([CurvePoint(each.offered, (each,)) for each in samples]) == [False, True]
 
 
+@pytest.mark.integration
 def test_the_curve_of_a_closed_loop_ends_where_a_resource_is_full(tmp_path: Path) -> None:
     """Four gateways with one server of 40 ms take 100 transactions per second."""
     workload = {"transactions": {"arrivals": {"kind": "closed_loop", "think": "10 s"}}}
@@ -331,6 +340,7 @@ def test_the_curve_of_a_closed_loop_ends_where_a_resource_is_full(tmp_path: Path
     assert found.bottlenecks["net"].startswith("ingress servers")
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("formula")
 def test_each_combination_of_values_is_a_curve(tmp_path: Path) -> None:
     net = sim.load_scenario(NET, {"clients.costs": {"receive": "1 ms"}, "protocol.kind": "pbft"})
@@ -353,6 +363,7 @@ def test_workers_give_the_same_curve_for_agents(tmp_path: Path) -> None:
     assert here.frame()["committed_per_s"].max() == pytest.approx(4 * 20, rel=0.15)
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("formula")
 def test_copying_the_seen_curve_is_scored_beside_the_fit(tmp_path: Path) -> None:
     loads = {"validators": [4, 4, 8, 8], "tps": [1_000, 3_000, 2_000, 5_000]}
@@ -363,6 +374,7 @@ def test_copying_the_seen_curve_is_scored_beside_the_fit(tmp_path: Path) -> None
     assert not any("hardly test" in note or "explains little" in note for note in fit.notes)
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("formula")
 def test_a_fit_that_only_adds_a_constant_to_one_curve_says_so(tmp_path: Path) -> None:
     points = pl.DataFrame({"tps": [1_000, 2_000, 3_000], "latency_ms": [1_000] * 3})
@@ -378,6 +390,7 @@ WINDOWED = NET | {
 }
 
 
+@pytest.mark.integration
 def test_a_connection_carries_one_window_per_round_trip() -> None:
     """Each of four validators sends 100 kB in 80 ms, in transactions of 512 B."""
     scenario = sim.load_scenario(WINDOWED).set({"duration": "4 s", "clients.rate": "15000 /s"})
@@ -385,6 +398,7 @@ def test_a_connection_carries_one_window_per_round_trip() -> None:
     assert sample.committed == pytest.approx(4 * 100_000 / 0.08 / 512, rel=0.12)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("sizes", [[4], [4, 16]])
 def test_a_window_limits_small_networks_and_the_cpu_large_ones(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, sizes: list[int]
@@ -413,6 +427,7 @@ def test_a_window_limits_small_networks_and_the_cpu_large_ones(
     assert any("one size cannot show how far" in note for note in fit.notes) == (len(sizes) == 1)
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("formula")
 def test_curves_take_the_given_labels(tmp_path: Path) -> None:
     scenario = sim.load_scenario(NET).set({"clients.costs": {"verify": "100 us"}})

@@ -32,6 +32,7 @@ def measured(run, capacities):
     return pl.DataFrame(rows, COLUMNS, orient="row")
 
 
+@pytest.mark.slow
 def test_the_range_holds_the_knee_of_simulated_measurements(tmp_path):
     """Four workers and these costs carry 10,000 per second with 4 validators, and 13,333 with 8.
 
@@ -80,6 +81,7 @@ def fitted(out, costs, capacities, size=4):
     return sim.fit(NET, points, costs=costs, size=size, out=out, **QUIET)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("formula")
 @pytest.mark.parametrize("growing", ["receive", "window"])
 @pytest.mark.parametrize("level", ["verify", "execute"])
@@ -92,6 +94,7 @@ def test_the_ends_are_a_knee_that_stays_and_one_that_grows(tmp_path, growing, le
     assert any(f"cannot tell `{growing}` from `{level}`" in note for note in fit.notes)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("formula")
 @pytest.mark.parametrize(
     ("costs", "size", "note"),
@@ -109,6 +112,7 @@ def test_two_sizes_or_one_cost_give_no_range(tmp_path, costs, size, note):
     assert [note in each for each in fit.notes if "`--size`" in each] == [True] * bool(note)
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("formula")
 def test_every_form_of_the_answer_has_the_range(tmp_path):
     """The knee of 8 validators is in its range, that of 12 just below, and that of 20 far below."""

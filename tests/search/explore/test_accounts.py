@@ -43,12 +43,14 @@ def test_the_tree_shows_who_has_committed_each_branch():
     assert finalize[0] == f"Finalize for {name} in view 1"
 
 
+@pytest.mark.integration
 def test_shortening_leaves_out_a_liar_that_is_not_needed():
     small = network(f"{WIDE}:TwoWitnesses", 10)
     schedule, _ = false_witnesses(small, 3)
     assert len(liars_of(shortened(small, schedule, "conflict"))) == 2
 
 
+@pytest.mark.integration
 def test_a_violation_is_found_again_among_fewer_validators():
     protocol = parts_of(f"{FLAWS}/dbft1_fork.py:Flawed")["protocol"]
     request = ExploreRequest(protocol, (4, 5), 1, False, ("timed",))
@@ -57,6 +59,7 @@ def test_a_violation_is_found_again_among_fewer_validators():
     assert request.network(4).play(found.schedule)[0] == "conflict"
 
 
+@pytest.mark.slow
 def test_two_false_witnesses_are_shown_among_seven_validators():
     """Two liars need 3 * 2 + 1 validators."""
     protocol, played = parts_of(f"{WIDE}:TwoWitnesses")["protocol"], count()
@@ -67,6 +70,7 @@ def test_two_false_witnesses_are_shown_among_seven_validators():
     assert request.network(7).play(found.schedule)[0] == "conflict"
 
 
+@pytest.mark.integration
 def test_a_restart_says_what_it_forgot():
     kind = f"{Path(__file__).with_name('protocols.py')}:Forgetful"
     schedule = drop(1, Slot("Precommit", 1, 1), None, None), Step(4, "restart", (2,))
@@ -102,6 +106,7 @@ def test_a_dag_is_drawn_as_two_validators_held_it_when_they_decided():
     assert "Vertex of B" not in str(told)
 
 
+@pytest.mark.integration
 def test_the_effort_has_the_time_of_shortening_and_names_no_network_twice(monkeypatch):
     small = network(f"{WIDE}:TwoWitnesses", 7)
     schedule, _ = false_witnesses(small, 2)
@@ -116,6 +121,7 @@ def test_the_effort_has_the_time_of_shortening_and_names_no_network_twice(monkey
     assert "It is shown among" not in found.effort()
 
 
+@pytest.mark.integration
 def test_an_exhaustive_search_names_the_kinds_of_fault_that_it_has_tried():
     found = explore("simplex", faults=1, views=1, workers=0, out=None, progress=False)
     assert found.headline() == "no counterexample with up to 1 fault of basic kinds"

@@ -25,6 +25,7 @@ def test_a_run_without_faults_orders_every_batch(kind):
     assert max(len(node.ordered) for node in execution.nodes.values()) == 4 * 5
 
 
+@pytest.mark.integration
 def test_the_first_schedule_shows_a_protocol_that_orders_no_transaction(tmp_path):
     request, covered = searched(f"{WRONG}:IncludesNothing", LOADED, 1)
     assert (covered.finding.broke, covered.finding.schedule) == ("starvation", ())
@@ -33,6 +34,7 @@ def test_the_first_schedule_shows_a_protocol_that_orders_no_transaction(tmp_path
     assert told.store(tmp_path).outcome == "missed"
 
 
+@pytest.mark.slow
 def test_a_final_block_with_a_withheld_batch_is_a_violation(tmp_path):
     small = network(f"{WRONG}:CommitsUnseen", has_batches=True)
     told = Counterexample(small, withholding(small))
@@ -42,6 +44,7 @@ def test_a_final_block_with_a_withheld_batch_is_a_violation(tmp_path):
     assert told.store(tmp_path).outcome == "violated"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["autobahn", "bullshark"])
 def test_a_sound_protocol_orders_only_the_batches_of_the_others(kind):
     small = network(kind, has_batches=True)

@@ -117,6 +117,7 @@ def briefly(protocol, monkeypatch):
     return explore(protocol, nodes=4, strategies=["held", "random"], workers=0, progress=False)
 
 
+@pytest.mark.integration
 def test_the_lines_and_branches_that_never_ran_are_named(kind, monkeypatch):
     before = load(kind).upon.__code__
     found = briefly(kind, monkeypatch)
@@ -128,6 +129,7 @@ def test_the_lines_and_branches_that_never_ran_are_named(kind, monkeypatch):
     assert WorkerCoverage.of(json.loads(json.dumps(lane.plain()))).gaps == lane.gaps
 
 
+@pytest.mark.integration
 def test_modules_helper_classes_closures_and_operands_are_followed(tmp_path, monkeypatch):
     files = {
         "spread": SPREAD,
@@ -155,6 +157,7 @@ def test_modules_helper_classes_closures_and_operands_are_followed(tmp_path, mon
     assert found.unwatched[1:] == ["the library `numpy`"]
 
 
+@pytest.mark.integration
 def test_it_says_why_it_cannot_tell_for_a_file_that_changes_its_variables(tmp_path, monkeypatch):
     source = SOURCE.replace("super().upon()", "MEMO[0] = super().upon()") + "MEMO = {}\n"
     (tmp_path / "memo.py").write_text(source, encoding="utf-8")
@@ -170,6 +173,7 @@ def test_the_error_for_a_package_beside_the_protocol_gives_the_remedy(tmp_path):
         explore(f"{tmp_path / 'mine.py'}:Mine", progress=False)
 
 
+@pytest.mark.integration
 def test_the_exhaustive_search_counts_too_and_names_its_network():
     found = explore("simplex", faults=0, progress=False)
     gaps = len(found.unreached)
@@ -178,6 +182,7 @@ def test_the_exhaustive_search_counts_too_and_names_its_network():
     assert any(reach in line for line in found.coverage())
 
 
+@pytest.mark.integration
 def test_it_cannot_tell_for_the_main_protocol(monkeypatch):
     found = briefly("creto", monkeypatch)
     assert found.unreached is None

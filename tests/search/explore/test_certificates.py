@@ -31,6 +31,7 @@ def timeouts(told):
     return [row for row in rows if row[0].startswith("Timeout")]
 
 
+@pytest.mark.integration
 def test_a_fork_lists_the_quorums_of_timeouts_that_each_validator_has_held(fork):
     assert fork.broke == "conflict"
     assert timeouts(fork) == [
@@ -93,6 +94,7 @@ def test_the_rounds_show_a_vote_that_its_byzantine_signer_only_counted():
     assert (2, False, "0: Vote for B1 in view 1, signed but not sent") in told.lines
 
 
+@pytest.mark.integration
 def test_the_diagram_draws_a_delayed_message_from_the_round_of_its_making(fork, monkeypatch):
     scenes = []
     draw = diagram.draw

@@ -32,6 +32,7 @@ def network(kind, views=3, **settings):
     return SmallNetwork(parts_of(kind)["protocol"] | settings, 4, views)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
     small = network(kind)
@@ -60,6 +61,7 @@ def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
     assert compared > 10
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_copies_go_on_as_their_originals_and_apart_from_them(kind):
     small, snapshots, straight, copied = network(kind), Snapshots(), [], []
@@ -77,6 +79,7 @@ def test_copies_go_on_as_their_originals_and_apart_from_them(kind):
     assert copied == straight
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_no_single_fault_breaks_a_shipped_protocol(kind):
     found = Explorer(network(kind, views=2)).exhaust(1)
@@ -84,6 +87,7 @@ def test_no_single_fault_breaks_a_shipped_protocol(kind):
     assert found.healed > 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("schedules", [40, pytest.param(200, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("kind", KINDS[1:])
 def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedules):
@@ -117,12 +121,14 @@ def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedul
     assert sum(taken) > 20
 
 
+@pytest.mark.integration
 def test_the_search_ends_before_the_memory_does(monkeypatch, tmp_path):
     monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
     told = CliRunner().invoke(app, ["explore", "--faults", "2", "--out", str(tmp_path)])
     assert (told.exit_code, "memory ran short" in told.output) == (3, True)
 
 
+@pytest.mark.integration
 def test_without_a_budget_schedules_are_sampled_before_all_are_tried(monkeypatch, tmp_path):
     monkeypatch.setattr("sim.cli.explore.FIRST_BUDGET", "500 ms CPU")
     monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
@@ -132,17 +138,20 @@ def test_without_a_budget_schedules_are_sampled_before_all_are_tried(monkeypatch
     assert sorted("with held messages" in each for each in answers) == [False, True]
 
 
+@pytest.mark.integration
 def test_postponed_faults_save_states():
     few, all_ = (Explorer(network("creto", 1), postpone=on).exhaust(1) for on in (True, False))
     assert few.states < all_.states
     assert few.played < 2 * few.states
 
 
+@pytest.mark.slow
 def test_hotstuff_as_in_its_paper_stands_still_with_one_down():
     found = Explorer(network("hotstuff", repeat_votes=False)).exhaust(1)
     assert (found.broke, [step.kind for step in found.schedule]) == (STANDSTILL, ["down"])
 
 
+@pytest.mark.integration
 def test_a_standstill_that_the_engine_does_not_show_is_a_false_alarm(monkeypatch):
     small = network("creto", 1)
     monkeypatch.setattr(small, "go_on", lambda *state, goal: (STANDSTILL, 0))
@@ -150,6 +159,7 @@ def test_a_standstill_that_the_engine_does_not_show_is_a_false_alarm(monkeypatch
     assert (found.broke, found.false_alarms) == ("", 1)
 
 
+@pytest.mark.integration
 def test_a_vote_after_a_timeout_takes_one_fault(monkeypatch):
     PLANTS["vote after timeout"](monkeypatch)
     small = network("creto")
@@ -158,12 +168,14 @@ def test_a_vote_after_a_timeout_takes_one_fault(monkeypatch):
     assert "vote_safety" in probe(small.scenario(found.schedule)).monitors
 
 
+@pytest.mark.integration
 def test_random_schedules_are_shortened():
     found = sim.explore(f"{WRONG}:SmallQuorum", strategies=["random"], faults=6, workers=0)
     assert found.finding == CONFLICT
     assert 1 <= found.faults <= 3
 
 
+@pytest.mark.slow
 def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     runner, code = CliRunner(), Path("mine.py")
@@ -183,6 +195,7 @@ def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monke
     assert (again.exit_code, "agreement broken" in again.output) == (1, True)
 
 
+@pytest.mark.integration
 def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
     paced = SmallNetwork({"kind": "creto"}, 4, 6, paced=True)
     assert not Explorer(paced).exhaust(0).broke
@@ -193,6 +206,7 @@ def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
     assert Explorer(longer).exhaust(0).broke == STANDSTILL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("plant", "monitor"),
     [("missing equivocation check", "conviction"), ("unbonded go free", "penalty")],
@@ -234,6 +248,7 @@ def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
     assert len(told.lines) < 100
 
 
+@pytest.mark.integration
 def test_faults_strike_at_the_end_of_an_epoch(monkeypatch):
     small = SmallNetwork({"kind": "creto"}, 4, 4, monitors=True, epoch_blocks=3)
     assert not small.play((Step(11, "down", (3,)),))[0], "the quorum stays within reach"

@@ -19,6 +19,8 @@ from sim.search.protocols import parts_of
 from tests.search.explore.scoring import unseen
 from tests.search.explore.test_portfolio import FLAWS
 
+pytestmark = pytest.mark.integration
+
 MOONSHOT = Path(__file__).with_name("moonshot.py")
 MONADBFT = f"{unseen.OWN / 'monadbft.py'}:MonadBft"
 
@@ -44,6 +46,7 @@ def attempts(kind, number):
         yield small, attempt
 
 
+@pytest.mark.slow
 def test_a_vote_after_a_timeout_forks_honest_validators():
     request, finding = searched(f"{MOONSHOT}:VotesAfterTimeout", 300)
     small = request.network(finding.shape)

@@ -55,6 +55,7 @@ def test_only_a_pipelined_commit_rule_is_granted_several_honest_leaders(kind, ne
     assert network(kind).honest_leaders == needed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("declared", "counts"), [(None, False), (3, True), (4, False)])
 def test_hotstuff_needs_more_honest_leaders_than_a_rotation_of_four_has(tmp_path, declared, counts):
     small = network(hotstuff_that_declares(tmp_path, declared))
@@ -62,12 +63,14 @@ def test_hotstuff_needs_more_honest_leaders_than_a_rotation_of_four_has(tmp_path
     assert is_real(small, ONGOING_BY_1, LIVELOCK) == counts
 
 
+@pytest.mark.integration
 def test_the_engine_shows_that_livelock_and_a_reign_of_four_views_ends_it():
     small = network("hotstuff")
     assert probe(small.scenario(ONGOING_BY_1)).monitors == ("liveness",)
     assert not network("hotstuff", reign=4).play(ONGOING_BY_1)[0]
 
 
+@pytest.mark.slow
 def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path):
     behaviours = (SPOILS_TWO_VIEWS[0], Behaviour("Vote", "silent", 0, 1), SPOILS_TWO_VIEWS[2])
     schedule = (Step(1, BYZANTINE, (2,)), Step(2, STABLE), Step(2, ONGOING, (2,), behaviours))
@@ -79,12 +82,14 @@ def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path)
     assert "test a remedy with `creto-sim explore`" in file.read_text()
 
 
+@pytest.mark.integration
 def test_a_livelock_that_needs_no_rotation_counts_in_a_pipelined_protocol():
     small = network(f"{OWN}:Resentful")
     assert (small.honest_leaders, small.play(ONGOING_BY_1)[0]) == (8, LIVELOCK)
     assert is_real(small, ONGOING_BY_1, LIVELOCK)
 
 
+@pytest.mark.integration
 def test_the_verdict_warns_of_a_livelock_that_needs_rotation(monkeypatch):
     request = ExploreRequest({"kind": "hotstuff"}, (4,), 1, False, STRATEGIES[1:2])
     monkeypatch.setattr("sim.search.explore.workers.random_schedule", lambda *_: ONGOING_BY_1)

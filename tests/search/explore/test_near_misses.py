@@ -39,6 +39,7 @@ def attempts(small, number):
         yield NearMissAttempt(small, observer, lambda v, h: small.rules.leader(v + h), seeds)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["autobahn", "hotstuff", "bullshark"])
 def test_the_written_schedule_makes_honest_validators_sign_and_commit_the_same(kind):
     small = network(kind, has_short_rounds=True)
@@ -76,6 +77,7 @@ def test_a_near_miss_becomes_a_fork_that_the_engine_repeats(kind, size, tmp_path
     assert "agreement" in probe(to_plain(load_scenario(file))).monitors
 
 
+@pytest.mark.integration
 def test_a_protocol_that_counts_each_signer_once_withstands_the_search():
     _, covered = steered(f"{CHONKY}:Mended", 6, 30)
     assert (covered.finding, covered.schedules.total()) == (None, 30)
@@ -120,6 +122,7 @@ def test_the_account_shows_the_votes_that_honest_timeouts_report():
     assert "Timeout: The view of the sender's highest confirmed certificate" in told
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("name", "warns"), [("WithReceipts", True), ("WithSharedReceipts", False)])
 def test_two_certificates_are_a_warning_unless_they_are_declared(name, warns, monkeypatch):
     turns = count()

@@ -28,6 +28,7 @@ def hidden_lock(small):
     )
 
 
+@pytest.mark.integration
 def test_the_attack_needs_both_a_hasty_leader_and_a_slow_validator():
     flawed = network(f"{TWO_PHASES}:Flawed", has_long_timers=True)
     schedule = hidden_lock(flawed)

@@ -65,6 +65,7 @@ def covered(kind, schedules, number=0):
     return worker.covered
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "kind",
     ["creto", "pbft", f"{FLAWS}/zyzzyva.py:Mended", "bullshark"],
@@ -101,6 +102,7 @@ def test_faults_that_coincide_give_a_valid_scenario():
     assert (list(findings), len(scenario.network.rules), len(scenario.faults)) == ([], 1, 1)
 
 
+@pytest.mark.integration
 def test_a_fork_in_the_middle_of_an_attack_is_replayed():
     small = network(f"{FLAWS}/dbft1_fork.py:Flawed")
     forks = [schedule for schedule, broke in drawn(small, 30) if broke == CONFLICT]
@@ -108,6 +110,7 @@ def test_a_fork_in_the_middle_of_an_attack_is_replayed():
     assert all(small.play(schedule)[0] == CONFLICT for schedule in forks)
 
 
+@pytest.mark.integration
 def test_twins_fork_a_protocol_whose_quorums_need_not_share_an_honest_validator():
     sound, flawed = (network(f"{FLAWS}/ibft_quorum.py:{name}", 5) for name in ("Mended", "Flawed"))
     leader = flawed.nodes()[0].core.electorate.leader(2)
@@ -154,6 +157,7 @@ def test_a_counterexample_keeps_each_validators_order_and_names_hidden_certifica
     assert told._acts[99] == [("Timeout", [1]), ("Vote", [2, 0]), ("Timeout", [0])]
 
 
+@pytest.mark.integration
 def test_a_saved_script_keeps_its_leaders_under_another_seed(tmp_path):
     small = network(f"{FLAWS}/dbft1_fork.py:Flawed")
     fork = next(schedule for schedule, broke in drawn(small, 30) if broke == CONFLICT)
@@ -162,6 +166,7 @@ def test_a_saved_script_keeps_its_leaders_under_another_seed(tmp_path):
         assert "agreement" in probe(to_plain(load_scenario(file)) | {"seed": seed}).monitors
 
 
+@pytest.mark.integration
 def test_an_attacker_that_goes_on_after_the_heal_makes_a_cycle():
     small = network(f"{FLAWS}/tendermint_valid.py:Flawed")
     acts = {"Proposal": "silent", "Prevote": "last_moment", "Precommit": "silent"}
@@ -192,6 +197,7 @@ def schedules_of(small):
     return found
 
 
+@pytest.mark.integration
 def test_nobody_lies_in_a_protocol_that_tolerates_only_crashes():
     small = network(f"{FLAWS}/raft_term.py:Mended", 5)
     steps = [step for schedule in schedules_of(small) for step in schedule]
@@ -212,11 +218,13 @@ def test_honest_messages_stay_within_a_synchrony_bound():
     assert not Explorer(SmallNetwork(small.protocol, 4, 1)).exhaust(1).broke
 
 
+@pytest.mark.integration
 def test_a_worker_plays_the_same_schedules_every_time_and_other_lanes_others():
     first, again, other = (covered("simplex", 12, number).faults for number in (0, 0, 1))
     assert first == again != other
 
 
+@pytest.mark.slow
 def test_an_error_that_a_false_field_causes_is_reported_with_its_line():
     found = explore(f"{OWN}:Credulous", 10, nodes=4, strategies=["timed"], workers=0)
     assert (found.finding, found.faults) == (ERROR, 1)
@@ -224,6 +232,7 @@ def test_an_error_that_a_false_field_causes_is_reported_with_its_line():
     assert "protocols.py:" in str(found)
 
 
+@pytest.mark.integration
 def test_nothing_found_says_what_was_covered_and_which_rules_never_fired(monkeypatch):
     turns = count()
     monkeypatch.setattr(
@@ -239,6 +248,7 @@ def test_nothing_found_says_what_was_covered_and_which_rules_never_fired(monkeyp
         found.save("unused")
 
 
+@pytest.mark.integration
 def test_a_search_without_a_schedule_is_inconclusive(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: True)
@@ -270,6 +280,7 @@ def test_a_worker_reports_to_the_search(monkeypatch):
     assert (found.finding, [bool(each.finding) for each in found.lanes]) == (CONFLICT, [0, 1])
 
 
+@pytest.mark.slow
 def test_minutes_alone_selects_all_strategies_and_released_options_one(tmp_path):
     def told(*options):
         return CliRunner().invoke(app, ["explore", *options, "--out", str(tmp_path)])
@@ -283,6 +294,7 @@ def test_minutes_alone_selects_all_strategies_and_released_options_one(tmp_path)
     assert told("simplex", "--budget", "soon").exit_code == 2
 
 
+@pytest.mark.integration
 def test_a_repeated_request_keeps_its_counterexample_and_its_levels(tmp_path, monkeypatch):
     asked = {"nodes": 4, "strategies": ["timed"], "workers": 0, "out": tmp_path}
     first = explore(f"{OWN}:Credulous", 10, **asked)

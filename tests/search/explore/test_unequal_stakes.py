@@ -49,6 +49,7 @@ def test_lopsided_stakes_allow_more_faulty_validators_than_equal_ones(resilience
         assert may_be_faulty(lopsided(size, resilience), model)[0] > by_heads
 
 
+@pytest.mark.slow
 def test_a_quorum_of_heads_forks_only_with_unequal_stakes_and_the_engine_agrees(tmp_path):
     assert searched(HEADS, (), 30)[1].finding is None
     request, covered = searched(HEADS, (lopsided(4, 3),), 300)
@@ -59,6 +60,7 @@ def test_a_quorum_of_heads_forks_only_with_unequal_stakes_and_the_engine_agrees(
     assert found.store(tmp_path).outcome == "violated"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("stakes", [(3, 3, 1, 1), (10, 1, 1, 1)])
 def test_a_correct_protocol_raises_no_alarm(stakes):
     covered = searched("simplex", (lopsided(4, 3), stakes), 50)[1]
@@ -66,6 +68,7 @@ def test_a_correct_protocol_raises_no_alarm(stakes):
     assert covered.weighted[stakes] > 5
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("amounts", "tried", "unused"),
     [
@@ -87,6 +90,7 @@ def test_the_stakes_of_a_small_scenario_are_tried(amounts, tried, unused):
     assert ("were not used: validators." in str(found)) == bool(unused)
 
 
+@pytest.mark.integration
 def test_a_heavy_validator_is_byzantine_too(tmp_path):
     """33 + 33 and 33 + 26 + 4 + 4 both make 66 of 100, and the first 33 are within f."""
     amounts = [each * 10**6 for each in (33, 33, 26, 4, 4)]
@@ -105,11 +109,13 @@ def test_a_heavy_validator_is_byzantine_too(tmp_path):
     assert found.store(tmp_path).outcome == "violated"
 
 
+@pytest.mark.slow
 def test_a_leader_that_waits_for_heads_stalls_when_light_validators_crash():
     waits = HEADS.replace("QuorumOfHeads", "WaitsForHeads")
     assert searched(waits, (lopsided(4, 3),), 200)[1].finding.broke == "standstill"
 
 
+@pytest.mark.integration
 def test_a_long_pause_after_each_commit_is_no_stall():
     protocol = {"kind": "tendermint", "commit_wait": "20 s"}
     worker = Worker(ExploreRequest(protocol, (4,), 1, False, ("timed",)), 0)

@@ -34,6 +34,7 @@ def crash(*ids):
     return [{"kind": "crash", "nodes": {"ids": list(ids)}, "at": "2 s"}]
 
 
+@pytest.mark.integration
 def test_the_new_set_decides_from_its_height_and_the_chain_outlives_those_who_left(tmp_path):
     run = sim.run(sim.load_scenario(plain(faults=crash(0, 1))), out=tmp_path, progress=False)
     epochs = run.table("epochs").select("root_height", "members", "total_weight", "quorum")
@@ -47,6 +48,7 @@ def test_the_new_set_decides_from_its_height_and_the_chain_outlives_those_who_le
     assert {*quorums.rows()} == {(False, 3), (True, 5)}
 
 
+@pytest.mark.slow
 def test_the_loss_of_a_heavy_newcomer_halts_the_chain(tmp_path):
     alive = [{"liveness": {"commit_within": "1 s"}}]
     scenario = sim.load_scenario(plain(faults=crash(6), expect=alive))
@@ -79,6 +81,7 @@ def test_leader_reputation_is_refused_beside_changes():
         sim.load_scenario(plain() | {"consensus": {"leader_reputation": {}}})
 
 
+@pytest.mark.integration
 def test_a_message_without_a_height_is_an_error_of_the_protocol():
     with pytest.raises(ValueError, match="each message needs its block's height"):
         sim.explore(f"{WIDE}:WithoutHeights", nodes=5, strategies=["timed"], workers=0)
@@ -103,6 +106,7 @@ def test_the_search_finds_a_stale_quorum_only_if_the_set_changes(tmp_path):
     assert "agreement" in probe(to_plain(sim.load_scenario(file))).monitors
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("name", "count"), [("StaleQuorum", 2), ("FixedTimers", 0)])
 def test_the_search_changes_the_set_only_for_a_class_that_declares_it_itself(name, count):
     asked = {"budget": "10 ms", "strategies": ["random"], "workers": 1, "progress": False}

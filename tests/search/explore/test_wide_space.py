@@ -49,6 +49,7 @@ def test_networks_that_tolerate_two_faults_get_a_fifth_of_the_time(model, sizes)
     assert of_many > sum(shares.values()) / 5
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "shape", "broke"),
     [
@@ -69,6 +70,7 @@ def test_a_flaw_of_the_wider_space_is_found_and_the_engine_repeats_it(name, shap
     assert probe(to_plain(sim.load_scenario(tmp_path / "found.yaml"))).breaches
 
 
+@pytest.mark.integration
 def test_crashes_stay_within_the_declaration_and_raise_no_alarm():
     small, most = network(f"{WIDE}:WithCrashes", 6), 0
     for schedule, broke in drawn(small, 14):
@@ -84,6 +86,7 @@ def test_the_exhaustive_search_crashes_validators_besides_the_faulty_one():
     assert [step.kind for step in Explorer(small).exhaust(2).schedule] == ["down", "down"]
 
 
+@pytest.mark.integration
 def test_slow_messages_take_their_rounds_and_only_timers_that_grow_outlast_them():
     slow = (Step(2, STABLE), Step(2, SLOW, EVERYONE, (EVERYONE, 1)))
     simplex = network("simplex", has_long_timers=True)
@@ -107,6 +110,7 @@ def test_hasty_timers_leave_no_time_to_wait_for_a_crashed_leader():
     assert round_reached(Step(1, HASTY)) == 12 > 8 > round_reached()
 
 
+@pytest.mark.integration
 def test_the_verdict_names_the_settings_that_it_did_not_use():
     crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "1 s"}
     plain = {"protocol": {"kind": "simplex"}, "validators": {"count": 9}, "faults": [crash]}

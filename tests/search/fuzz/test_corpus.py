@@ -20,6 +20,7 @@ def test_there_is_a_corpus() -> None:
     assert CORPUS
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)
 def test_a_scenario_that_once_failed_now_passes(
     path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -33,6 +34,7 @@ def test_a_scenario_that_once_failed_now_passes(
     assert run(scenario, tmp_path).verdict.outcome == "met"
 
 
+@pytest.mark.integration
 def test_two_roots_are_noticed_although_they_draw_different_leaders(tmp_path: Path) -> None:
     """Under the seed's leaders each side refuses the other's proposals, so timeouts must tell."""
     outcome = run(load_scenario(HERE / "corpus" / "two_roots_one_quorum.yaml"), tmp_path)
@@ -49,6 +51,7 @@ def test_a_regression_scenario_describes_its_failure(path: Path) -> None:
     assert len(lines) - len(comments) <= 16
 
 
+@pytest.mark.integration
 @pytest.mark.xfail(reason="a limit of the protocol, stated in the file")
 @pytest.mark.parametrize("path", KNOWN, ids=lambda path: path.stem)
 def test_what_is_known_to_fail(path: Path) -> None:

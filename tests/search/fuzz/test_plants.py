@@ -68,6 +68,7 @@ def found_and_shrunk(name: str, out: Path) -> None:
     assert "violated" in ran.stdout
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", QUICK)
 def test_the_search_finds_a_planted_bug(name: str, tmp_path: Path) -> None:
     found_and_shrunk(name, tmp_path)

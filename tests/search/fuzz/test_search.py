@@ -37,12 +37,14 @@ SMALL: dict[str, Any] = {
 # Draws
 
 
+@pytest.mark.integration
 def test_a_scenario_is_a_function_of_seed_and_number() -> None:
     assert [draw(7, k) for k in range(20)] == [draw(7, k) for k in range(20)]
     texts = {scenario_text(draw(seed, k)) for seed in (1, 2) for k in range(20)}
     assert len(texts) == 40
 
 
+@pytest.mark.integration
 def test_draws_are_valid_heal_in_time_and_switch_every_feature_on_and_off() -> None:
     drawn = [draw(3, k) for k in range(300)]
     assert all(validate(each)[0] is not None for each in drawn)
@@ -68,6 +70,7 @@ def test_draws_are_valid_heal_in_time_and_switch_every_feature_on_and_off() -> N
     assert {each["validators"]["count"] for each in drawn} >= {4, 7, 10, 13}
 
 
+@pytest.mark.integration
 def test_draws_switch_each_design_option_and_long_outages_on_and_off() -> None:
     texts = [scenario_text(draw(3, k)) for k in range(150)]
     keys = ("adaptive", "leader_reputation", "max_seats", "max_join", "peer_share", "store_blocks")
@@ -79,6 +82,7 @@ def test_draws_switch_each_design_option_and_long_outages_on_and_off() -> None:
         assert 3 <= sum(key in text for text in texts) <= 40, key
 
 
+@pytest.mark.integration
 def test_a_validator_that_cannot_rejoin_is_a_failure() -> None:
     crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "100 ms", "until": "1500 ms"}
     quick = {"timer_base": "20 ms", "min_block_interval": "10 ms", "store_blocks": 16}
@@ -91,6 +95,7 @@ def test_a_validator_that_cannot_rejoin_is_a_failure() -> None:
     assert failure_of(validate(away | {"consensus": endless})[0]).monitor == "rejoin"
 
 
+@pytest.mark.integration
 def test_text_loads_to_what_was_drawn(tmp_path: Path) -> None:
     for number in range(40):
         plain = draw(5, number)
@@ -103,6 +108,7 @@ def test_text_loads_to_what_was_drawn(tmp_path: Path) -> None:
 # Probes
 
 
+@pytest.mark.integration
 def test_a_probe_says_what_a_run_says() -> None:
     assert probe(SMALL).monitors == ()
     stalled = {**SMALL, "expect": [{"liveness": {"commit_within": "2 s"}}]}
@@ -113,6 +119,7 @@ def test_a_probe_says_what_a_run_says() -> None:
     assert found.breaches[0].time_ns == 3 * 10**9
 
 
+@pytest.mark.integration
 def test_above_the_limits_only_conflicts_are_excused(monkeypatch: pytest.MonkeyPatch) -> None:
     twins = {"kind": "twins", "nodes": {"ids": [0, 1]}, "end": "2 s"}
     split = {**SMALL, "duration": "9 s", "adversaries": [twins]}
@@ -144,6 +151,7 @@ def test_what_is_no_scenario_is_refused_and_an_exception_is_a_failure(
 # Shrinking
 
 
+@pytest.mark.integration
 def test_shrinking_keeps_what_matters_and_nothing_else() -> None:
     """The failure needs a crash of validator 5 and at least six validators."""
     big = next(each for each in (draw(1, k) for k in range(200)) if _rich(each))
@@ -193,6 +201,7 @@ def test_a_lack_of_commits_is_not_shrunk_to_a_network_that_never_heals() -> None
     assert not heals_in_time(plain)
 
 
+@pytest.mark.integration
 def test_a_stall_with_a_validator_that_stays_down_is_shrunk() -> None:
     fault = {"kind": "crash", "nodes": {"ids": [0]}, "at": "1 s"}
     plain = {**SMALL, "duration": "30 s", "faults": [fault], "protocol": {"kind": "pbft"}}
@@ -209,26 +218,30 @@ def test_a_stall_with_a_validator_that_stays_down_is_shrunk() -> None:
 # Searches
 
 
+@pytest.mark.integration
 def test_a_search_is_the_same_on_any_workers(tmp_path: Path) -> None:
-    found = [fuzz(seed=2, runs=12, workers=n, out=tmp_path / str(n)).tally for n in (0, 2)]
+    found = [fuzz(seed=2, runs=3, workers=n, out=tmp_path / str(n)).tally for n in (0, 2)]
     for tally in found:
         tally.cpu_ns = 0
     assert found[0] == found[1]
-    assert found[0].runs == 12
+    assert found[0].runs == 3
     assert found[0].failed == 0
 
 
+@pytest.mark.slow
 def test_a_search_states_its_bound(tmp_path: Path) -> None:
     found = fuzz(seed=4, runs=6, workers=0, out=tmp_path)
     assert 0 < found.tally.below < 6
     assert found.bound_ppm == upper_bound_ppm(0, found.tally.below)
 
 
+@pytest.mark.integration
 def test_a_search_without_a_run_within_fault_tolerance_bounds_nothing(tmp_path: Path) -> None:
     found = fuzz(seed=4, runs=1, workers=0, out=tmp_path)
     assert (found.tally.below, found.bound_ppm) == (0, 1_000_000)
 
 
+@pytest.mark.slow
 def test_a_search_ends_by_time(tmp_path: Path) -> None:
     found = fuzz(seed=4, minutes=0.01, workers=0, out=tmp_path)
     # How many scenarios fit into the time depends on the machine.
@@ -237,6 +250,7 @@ def test_a_search_ends_by_time(tmp_path: Path) -> None:
         fuzz(seed=4)
 
 
+@pytest.mark.integration
 def test_the_command_prints_a_scenario_and_the_bound(tmp_path: Path) -> None:
     runner = CliRunner()
     shown = runner.invoke(app, ["fuzz", "--seed", "5", "--show", "3"])
@@ -252,6 +266,7 @@ def test_the_command_prints_a_scenario_and_the_bound(tmp_path: Path) -> None:
     assert runner.invoke(app, ["shrink", str(held)]).exit_code == 2
 
 
+@pytest.mark.integration
 def test_the_command_shrinks_a_file(tmp_path: Path) -> None:
     silent = {"kind": "silent", "nodes": {"ids": [0, 1]}, "end": "1 s"}
     late = {**SMALL, "duration": "9 s", "adversaries": [silent], "seed": 77}

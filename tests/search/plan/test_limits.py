@@ -51,6 +51,7 @@ def asked(scenario: Any, **options: Any) -> Any:
     return request_of(scenario, {"expected": None}, **(usual | options))
 
 
+@pytest.mark.integration
 def test_rules_of_placement_raise_the_fewest_validators() -> None:
     """The smallest regions have 5 of 150 validators, and those of the government 15 or 20."""
     job = sim.load_scenario("million_agents")
@@ -86,6 +87,7 @@ def test_disks_are_as_large_as_the_mean_needs_and_as_fast_as_the_peak_with_its_h
     assert sizing.volumes(at_mean_load(usual)) == sizing.volumes(usual)
 
 
+@pytest.mark.integration
 def test_a_history_that_no_machine_can_attach_has_no_plan(tmp_path) -> None:
     scenario = network(["az:eastus"], 3_000, "10 /s").set({"validators.disk.retention": "90 d"})
     plan = planned(scenario, tmp_path)
@@ -270,6 +272,7 @@ def test_the_number_of_volumes_can_bind_first(tmp_path) -> None:
     assert "runs do not apply it" in dict(words.facts())["limit untested"]
 
 
+@pytest.mark.slow
 def test_a_plan_expects_the_view_that_a_run_of_its_machines_has() -> None:
     """With too short an estimate, the view timer leaves no room for the voters' wait."""
     changes = {"agents": None, "adversaries": [], "operations": [], "expect": [], "duration": "3 s"}

@@ -33,6 +33,7 @@ def gaps_s(scenario):
     return blocks["committed_ns"].unique().sort().diff().drop_nulls() / 1e9
 
 
+@pytest.mark.integration
 def test_a_pause_exceeds_its_bound_if_enough_lost_leaders_follow_each_other():
     """One lost leader costs 1 + 1.5 s. A second among the next three costs 2.25 s or more."""
     assert pauses.chance_too_long(paused("2 s"), 0.1, 0) == pytest.approx(1)

@@ -85,11 +85,13 @@ def job():
 # -- the request ----------------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("text", [3_000_000, "3000000", "3,000,000", "3M", "3 m", "3e6", "3000k"])
 def test_a_demand_may_be_written_as_people_write_it(job, text):
     assert asked(job, {"expected": text}).demands == {"expected": 3_000_000}
 
 
+@pytest.mark.integration
 def test_all_mistakes_of_a_request_are_named_at_once(job):
     demands = {"low": "5M", "expected": "3M", "high": "1,5"}
     with pytest.raises(ValueError, match="high demand 1,5") as raised:
@@ -100,6 +102,7 @@ def test_all_mistakes_of_a_request_are_named_at_once(job):
         asked(sim.load_scenario({"validators": {"count": 4}}))
 
 
+@pytest.mark.integration
 def test_every_region_keeps_a_validator_unless_the_number_is_kept(job):
     assert asked(job).validators == (14, 19, 30, 50, 75, 100, 150, 225, 300, 450)
     assert asked(job, min_validators=120).validators[:2] == (120, 150)
@@ -109,6 +112,7 @@ def test_every_region_keeps_a_validator_unless_the_number_is_kept(job):
 # -- arithmetic -----------------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 def test_tolerance_follows_from_the_quorums(job):
     """At 82 %, 27 of 150 may be missing. Two quorums of 67 % overlap in 51."""
     assert tolerance.tolerated(job, 150) == (27, 50)
@@ -117,6 +121,7 @@ def test_tolerance_follows_from_the_quorums(job):
     assert tolerance.tolerated(fixed, 4) == (1, 1)
 
 
+@pytest.mark.integration
 def test_the_heaviest_region_comes_first_and_allows_for_the_deal_of_stakes(job):
     places = tolerance.places(job, "region")
     assert (next(iter(places)), len(places)) == ("aws:us-gov-west-1", 14)
@@ -125,6 +130,7 @@ def test_the_heaviest_region_comes_first_and_allows_for_the_deal_of_stakes(job):
     assert len(tolerance.places(job, "zone")) == 14
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("regions", "quorum", "words"),
     [
@@ -151,6 +157,7 @@ def test_a_plan_allows_for_another_deal_of_the_stakes(job):
     assert why.endswith("(not confirmed by a run)")
 
 
+@pytest.mark.integration
 def test_thinning_keeps_the_transactions_and_shrinks_the_messages(job):
     thin = thinned(job)
     assert offered(thin)["transactions"] == pytest.approx(offered(job)["transactions"], rel=1e-4)
@@ -160,12 +167,14 @@ def test_thinning_keeps_the_transactions_and_shrinks_the_messages(job):
     assert thin.agents.directory.cache_slots == round(8_192 / 10)
 
 
+@pytest.mark.integration
 def test_offline_agents_of_a_lost_region_cannot_be_reached(job):
     assert unreachable_share(job, "aws:us-gov-west-1") == pytest.approx(0.15 * 0.1, rel=0.02)
     assert unreachable_share(job, "az") == pytest.approx(0.48 * 0.1, rel=0.02)
     assert unreachable_share(job, "") == 0
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("validators", [14, 30, 150])
 def test_spare_bandwidth_is_shared_and_not_all_given_to_consensus(job, validators):
     """A gateway sends 0.75 Gbit/s of batches, which is 0.5 % of the pilot's lane."""
@@ -222,6 +231,7 @@ def test_a_machine_also_carries_its_agents_traffic_and_their_stored_messages():
     assert used[MEMORY] == pytest.approx((stored + records + waiting) / 28 / 2**30, rel=0.02)
 
 
+@pytest.mark.integration
 def test_a_loss_keeps_the_service_levels_and_drops_the_story(job):
     ready = prepared(job, "region")
     assert [key for key, _, _ in changes(job, ready)] == ["agents.directory.replicas"]
@@ -242,6 +252,7 @@ def test_a_loss_keeps_the_service_levels_and_drops_the_story(job):
     assert not {"level_downs", "messages_delivered"} & kept
 
 
+@pytest.mark.integration
 def test_a_plan_that_the_adaptive_quorum_rules_out_says_so_and_names_the_nearest(
     file, tmp_path, monkeypatch, capsys
 ):
@@ -264,6 +275,7 @@ def test_a_plan_that_the_adaptive_quorum_rules_out_says_so_and_names_the_nearest
     assert command(monkeypatch, "plan", file, "--headroom", "50", "--out", tmp_path) == 2
 
 
+@pytest.mark.integration
 def test_regions_without_priced_machines_are_refused(tmp_path):
     lab = {"regions": {"lab": {"latitude": 1, "longitude": 1}}}
     agents = {
@@ -427,6 +439,7 @@ def test_a_plan_on_a_cluster_has_the_answer_of_one_process(tmp_path):
     assert there.frame().equals(here.frame())
 
 
+@pytest.mark.integration
 def test_untested_deployments_store_the_same_transactions_as_the_best(tmp_path):
     changed = {
         "validators.disk.retention": "30 d",

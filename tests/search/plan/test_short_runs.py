@@ -47,6 +47,7 @@ def bench(tmp_path):
         yield PlanBench(work, "none")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "scenario",
     [
@@ -62,10 +63,12 @@ def test_a_short_run_shows_a_lasting_overload(bench, scenario):
     assert evidence.reason.startswith(INGRESS)
 
 
+@pytest.mark.integration
 def test_a_short_run_leaves_open_what_is_busy_but_has_no_clear_trend(bench):
     assert bench.test_briefly(gateways(poisson(1.7)), "rehearsal", "", {INGRESS}) is None
 
 
+@pytest.mark.slow
 def test_an_overload_of_the_start_is_not_taken_for_a_lasting_one(bench):
     """Until the caches have filled, every message asks the slow directory."""
     directory = {"servers": 1, "service": "200 ms", "cache_ttl": "1 h"}
@@ -116,6 +119,7 @@ def slowed_at(at):
     return gateways(None, load, duration="24 s", validators=validators, faults=[slow])
 
 
+@pytest.mark.integration
 def test_a_lasting_fault_that_begins_late_is_measured_by_itself(bench):
     scenario = slowed_at("19 s")
     (test,) = bench.test(scenario, "rehearsal", "")

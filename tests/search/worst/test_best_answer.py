@@ -7,6 +7,8 @@ from sim.answers.errors import OutOfTime
 from sim.search.worst.strategy import Strategy
 from tests.search.worst.test_worst import WEST, search, shows
 
+pytestmark = pytest.mark.integration
+
 ROTATING = {
     "name": "rotating",
     "duration": "2 s",
@@ -49,6 +51,7 @@ def test_the_answer_is_the_cheapest_success_at_full_size(stopped, tmp_path, monk
     assert shows("slow", found.scenario_file)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_known_attacks")
 def test_only_an_own_attack_that_did_not_run_is_said_not_to_have_run(tmp_path):
     scenario = late(ROTATING, "batch", "330 ms")
@@ -60,6 +63,7 @@ def test_only_an_own_attack_that_did_not_run_is_said_not_to_have_run(tmp_path):
     assert "not run" not in repr(found)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("timing", [{}, {"start": "100 ms"}])
 def test_the_own_rules_are_listed_with_the_wait_that_a_run_gives(timing, tmp_path):
     scenario = late(PRIMARY, "proposal", "40 ms", **timing)

@@ -43,6 +43,7 @@ def test_a_step_that_exceeds_its_share_gets_the_time_that_others_leave(
     assert (is_complete, clock.now_s) == (ends_s < 60, ends_s)
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_figure")
 def test_an_unfinished_search_has_used_its_whole_budget(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

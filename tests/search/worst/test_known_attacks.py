@@ -11,7 +11,7 @@ import sim
 from sim.search.worst.trial import AttackOutcome
 from tests.search.worst.test_worst import QUICK, WEST, search, shows
 
-pytestmark = pytest.mark.usefixtures("without_figure")
+pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("without_figure")]
 
 BY_STAKE = {
     "name": "plain",
@@ -38,6 +38,7 @@ def baseline(kind: str) -> dict[str, Any]:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_budget")
 @pytest.mark.parametrize("goal", ["halt", "fork", "censor", "slow"])
 def test_a_short_budget_gives_the_price_of_the_known_attacks(goal: str, tmp_path: Path) -> None:
@@ -63,6 +64,7 @@ def test_other_protocols_get_the_limits_of_their_quorums(
     assert shows(goal, found.scenario_file)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_budget")
 @pytest.mark.parametrize(
     "scenario",
@@ -97,6 +99,7 @@ def test_a_halt_that_does_not_recur_with_the_load_counts_and_says_so(
     assert shows("halt", found.scenario_file)
 
 
+@pytest.mark.slow
 def test_trials_are_spent_on_halts_if_clients_are_to_be_denied(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -39,6 +39,7 @@ def slow_primary(tmp_path_factory: pytest.TempPathFactory) -> sim.Worst:
     return by_rules(PBFT, tmp_path_factory.mktemp("pbft"), rules=20)
 
 
+@pytest.mark.slow
 def test_a_slow_primary_is_found_and_repeats_under_other_seeds(slow_primary: sim.Worst) -> None:
     worst = slow_primary.slowdowns[0]
     assert published.is_slow_in_time(worst)
@@ -50,6 +51,7 @@ def test_a_slow_primary_is_found_and_repeats_under_other_seeds(slow_primary: sim
     assert calm.verdict.outcome == "missed"
 
 
+@pytest.mark.slow
 def test_the_scenario_of_the_answer_expects_half_of_the_calm_blocks(slow_primary):
     file = slow_primary.scenario_file
     calm = Probe(sim.load_scenario(file, {"adversaries.0.rules": [{"action": "pass"}]})).run()
@@ -58,6 +60,7 @@ def test_the_scenario_of_the_answer_expects_half_of_the_calm_blocks(slow_primary
     assert check.at_most == calm.metrics["blocks_committed"] // 2
 
 
+@pytest.mark.integration
 def test_the_answer_is_printed_stored_and_drawn(slow_primary: sim.Worst) -> None:
     lines = dict(slow_primary.card().lines)
     assert "the primary, and makes it send `proposal` messages" in lines["how"]
@@ -70,6 +73,7 @@ def test_the_answer_is_printed_stored_and_drawn(slow_primary: sim.Worst) -> None
     assert repr(by_rules(PBFT, out, rules=20, budget="0 s")) == repr(slow_primary)
 
 
+@pytest.mark.slow
 def test_nothing_found_states_the_budget(tmp_path: Path) -> None:
     scenario = {**PBFT, "protocol": {"kind": "tendermint"}}
     found = by_rules(scenario, tmp_path, stake="0.01 %", rules=4)
@@ -88,6 +92,7 @@ BATCHED = {
 }
 
 
+@pytest.mark.slow
 def test_rules_deny_the_service_of_clients(tmp_path: Path) -> None:
     found = by_rules(BATCHED, tmp_path, "deny", rules=8)
     assert found.stake == 0.25
@@ -98,6 +103,7 @@ def test_rules_deny_the_service_of_clients(tmp_path: Path) -> None:
     assert shows("deny", found.scenario_file)
 
 
+@pytest.mark.slow
 def test_requests_that_a_short_run_leaves_waiting_are_not_denied(tmp_path: Path) -> None:
     """Every transaction takes about 1 s, and so meets its deadline of 2 s."""
     late = {"action": "delay", "amount": "800 ms", "message": "acknowledgement"}
@@ -118,6 +124,7 @@ def test_requests_that_a_short_run_leaves_waiting_are_not_denied(tmp_path: Path)
     assert found.answer().count("50 % of the stake") <= 1
 
 
+@pytest.mark.integration
 def test_a_halt_by_rules_is_followed_until_it_counts_as_lasting(tmp_path: Path) -> None:
     found = by_rules(BATCHED, tmp_path, "halt", stake="50 %", rules=8)
     assert found.stake == 0.5
@@ -127,6 +134,7 @@ def test_a_halt_by_rules_is_followed_until_it_counts_as_lasting(tmp_path: Path) 
     assert shows("halt", found.scenario_file)
 
 
+@pytest.mark.slow
 def test_a_success_is_tried_again_with_fewer_attackers(tmp_path: Path) -> None:
     """Leaders take turns, so the smallest validator leads as often as any other."""
     stake = {"kind": "listed", "amounts": [30, 30, 20, 15, 5]}
@@ -153,6 +161,7 @@ def seldom_leading(stake: int, seed: int) -> Any:
     return attacked_networks(sim.load_scenario(scenario), stake * 10_000)[0]
 
 
+@pytest.mark.slow
 def test_a_run_does_not_end_as_harmless_before_the_attacker_has_led(tmp_path: Path) -> None:
     network = seldom_leading(3, seed=1)
     duration_ns = 6 * 10**9
@@ -167,6 +176,7 @@ def test_a_run_does_not_end_as_harmless_before_the_attacker_has_led(tmp_path: Pa
     assert firsts_ns[seed] < harmless.ended_ns < duration_ns
 
 
+@pytest.mark.integration
 def test_harm_that_needs_a_lucky_turn_as_leader_is_not_confirmed(tmp_path: Path) -> None:
     network = seldom_leading(3, seed=1)
     duration_ns = 6 * 10**9
@@ -182,6 +192,7 @@ def test_harm_that_needs_a_lucky_turn_as_leader_is_not_confirmed(tmp_path: Path)
         assert search._confirm(SILENT_LEADER, longer, "stay silent")
 
 
+@pytest.mark.integration
 def test_the_small_copy_keeps_the_weight_of_the_attackers() -> None:
     few, most = attacked_networks(sim.load_scenario(LATE_BATCHES), None)
     assert (few.attackers, few.stake_ppm // 100) == (3, 53)
@@ -214,6 +225,7 @@ def hub(folder: Path) -> dict[str, Any]:
     return {**TEXTBOOK, "validators": {"count": 14, "placement": [WEST]}, "consensus": consensus}
 
 
+@pytest.mark.slow
 def test_the_answer_is_no_worse_than_a_patient_attack_of_the_scenario(tmp_path: Path) -> None:
     patient = {"kind": "silent", "nodes": {"ids": [0]}, "when": {"heights": {"from": 40}}}
     scenario = {**hub(tmp_path), "adversaries": [patient], "duration": "3 s"}
@@ -224,6 +236,7 @@ def test_the_answer_is_no_worse_than_a_patient_attack_of_the_scenario(tmp_path: 
     assert shows("halt", found.scenario_file)
 
 
+@pytest.mark.integration
 def test_an_attack_gets_no_credit_for_what_the_faults_of_its_scenario_do(tmp_path: Path) -> None:
     crash = {"kind": "crash", "nodes": {"ids": [1, 2, 3]}, "at": "200 ms"}
     idle = {"kind": "lazy_vote", "nodes": {"ids": [0]}, "amount": "1 ms"}
@@ -232,6 +245,7 @@ def test_an_attack_gets_no_credit_for_what_the_faults_of_its_scenario_do(tmp_pat
     assert (found.stake, found.errors) == (None, ())
 
 
+@pytest.mark.slow
 def test_the_graph_of_peers_is_cut_if_seats_are_granted(tmp_path: Path) -> None:
     found = by_rules(hub(tmp_path), tmp_path, "halt", rules=1, grant="seats")
     assert found.best.adversaries == [{"kind": "silent", "nodes": {"ids": [0]}}]

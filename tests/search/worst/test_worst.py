@@ -85,6 +85,7 @@ def test_a_share_of_the_stake_buys_the_same_weight_on_the_small_network(place: s
     assert counts == {"spread": [33, 165], "seats": [15, 78]}[place]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("goal", "kind", "variant", "enough_ppm", "too_little_ppm"),
     [
@@ -139,6 +140,7 @@ def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -
             assert network.attacked(space, plan, 100_000, 1) is not None, plan
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_known_attacks")
 def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> None:
     kinds = list(space_for(full_network(sim.load_scenario(TEXTBOOK)), "halt").moves)
@@ -150,6 +152,7 @@ def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> 
     assert not found.errors
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_known_attacks")
 def test_the_search_starts_from_the_attack_that_the_scenario_lists(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -187,6 +190,7 @@ def test_listed_attacks_keep_their_stake_but_use_only_the_granted_powers() -> No
     assert listed.with_stake(100_000)[0]["nodes"]["stake"] == "10 %"
 
 
+@pytest.mark.integration
 def test_the_weight_cap_lowers_the_price_of_a_fork_and_is_named(tmp_path: Path) -> None:
     amounts = [100_000 * each for each in (90, 70, 50, 6, 5, 4, 4, 3, 3, 2, 2, 1)]
     stake = {"kind": "listed", "amounts": amounts}
@@ -208,6 +212,7 @@ def test_the_weight_cap_lowers_the_price_of_a_fork_and_is_named(tmp_path: Path) 
     assert "3 validators with 87.5 % of the stake only 45 % of the weight" in cause
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_known_attacks")
 def test_corruption_needs_no_stake_unless_it_is_slow(tmp_path: Path) -> None:
     found = search(TINY, tmp_path, grant="corruption", seeds=1)
@@ -220,6 +225,7 @@ def test_corruption_needs_no_stake_unless_it_is_slow(tmp_path: Path) -> None:
     assert found.tried[0].mean("weight") == 0
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_known_attacks")
 def test_dht_identities_hide_an_agent_without_stake(tmp_path: Path) -> None:
     found = search(DHT, tmp_path, "isolate", grant="dht=4", seeds=1)
@@ -248,6 +254,7 @@ def test_a_power_that_cannot_be_used_is_refused(
         search(TINY, tmp_path, goal, grant=grant)
 
 
+@pytest.mark.integration
 def test_framing_by_downtime_counts_as_isolation() -> None:
     scenario = sim.load_scenario("threats/framing_by_downtime")
     found = run_job(Job(scenario=scenario, goal="isolate", blocks=200, epoch_blocks=14))
@@ -268,6 +275,7 @@ def test_equal_validators_and_a_fixed_quorum_give_the_textbook_limits(
     assert shows(goal, found.scenario_file)
 
 
+@pytest.mark.slow
 def test_a_search_is_confirmed_at_full_size_and_resumes_from_its_runs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -300,18 +308,21 @@ def test_the_answer_does_not_depend_on_the_workers(tmp_path: Path) -> None:
     assert found[0].frame().equals(found[1].frame())
 
 
+@pytest.mark.integration
 def test_a_given_stake_gets_the_most_damage(tmp_path: Path) -> None:
     found = search(TEXTBOOK, tmp_path, "slow", stake="20 %", trials=8, seeds=1)
     assert found.best.stake == 0.2
     assert found.best.mean("damage") == max(each.mean("damage") for each in found.tried) > 0
 
 
+@pytest.mark.slow
 def test_attacks_and_protocols_of_users_take_part(tmp_path: Path) -> None:
     found = search("own/disorder", tmp_path, "slow", stake="30 %", trials=16, seeds=1)
     assert any("disorder.py:LateFinalize" in kinds for kinds in found.frame("tried")["kinds"])
     assert not found.errors
 
 
+@pytest.mark.integration
 def test_the_command_says_what_was_tried_and_never_that_a_design_is_safe(tmp_path: Path) -> None:
     file = sim.load_scenario(TEXTBOOK).save(tmp_path / "net.yaml")
     words = ["worst", str(file), "--goal=fork", "--trials=4", "--workers=0", f"--out={tmp_path}"]
@@ -365,6 +376,7 @@ def test_the_repaired_design_needs_a_third_of_the_stake(goal: str, tmp_path: Pat
     assert 0.33 < found.stake < 0.37
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_known_attacks")
 def test_a_flood_is_found_unless_peers_are_served_by_stake(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -399,6 +411,7 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(
     ).reached
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_halts")
 def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: Path) -> None:
     load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.3 /s"}}}
@@ -433,6 +446,7 @@ def served_by(gateways: list[int], **more: Any) -> dict[str, Any]:
     }
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_halts")
 def test_the_only_gateway_denies_service_by_sending_its_batches_late(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -469,6 +483,7 @@ def test_deny_tries_the_parts_that_a_scenario_has() -> None:
     assert kinds(directory=dht) == {"lookup_drop", "table_poisoning"}
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_halts")
 def test_service_that_is_late_anyway_has_no_price_and_no_damage(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -505,6 +520,7 @@ def test_a_flood_is_priced_at_no_more_than_its_uplink_carries() -> None:
     assert outcome.bits_per_s == pytest.approx(10**7, rel=0.02)
 
 
+@pytest.mark.integration
 def test_the_cap_is_named_if_it_binds_once_an_identity_has_joined(tmp_path: Path) -> None:
     def scope(count: int) -> dict[str, str]:
         scenario = {**TINY, "validators": {"count": count, "placement": [WEST]}}

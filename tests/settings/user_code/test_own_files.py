@@ -47,17 +47,20 @@ def lab(tmp_path, monkeypatch):
     assert cli("new", "--protocol", CODE).exit_code == 0
 
 
+@pytest.mark.slow
 def test_the_start_runs_as_it_is_and_is_never_overwritten():
     assert "the code of mine.py was run" in cli("check", SCENARIO).output
     assert cli("run", SCENARIO).exit_code == 0
     assert cli("new", "--protocol", CODE).exit_code == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["disorder", "minimmit", "monadbft", "waves"])
 def test_shipped_examples_are_met(name):
     assert sim.run(ROOT / f"scenarios/own/{name}.yaml").verdict.outcome == "met"
 
 
+@pytest.mark.integration
 def test_an_own_fault_breaks_an_own_invariant():
     harder = ["faults.0.settings={times: 2000}"]
     verdict = sim.run(sim.load_scenario(ROOT / "scenarios/own/disorder.yaml", harder)).verdict
@@ -65,12 +68,14 @@ def test_an_own_fault_breaks_an_own_invariant():
     assert "few_views_lost broken" in verdict.evidence[0]
 
 
+@pytest.mark.slow
 def test_a_copy_of_a_shipped_protocol_and_its_module_run_like_it():
     shutil.copy(ROOT / "sim/protocol/baselines/pbft.py", "lab")
     kinds = ("pbft", "pbft.py:Pbft", "sim.protocol.baselines.pbft:Pbft")
     assert len({sim.run(load(f"protocol={{kind: '{kind}'}}")).digest for kind in kinds}) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_files_as_windows_saves_them(encoding):
     before = sim.run(load()).digest
@@ -78,6 +83,7 @@ def test_files_as_windows_saves_them(encoding):
     assert sim.run(load()).digest == before
 
 
+@pytest.mark.slow
 def test_workers_run_the_text_that_was_loaded():
     scenario = load("sweep={grid: {protocol.settings.timeout: [30 ms, 500 ms]}}")
     CODE.unlink()
@@ -86,6 +92,7 @@ def test_workers_run_the_text_that_was_loaded():
     assert [each.metrics["timeouts"] > 0 for each in here.results] == [True, False]
 
 
+@pytest.mark.slow
 def test_a_run_keeps_its_files_and_reports_a_changed_one(tmp_path):
     helper = CODE.with_name("helper.py")
     helper.write_text("FIRST = 1\n")
@@ -106,6 +113,7 @@ def test_a_run_keeps_its_files_and_reports_a_changed_one(tmp_path):
     assert (replayed.exit_code, "confirm" in replayed.output) == (0, True)
 
 
+@pytest.mark.slow
 def test_inspecting_a_run_executes_no_user_code():
     run = sim.run(load()).path
     for file in (CODE, run / "own/mine.py"):
@@ -167,6 +175,7 @@ def test_a_class_that_is_not_there(kind, words):
         load(f"protocol.kind={kind}")
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
@@ -185,17 +194,20 @@ def test_a_run_fails_at_the_authors_line_and_records_it(old, new, words):
         assert words in text
 
 
+@pytest.mark.integration
 def test_a_misspelled_attribute_is_not_blamed_on_a_call():
     edit("self.parent(block)", "self.parent(block).veiw")
     told = cli("run", SCENARIO, *SETS)
     assert ("'veiw'" in told.output, "the call is" in told.output) == (True, False)
 
 
+@pytest.mark.integration
 def test_a_certificate_in_place_of_a_block_is_blamed_on_the_call():
     edit("self.parent(block)", "self.parent(self.high(Vote))")
     assert "the call is parent(block)" in cli("run", SCENARIO, *SETS).output
 
 
+@pytest.mark.integration
 def test_a_study_ends_with_its_authors_error():
     line = edit("self.parent(block)", "self.parent(block.id)")
     told = cli("run", SCENARIO, *SETS, "--replicates", 2, "--workers", 1)
@@ -222,6 +234,7 @@ def test_mistakes_in_attacks_and_invariants(base, method, words):
     assert words in told.output
 
 
+@pytest.mark.integration
 def test_blocks_that_nothing_commits_are_explained(caplog):
     edit("if safe and", "if self.me and self.me < 3 and")
     sim.run(load())
@@ -229,6 +242,7 @@ def test_blocks_that_nothing_commits_are_explained(caplog):
     assert "by weight 2" in caplog.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "monitor"),
     [
@@ -250,6 +264,7 @@ def test_fuzz_finds_and_shrinks_wrong_protocols(name, monitor):
     assert monitor in probe(to_plain(sim.load_scenario(failure.path))).monitors
 
 
+@pytest.mark.integration
 def test_fuzz_draws_a_scenarios_own_attacks_and_faults():
     parts = parts_of(str(ROOT / "scenarios/own/disorder.yaml"))
     drawn = str([draw_around(parts, 1, number) for number in range(20)])

@@ -84,6 +84,7 @@ def lose_replicate(run):
 # -- inputs --------------------------------------------------------------------------------------
 
 
+@pytest.mark.integration
 def test_resume_uses_the_cost_file_of_the_run_and_not_the_edited_one():
     write_costs(150_000)
     first = simulate(load("crypto.costs=costs.json", "replicates=2"))
@@ -93,6 +94,7 @@ def test_resume_uses_the_cost_file_of_the_run_and_not_the_edited_one():
     assert simulate(load("crypto.costs=costs.json", "replicates=2")).digest != first.digest
 
 
+@pytest.mark.slow
 def test_a_copy_is_enough_and_nothing_is_written_elsewhere():
     write_costs(150_000, encoding="utf-16")
     first = simulate(load("crypto.costs=costs.json", "replicates=2", OWN))
@@ -111,6 +113,7 @@ def test_a_copy_is_enough_and_nothing_is_written_elsewhere():
     ]
 
 
+@pytest.mark.integration
 def test_a_sweep_keeps_files_of_one_name_apart():
     write_costs(150_000, "a/costs.json")
     write_costs(15_000_000, "b/costs.json")
@@ -121,6 +124,7 @@ def test_a_sweep_keeps_files_of_one_name_apart():
     assert again[0] != again[1]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("folders", [("a", "b"), ("a/src", "b/src")])
 def test_code_of_one_name_from_outside_the_folder_stays_apart(folders):
     for number, folder in enumerate(folders):
@@ -155,6 +159,7 @@ def test_a_saved_scenario_names_the_same_files(caplog):
     assert "using costs.json in the working folder, not sub/costs.json" in caplog.text
 
 
+@pytest.mark.integration
 def test_reading_an_earlier_run_writes_nothing_into_it():
     def files():
         return {file: file.stat().st_mtime_ns for file in earlier.rglob("*")}
@@ -167,6 +172,7 @@ def test_reading_an_earlier_run_writes_nothing_into_it():
     assert (told.exit_code, "has accounts of 4 validators" in told.output) == (2, True)
 
 
+@pytest.mark.integration
 def test_an_installed_module_must_stay_the_same_within_a_run(monkeypatch):
     Path("edited_later.py").write_text(PLAIN)
     monkeypatch.syspath_prepend(".")
@@ -186,6 +192,7 @@ def test_an_installed_module_must_stay_the_same_within_a_run(monkeypatch):
     assert (told.exit_code, "install the package" in told.output) == (2, True)
 
 
+@pytest.mark.slow
 def test_verify_does_not_compare_with_a_second_run_that_failed(monkeypatch):
     fails = "import os\nassert 'FAIL' not in os.environ, 'no licence'\n"
     Path("mine.py").write_text(PLAIN + fails)
@@ -196,6 +203,7 @@ def test_verify_does_not_compare_with_a_second_run_that_failed(monkeypatch):
     assert "no licence" in told.output
 
 
+@pytest.mark.integration
 def test_compare_names_a_file_that_was_edited_between_two_runs():
     first = simulate(load(OWN)).path
     assert "different contents" not in cli("compare", first, first).output
@@ -211,12 +219,14 @@ def test_a_saved_scenario_keeps_the_file_that_it_meant():
     assert b"15000000" in load_scenario(saved).crypto.costs.content
 
 
+@pytest.mark.integration
 def test_policies_are_kept():
     Path("p.cedar").write_bytes((POLICIES / "access.cedar").read_bytes())
     run = open_run(received(simulate(load("compliance.access.policies=p.cedar")).path))
     assert Probe(recorded_scenario(run)).run().digest == run.digest
 
 
+@pytest.mark.integration
 def test_start_from_latest_means_the_run_that_was_latest_then():
     earlier = simulate(load("storage=rocksdb", "validators.stake={kind: zipf, largest: 1000000}"))
     scenario = load("start_from=results/s/latest")
@@ -237,6 +247,7 @@ def test_a_damaged_copy_of_data_is_not_replaced_by_the_original():
         load_scenario(run / "scenario.yaml")
 
 
+@pytest.mark.integration
 def test_a_table_beside_own_code_is_kept():
     Path("waits.txt").write_text("7")
     reads = "from pathlib import Path\nN = int(Path(__file__).with_name({}).read_text())\n"
@@ -249,6 +260,7 @@ def test_a_table_beside_own_code_is_kept():
     assert cli("replay", received(run), *REPLAY).exit_code == 0
 
 
+@pytest.mark.integration
 def test_a_folder_that_cannot_be_written_gets_a_remedy(monkeypatch):
     run = simulate(load()).path
 
@@ -275,6 +287,7 @@ def make_older(run):
     return run.rename(run.with_name("20200101T000000Z-00000000"))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("latest", ["copy", "old link", "dangling", "missing"])
 def test_latest_never_shows_an_old_run_in_silence(latest, caplog):
     old = make_older(simulate(load()).path)
@@ -336,6 +349,7 @@ def one(scenario, name, stop_ns=None, saved=None):
     return replicate(scenario, Path(name), ReplicateIndex(0, 1, 0, 1), look, stop, saved=saved)[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", STATEFUL)
 @pytest.mark.parametrize("installed", [False, True])
 def test_state_neither_leaks_nor_is_lost_at_a_checkpoint(where, installed, monkeypatch):
@@ -349,6 +363,7 @@ def test_state_neither_leaks_nor_is_lost_at_a_checkpoint(where, installed, monke
     assert one(scenario, "d", saved=Path("saved")).digest == whole
 
 
+@pytest.mark.integration
 def test_a_generator_on_a_module_does_not_leak(monkeypatch):
     monkeypatch.setitem(STATEFUL, "it", ("", "n = next(G)", "G = (n for n in range(1, 10**9))\n"))
     write_stateful("it")
@@ -356,6 +371,7 @@ def test_a_generator_on_a_module_does_not_leak(monkeypatch):
     assert one(scenario, "a").digest == one(scenario, "b").digest
 
 
+@pytest.mark.integration
 def test_state_in_a_file_that_a_method_imports_is_in_the_checkpoint(monkeypatch):
     monkeypatch.setitem(STATEFUL, "it", ("", "import tally; n = tally.N = tally.N + 1", ""))
     write_stateful("it")
@@ -372,6 +388,7 @@ def test_state_in_a_file_that_a_method_imports_is_in_the_checkpoint(monkeypatch)
 COMMANDS = (("verify",), ("metrics",), ("replay", *REPLAY), ("resume", "--workers", "0"))
 
 
+@pytest.mark.integration
 def test_a_copy_that_fails_its_digest_never_runs():
     run = simulate(load(OWN, "replicates=2")).path
     for file in (run / "own/mine.py", run / "mine.py"):
@@ -387,6 +404,7 @@ def test_a_copy_that_fails_its_digest_never_runs():
     assert not Path("ran").exists()
 
 
+@pytest.mark.integration
 def test_a_file_that_the_manifest_does_not_list_never_runs():
     Path("mine.py").write_text(f"import heapq\n{PLAIN}")
     run = simulate(load(OWN)).path
@@ -395,6 +413,7 @@ def test_a_file_that_the_manifest_does_not_list_never_runs():
     assert not Path("ran").exists()
 
 
+@pytest.mark.slow
 def test_code_is_announced_and_can_be_refused(caplog):
     run = simulate(load(OWN)).path
     assert "nothing to resume" in cli("resume", run).output
@@ -409,6 +428,7 @@ def test_code_is_announced_and_can_be_refused(caplog):
     assert cli("replay", simulate(load()).path, *REPLAY, "--no-code").exit_code == 0
 
 
+@pytest.mark.integration
 def test_a_run_is_own_only_for_its_maker_and_only_unchanged(monkeypatch):
     def is_own():
         run = open_run(path)
@@ -425,6 +445,7 @@ def test_a_run_is_own_only_for_its_maker_and_only_unchanged(monkeypatch):
     assert not is_own()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("answer", "code"), [("n", 2), ("y", 0)])
 def test_a_terminal_asks_about_a_received_run(answer, code):
     run = simulate(load(OWN)).path
@@ -444,6 +465,7 @@ def test_a_terminal_asks_about_a_received_run(answer, code):
     assert ended.returncode == code
 
 
+@pytest.mark.slow
 def test_nothing_is_imported_from_the_working_folder():
     run = simulate(load("replicates=2")).path
     for module in ("pickle", "signal", "typer"):

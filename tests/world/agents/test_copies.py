@@ -35,6 +35,7 @@ def agent_model_inputs(parameters):
     return AgentModel(parameters, network(2), Chance(1, 0))
 
 
+@pytest.mark.integration
 def test_congested_queues_equal_the_reference_under_crashes_and_cuts():
     cut = {"sources": (0, 1), "targets": (2, 3, 4)}
     faults = [

@@ -92,6 +92,7 @@ def test_a_validator_that_sends_in_turn_serves_the_relays_first():
     assert others == [relay + MS + turn * WIRE_NS for turn in (1, 2, 3)]
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("fault", [changes.NodeDown(2), changes.Attack(0, True)])
 def test_a_dead_or_withholding_relay_costs_one_timeout_and_one_copy(fault):
     attack = {"attacks": (p.Withholding(nodes=(2,)),)}
@@ -157,6 +158,7 @@ def test_a_flow_limit_paces_the_copies_for_each_validator():
     assert {held[0][node] - closed_ns - CHECK_NS for node in FAR} == {20 * MS + 10 * WIRE_NS}
 
 
+@pytest.mark.integration
 def test_kernels_and_reference_agree_on_flows_that_are_behind():
     messages = replace(basic().traffic[0], arrivals=s.Poisson(kind="poisson", rate_nhz=10**10))
     parameters = world(s.TransactionRelays(), 10**10, gateways=(0, 2, 6), shards=(0, 2))
@@ -180,6 +182,7 @@ def script_of(faults, nodes):
     return tuple((t * MS, what) for t, what in sorted([*faults, *asks], key=lambda row: row[0]))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("seed", "changed"),
     [
@@ -222,6 +225,7 @@ def test_relays_equal_the_reference_under_crashes_cuts_and_withholding(seed, cha
     assert [what for what in expected if not seen[what]] == []
 
 
+@pytest.mark.integration
 def test_message_links_that_differ_by_validator_equal_the_reference():
     link = p.Link(bits_per_s=(10**6, 10**8, 3 * 10**5, 10**7, 10**6))
     onward = p.Link(bits_per_s=(10**5, 10**6, 10**7, 10**5, 10**6))

@@ -39,6 +39,7 @@ def only(kind: int, rate: int, size: int) -> tuple[p.Traffic, ...]:
     return (p.Traffic(kind=kind, arrivals=arrivals, size_bytes=size),)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("slowdown", [1, 4])
 def test_a_queued_lane_sends_its_rate_and_no_more(slowdown: int) -> None:
     """The 12 agents of gateway 0 offer it 96 kB per second, and its lane carries 50 kB."""

@@ -117,6 +117,7 @@ def test_references_that_never_were_are_refused() -> None:
         source.held_by_all((ref._replace(first=10**6, last=10**6),))
 
 
+@pytest.mark.integration
 def test_old_batches_leave_memory_and_count_as_held() -> None:
     source = many_small_batches(retain_ns=100 * MS)
     first = None
@@ -254,6 +255,7 @@ def test_unregistered_agents_are_refused_until_their_registration_is_in_force() 
     assert source.counters().dropped_by_reason[kinds.NOT_REGISTERED - 1] == before
 
 
+@pytest.mark.integration
 def test_tables_do_not_depend_on_step_sizes_or_drains() -> None:
     digests = set()
     for step, drains in ((100 * MS, False), (33 * MS, True), (7 * MS + 3, True)):
@@ -283,6 +285,7 @@ def test_another_seed_is_another_run() -> None:
     assert found[0] == found[1] != found[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "how",
     [
@@ -343,6 +346,7 @@ def test_impossible_parameters_are_refused(changed: dict[str, Any], words: str) 
         basic(**changed)
 
 
+@pytest.mark.slow
 def test_a_thread_that_is_seconds_ahead_hands_out_each_second_as_it_ended() -> None:
     def seconds(ahead_ns: int) -> list[Any]:
         source, told = AgentModel(bench_parameters(10_000), bench_network(), Chance(1, 0)), []

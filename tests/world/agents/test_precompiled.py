@@ -16,7 +16,10 @@ from tests.engine.worlds import AGENTS, ran
 from tests.world.agents.cases import failing_over, fixed_cases
 from tests.world.agents.scripts import run_script
 
-pytestmark = pytest.mark.skipif(is_interpreted(), reason="nothing is compiled here")
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.skipif(is_interpreted(), reason="nothing is compiled here"),
+]
 
 
 class KernelLog:

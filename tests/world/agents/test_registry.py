@@ -154,6 +154,7 @@ def test_agents_move_once_their_gateway_is_known_to_be_down_and_stay() -> None:
     assert source.counters().conserved()
 
 
+@pytest.mark.integration
 def test_the_share_of_stale_answers_grows_with_the_lag() -> None:
     shares = []
     for lag_ns in (0, 200 * MS, 2 * SECOND):

@@ -91,6 +91,7 @@ def simple_station(
     return completions
 
 
+@pytest.mark.slow
 @settings(max_examples=300, derandomize=True, deadline=None, database=None)
 @given(
     st.lists(
@@ -118,6 +119,7 @@ def test_station_equals_its_simple_twin(
     assert sums["waited_ns"] == sum(end - work - at for at, work, end in served)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("servers", "rho"), [(1, 0.6), (2, 0.7), (4, 0.8)])
 @pytest.mark.parametrize("law", ["exponential", "constant"])
 def test_mean_wait_meets_the_closed_form(servers: int, rho: float, law: str) -> None:
@@ -165,6 +167,7 @@ ENTRY = st.tuples(
 )
 
 
+@pytest.mark.integration
 @settings(max_examples=150, derandomize=True, deadline=None, database=None)
 @given(st.lists(ENTRY, max_size=300), st.integers(0, 200))
 def test_what_is_due_comes_by_station_time_ident_and_attempt(
@@ -208,6 +211,7 @@ def interpolated(table: Any, bits: Any) -> Any:
     return kernels.interpolate64(table, bits)
 
 
+@pytest.mark.integration
 @settings(max_examples=200, derandomize=True, deadline=None, database=None)
 @given(st.integers(0, 2**64 - 1), st.integers(0, 2**62), st.integers(0, 2**40))
 def test_compiled_hash_equals_chance(key: int, a: int, b: int) -> None:
@@ -262,6 +266,7 @@ def test_compiled_buckets_equal_plain_ones(top: int) -> None:
         assert bucketed(value) == capped_bucket(value)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("servers", "same_work"), [(1, False), (1, True), (2, True), (4, True)])
 def test_long_calm_stretches_between_crowds_equal_the_twin(servers: int, same_work: bool) -> None:
     rng = np.random.default_rng(servers)
@@ -302,6 +307,7 @@ def test_delays_are_exact_whether_or_not_their_tables_fit_half_words(
     assert block.delay[: len(draws)].tolist() == expected
 
 
+@pytest.mark.integration
 @settings(max_examples=300, derandomize=True, deadline=None, database=None)
 @given(st.integers(0, 2**31 - 1), st.integers(1, 10**6))
 def test_bytes_on_the_wire_are_rounded_up_as_by_integers(size: int, ratio_ppm: int) -> None:

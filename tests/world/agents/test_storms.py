@@ -5,6 +5,7 @@ import pytest
 from tests.world.agents.storms import POLICIES, fluid_tipping_load, simulated_tipping_load
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", POLICIES)
 def test_a_storm_sustains_itself_where_the_fluid_model_says(name: str) -> None:
     policy = POLICIES[name]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 import numpy as np
+import pytest
 
 from sim.world.agents import changes, tables
 from sim.world.agents import directory_settings as d
@@ -16,6 +17,7 @@ from tests.world.agents.scripts import compare
 REPLICATED = d.Directory(servers=2, service_ns=MS // 4, replicas=2)
 
 
+@pytest.mark.integration
 def test_waits_add_to_faults_of_links_as_in_the_reference():
     link = {"sources": (0, 1), "targets": (2, 3)}
     script = (

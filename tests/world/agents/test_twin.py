@@ -88,7 +88,9 @@ MUST_OCCUR = (
 """Counted by the reference over all cases; the last two by the columns."""
 
 
-def test_columns_equal_the_reference(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.integration
+@pytest.mark.parametrize("examples", [10, pytest.param(60, marks=pytest.mark.slow)])
+def test_columns_equal_the_reference(examples: int, monkeypatch: pytest.MonkeyPatch) -> None:
     seen: Counter[str] = Counter()
     release = book.PayloadBook._release
 
@@ -100,7 +102,7 @@ def test_columns_equal_the_reference(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(book.PayloadBook, "_release", counted)
 
     @settings(
-        max_examples=60,
+        max_examples=examples,
         derandomize=True,
         deadline=None,
         database=None,
@@ -113,4 +115,5 @@ def test_columns_equal_the_reference(monkeypatch: pytest.MonkeyPatch) -> None:
     for case in fixed_cases():
         compare(case, seen)
     check()
-    assert not [what for what in MUST_OCCUR if not seen[what]]
+    if examples == 60:
+        assert not [what for what in MUST_OCCUR if not seen[what]]

@@ -114,6 +114,7 @@ def test_locality_and_communities_take_their_shares() -> None:
     assert near((circle(sender) == circle(target)).mean(), inside * 0.9, error + 0.003)
 
 
+@pytest.mark.integration
 def test_bursts_have_the_mean_rate_of_their_states() -> None:
     bursts = s.Bursts(
         kind="bursts", rate_nhz=10**9, burst_rate_nhz=9 * 10**9, calm_ns=300 * MS, burst_ns=100 * MS

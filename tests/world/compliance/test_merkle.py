@@ -92,6 +92,7 @@ def test_published_roots() -> None:
 sizes = st.integers(0, 80)
 
 
+@pytest.mark.integration
 @given(sizes, st.integers(0, 80))
 def test_roots_do_not_depend_on_how_leaves_came(count: int, split: int) -> None:
     leaves = [bytes([i]) * 3 for i in range(count)]

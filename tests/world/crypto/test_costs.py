@@ -33,6 +33,7 @@ def test_attempts_follow_the_thresholds() -> None:
     assert costs.signing_attempts(WORD) == 151
 
 
+@pytest.mark.integration
 def test_attempts_have_the_measured_mean_and_quantiles() -> None:
     count = 200_000
     draws = np.array([costs.signing_attempts(mix(KEY, i)) for i in range(count)])

@@ -54,6 +54,7 @@ def files(root: Path) -> list[Path]:
     return sorted(root.rglob("*.code"))
 
 
+@pytest.mark.integration
 def test_a_second_process_reads_what_the_first_compiled(
     root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -68,6 +69,7 @@ def test_a_second_process_reads_what_the_first_compiled(
     assert not kernel_cache.is_compiled("another")
 
 
+@pytest.mark.slow
 def test_a_damaged_file_is_compiled_again(root: Path) -> None:
     use("4")
     (file,) = files(root)
@@ -78,6 +80,7 @@ def test_a_damaged_file_is_compiled_again(root: Path) -> None:
         assert len(file.read_bytes()) == len(whole)
 
 
+@pytest.mark.integration
 def test_a_folder_that_takes_no_files_is_reported_once(root: Path) -> None:
     root.write_text("a file where the folder should be", encoding="utf-8")
     told, complaint = use("4", "0.5")
@@ -86,6 +89,7 @@ def test_a_folder_that_takes_no_files_is_reported_once(root: Path) -> None:
     assert str(root) in complaint
 
 
+@pytest.mark.slow
 def test_processes_that_write_at_once_leave_whole_files(root: Path) -> None:
     running = [start("4") for _ in range(3)]
     assert [process.communicate()[1] for process in running] == ["", "", ""]
@@ -134,6 +138,7 @@ cache._X86_64_V3 += tuple(os.environ["ALSO_NEEDED"].split())
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(places.portable_processor() == "generic", reason="one level of processors")
 def test_shipped_kernels_are_loaded_only_by_a_processor_that_runs_them(root, monkeypatch) -> None:
     shipped = root.with_name("shipped")

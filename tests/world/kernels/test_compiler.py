@@ -55,6 +55,7 @@ def fresh() -> State:
     return State(Counts(np.arange(4), np.zeros(2, np.int64)), 3, rows)
 
 
+@pytest.mark.integration
 def test_both_ways_change_the_same_arrays() -> None:
     machine = fresh()
     assert count(machine, 3) == 15

@@ -93,6 +93,7 @@ def is_running(pid: int) -> bool:
         return False
 
 
+@pytest.mark.slow
 def test_scripts_that_start_at_once_compile_each_kernel_once(tmp_path: Path) -> None:
     script = Script(tmp_path)
     running = [script.start() for _ in range(3)]
@@ -101,6 +102,7 @@ def test_scripts_that_start_at_once_compile_each_kernel_once(tmp_path: Path) -> 
     assert not any(map(is_running, script.compilers()))
 
 
+@pytest.mark.integration
 def test_kernels_arrive_although_no_folder_takes_them(tmp_path: Path) -> None:
     script = Script(tmp_path)
     script.cache.write_text("a file where the folder should be", encoding="utf-8")
@@ -110,6 +112,7 @@ def test_kernels_arrive_although_no_folder_takes_them(tmp_path: Path) -> None:
     assert str(script.cache) in complaint
 
 
+@pytest.mark.integration
 def test_plain_numba_compiles_ahead_in_the_script_and_only_once(tmp_path: Path) -> None:
     script = Script(tmp_path)
     told = [script.start(CRETO_SIM_PLAIN_NUMBA="1").communicate() for _ in range(2)]
@@ -117,6 +120,7 @@ def test_plain_numba_compiles_ahead_in_the_script_and_only_once(tmp_path: Path) 
     assert script.compilers() == []
 
 
+@pytest.mark.integration
 def test_the_kernel_of_a_process_that_dies_is_compiled_here(tmp_path: Path) -> None:
     script = Script(tmp_path)
     process = script.start(HANG_S="100")
@@ -127,6 +131,7 @@ def test_the_kernel_of_a_process_that_dies_is_compiled_here(tmp_path: Path) -> N
     assert len(list(script.cache.rglob("*.code"))) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["SIGINT", "SIGKILL"])
 def test_no_process_outlives_the_script(tmp_path: Path, ending: str) -> None:
     script = Script(tmp_path)

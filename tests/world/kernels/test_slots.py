@@ -3,6 +3,7 @@
 import pickle
 
 import numpy as np
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -23,6 +24,7 @@ def turn(table, leaving, rewinds, listed, count, taken):
     taken[count] = slots.take_free(table)
 
 
+@pytest.mark.integration
 @settings(max_examples=100, derandomize=True, deadline=None, database=None)
 @given(
     st.lists(

@@ -26,6 +26,7 @@ def test_star_order_is_a_permutation_of_whatever_order_came_in(
     assert star_order(members[::-1], KEY, message) == order
 
 
+@pytest.mark.integration
 def test_star_order_favours_no_place() -> None:
     """Each of 20 members is first, and last, as often as any other: chi-square, 19 degrees."""
     members, rounds = list(range(20)), 8_000
@@ -43,6 +44,7 @@ def test_star_order_changes_with_message_and_key() -> None:
     assert star_order(members, KEY, 1) != star_order(members, KEY + 1, 1)
 
 
+@pytest.mark.integration
 @settings(max_examples=150, deadline=None, derandomize=True)
 @given(MEMBERS, st.integers(1, 9), st.integers(0, 2**40))
 def test_a_tree_reaches_everyone_exactly_once(
@@ -75,6 +77,7 @@ def test_relaying_in_a_tree_falls_to_everyone() -> None:
     assert all(abs(relays[node] - expected) < 5 * sigma for node in members[1:])
 
 
+@pytest.mark.integration
 @settings(max_examples=100, deadline=None, derandomize=True)
 @given(MEMBERS, st.integers(1, 9), st.integers(0, 2**40))
 def test_gossip_peers_are_distinct_others(members: list[int], fanout: int, message: int) -> None:
@@ -85,6 +88,7 @@ def test_gossip_peers_are_distinct_others(members: list[int], fanout: int, messa
     assert all(peer in members for peer in peers)
 
 
+@pytest.mark.integration
 def test_gossip_misses_as_many_as_theory_says() -> None:
     """The missed share solves r = exp(-fanout (1 - r)) once the rumour has taken off."""
     count, fanout, rounds = 150, 3, 60

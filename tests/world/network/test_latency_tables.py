@@ -153,6 +153,7 @@ def test_percentiles_and_deviations_set_the_jitter() -> None:
     assert np.std(tables.spread_ns[0, 1] * shape) == pytest.approx(2 * MS, rel=0.01)
 
 
+@pytest.mark.integration
 def test_the_bandwidth_of_a_link_paces_its_messages() -> None:
     table = "from,to,rtt_ms,loss (%),bandwidth_mbps\nx,y,10,0.5,1\n"
     window = {"record": {"detail": "messages"}, "signatures": {"kind": "ed25519"}}
@@ -165,6 +166,7 @@ def test_the_bandwidth_of_a_link_paces_its_messages() -> None:
     assert sent.filter(~is_across).select(per_bit.median()).item() < 200
 
 
+@pytest.mark.slow
 def test_a_run_keeps_its_data_frame_and_agents_use_it() -> None:
     frame = pl.DataFrame({"from": ["x"], "to": ["y"], "one_way_ms": [150.0]})
     messages = {"arrivals": {"kind": "poisson", "rate": "5 /s"}}
@@ -181,6 +183,7 @@ def test_a_run_keeps_its_data_frame_and_agents_use_it() -> None:
     assert CliRunner().invoke(app, ["verify", str(run.path)]).exit_code == 0
 
 
+@pytest.mark.slow
 def test_memory_grows_with_the_cells_of_a_matrix() -> None:
     def peak(count: int) -> int:
         names = [f"p{i}" for i in range(count)]
@@ -238,6 +241,7 @@ def test_places_are_found_in_any_spelling() -> None:
     ]
 
 
+@pytest.mark.integration
 def test_the_command_lists_regions_and_pairs() -> None:
     listed = CliRunner().invoke(app, ["regions", "--edition", "2025", "--csv"]).stdout
     assert pl.read_csv(listed.encode()).filter(region="aws:af-south-1")["measured"].item() == 22
@@ -285,6 +289,7 @@ def test_agents_are_refused_in_too_many_regions() -> None:
         sim.load_scenario({"validators": validators, "agents": {"count": 9, "workload": workload}})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["measured", "bad_morning"])
 def test_the_shipped_examples_meet_what_they_expect(name: str) -> None:
     assert sim.run(f"networks/{name}").verdict == "met"

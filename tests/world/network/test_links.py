@@ -68,6 +68,7 @@ def test_delays_add_up_and_each_duplication_adds_a_copy(causes: str) -> None:
     assert LinkRules(rules, SITES).judge(0, 1, 0, 0) == expected
 
 
+@pytest.mark.integration
 def test_equal_losses_compound_and_keep_their_own_draws() -> None:
     rules = [LinkRule(DROP, probability_ppb=500_000_000, cause=cause) for cause in "ab"]
 
@@ -161,6 +162,7 @@ def test_a_flapping_partition_opens_and_closes() -> None:
     assert cut == [*range(100, 110), *range(130, 140), *range(160, 170)]
 
 
+@pytest.mark.integration
 def test_probabilities_are_met_and_leave_later_rules_the_rest() -> None:
     rules = (LinkRule(DROP, probability_ppb=250_000_000), LinkRule(CORRUPT, probability_ppb=10**8))
     links = LinkRules(rules, SITES)

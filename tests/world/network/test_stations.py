@@ -36,6 +36,7 @@ def _assert_mean_wait(waits: list[int], expected_ns: float) -> None:
     assert 4.5 * error < 0.15 * expected_ns
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("workers", "utilisation"), [(1, 0.7), (3, 0.8), (8, 0.85)])
 def test_cpu_waits_as_m_m_c_says(workers: int, utilisation: float) -> None:
     rng = Chance(11, workers).stream("test/mmc")
@@ -65,6 +66,7 @@ def _brute_force(workers: int, jobs: list[tuple[int, int]]) -> list[int]:
     return ends
 
 
+@pytest.mark.integration
 @settings(max_examples=150, deadline=None, derandomize=True)
 @given(
     st.integers(1, 5),

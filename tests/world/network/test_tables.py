@@ -64,6 +64,7 @@ def test_interpolated_shape_keeps_the_lognormal_mean() -> None:
     assert abs(mean - exact) < 1e-5
 
 
+@pytest.mark.integration
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(st.integers(0, 15), st.integers(0, 15), st.integers(0, WORD))
 def test_scalar_delay_is_the_stated_formula(src: int, dst: int, bits: int) -> None:

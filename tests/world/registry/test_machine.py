@@ -24,6 +24,8 @@ from tests.world.registry.registry_pair import (
     parameters,
 )
 
+pytestmark = pytest.mark.integration
+
 idents = st.sampled_from(IDENTS)
 nodes = st.integers(0, NODES - 1)
 regions = st.integers(0, REGIONS - 1)

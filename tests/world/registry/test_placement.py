@@ -43,6 +43,7 @@ def test_more_replicas_than_regions_are_refused(replicas: int) -> None:
         place((0, 1), range(6), (0, 0, 0, 1, 1, 2), replicas)
 
 
+@pytest.mark.integration
 @settings(max_examples=200, deadline=None)
 @given(fleets(), st.integers(1, 120), st.data())
 def test_copies_are_on_distinct_regions_and_balanced(
@@ -91,6 +92,7 @@ def outages(draw: DrawFn) -> tuple[tuple[int, ...], tuple[int, ...], Placement, 
     return gateways, region, base, draw(st.lists(gone, min_size=1, max_size=5))
 
 
+@pytest.mark.integration
 @settings(max_examples=200, deadline=None)
 @given(outages())
 def test_repair_moves_no_more_than_it_must(
@@ -125,6 +127,7 @@ def test_repair_moves_no_more_than_it_must(
     assert current == base
 
 
+@pytest.mark.integration
 @settings(max_examples=200, deadline=None)
 @given(outages())
 def test_survivors_keep_their_copies_when_more_go(
@@ -180,6 +183,7 @@ def test_hosts_as_an_array() -> None:
     assert array.dtype == np.int32
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(st.data())
 def test_the_choice_of_a_replica_is_the_same_compiled(data: DataObject) -> None:

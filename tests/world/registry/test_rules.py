@@ -27,6 +27,7 @@ buckets = st.none() | st.builds(
 )
 
 
+@pytest.mark.integration
 @settings(max_examples=200, deadline=None)
 @given(
     buckets,
@@ -99,6 +100,7 @@ def test_a_coordinator_waits_for_the_fastest_that_make_a_quorum() -> None:
     assert quorum_wait_ns([DOWN_NS], 2) is None
 
 
+@pytest.mark.integration
 @settings(max_examples=100, deadline=None)
 @given(st.integers(1, 7), st.data())
 def test_waits_of_many_are_the_waits_of_each(replicas: int, data: st.DataObject) -> None:

@@ -263,6 +263,7 @@ def test_bad_parameters_are_refused(changed: dict[str, Any], message: str) -> No
         parameters(**changed)
 
 
+@pytest.mark.integration
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 40), st.integers(0, 3), st.integers(0, 4)), max_size=300))
 def test_index_and_lists_survive_any_order(steps: list[tuple[int, int, int]]) -> None:
@@ -328,6 +329,7 @@ def test_hosts_that_know_all_only_together_serve_again_together() -> None:
     assert one.pending_writes() == 0
 
 
+@pytest.mark.integration
 def test_growth_keeps_everything() -> None:
     one = AgentRegistry(RegistryParameters(capabilities=1))
     for ident in range(3_000):
@@ -344,6 +346,7 @@ def test_a_record_takes_less_than_50_bytes() -> None:
     assert sum(column.itemsize for column in one._store._columns.values()) == 29
 
 
+@pytest.mark.integration
 def test_each_row_is_where_its_list_says() -> None:
     """After growth, and moves between many small lists."""
     store = RecordStore(capabilities=200, regions=2, shards=1, shard_key=0)

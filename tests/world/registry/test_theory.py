@@ -37,6 +37,7 @@ def test_records_spread_like_balls_over_bins() -> None:
     assert abs(chi_square - 149) < 5 * math.sqrt(2 * 149)
 
 
+@pytest.mark.integration
 def test_the_hottest_shard_is_as_hot_as_balls_in_bins_say() -> None:
     """The mean maximum over 200 placements of 60,000 keys on 150 shards.
 
@@ -49,6 +50,7 @@ def test_the_hottest_shard_is_as_hot_as_balls_in_bins_say() -> None:
     assert 1.10 < expected * bins / balls < 1.20
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("exponent", [0.0, 0.8, 1.2])
 def test_zipf_keys_make_the_shard_of_the_most_popular_hot(exponent: float) -> None:
     """With weights r**-s the hottest shard carries the top key's share and its own of the rest.

@@ -47,6 +47,7 @@ def test_one_contact_halves_the_bits() -> None:
     assert poisoned_success(hops_distribution(10, 20), 1.0) == pytest.approx(1 / 1024)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("k", sorted(DEEP))
 @pytest.mark.parametrize("bits", [10, 15, 20])
 def test_mean_depth_is_that_of_the_recursion(bits: int, k: int) -> None:

@@ -97,6 +97,7 @@ def lookups(bundle: Any, count: int = 300, t_ns: int = 0) -> Any:
     return out
 
 
+@pytest.mark.integration
 def test_tables_are_declared() -> None:
     bundle = world(3_000)
     assert declare(bundle).buckets == 0

@@ -27,6 +27,7 @@ def look_up(bundle: Bundle, sources: Any, targets: Any, t_ns: int = 0) -> Any:
     return out
 
 
+@pytest.mark.integration
 @settings(max_examples=80, derandomize=True, deadline=None, database=None)
 @given(
     n=st.integers(2, 600),
@@ -119,6 +120,7 @@ def test_rings_save_crossings_and_time_on_the_same_traffic() -> None:
         assert saved.mean() > 5 * saved.std() / np.sqrt(len(saved)), column
 
 
+@pytest.mark.integration
 def test_links_nearer_than_all_inner_nodes_are_not_enough() -> None:
     """Why the rule is taken bucket by bucket: XOR is symmetric, so gaps of a ring have no guard."""
     bundle = world(1_000, 4, 3, kind=HIERARCHICAL)

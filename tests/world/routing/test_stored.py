@@ -17,6 +17,8 @@ from sim.world.routing.parameters import FOUND, ITERATIVE, RoutingParameters
 from tests.world.routing.stored_kademlia import grown, look_up, mixed
 from tests.world.routing.worlds import HOUR, MS, blank
 
+pytestmark = pytest.mark.integration
+
 CRITICAL = 1.949
 """Kolmogorov-Smirnov at 0.1 %: sqrt(-ln(0.001 / 2) / 2); conservative for counts."""
 MEDIAN_NS, SPREAD_NS = 50 * MS, 40 * MS
@@ -92,6 +94,7 @@ def implicit(n: int, k: int, alpha: int, lookups: int, dead: float = 0.0) -> np.
     return np.concatenate(rows)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("n", "k", "alpha"), [(300, 8, 3), (200, 4, 1)])
 def test_implicit_tables_behave_like_stored_ones(n: int, k: int, alpha: int) -> None:
     slow, fast = stored(n, k, alpha, 1_500), implicit(n, k, alpha, 3_000)

@@ -74,6 +74,7 @@ def compare_with_many_at_once(case: Case) -> None:
     assert together.tally.tolist() == alone.tally.tolist()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "k"), [(KADEMLIA, 64), (HIERARCHICAL, 20)])
 def test_a_large_dht_equals_its_twin(kind: int, k: int) -> None:
     """Only here is memory prefetched, and do two positions of a bucket share a bit of `seen`."""
@@ -86,6 +87,7 @@ def test_a_large_dht_equals_its_twin(kind: int, k: int) -> None:
     compare(Case(bundle, lookups), Counter())
 
 
+@pytest.mark.slow
 def test_kernels_equal_their_twin() -> None:
     seen: Counter[str] = Counter()
 
@@ -104,6 +106,7 @@ def test_kernels_equal_their_twin() -> None:
     assert not [what for what in MUST_OCCUR if not seen[what]]
 
 
+@pytest.mark.integration
 @settings(
     max_examples=60,
     derandomize=True,
@@ -120,6 +123,7 @@ def test_nodes_that_come_and_go_change_both_alike(case: Case) -> None:
     compare(case, Counter())
 
 
+@pytest.mark.integration
 @settings(max_examples=60, derandomize=True, deadline=None, database=None)
 @given(cases())
 def test_the_closest_live_node_is_found(case: Case) -> None:

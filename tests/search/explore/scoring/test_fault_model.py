@@ -72,6 +72,7 @@ def test_the_quorum_leaves_room_for_declared_crashes(variant, lines, count, faul
     assert (electorate.faults, electorate.quorum) == (faults, quorum)
 
 
+@pytest.mark.integration
 def test_correct_raft_is_not_blamed_for_a_byzantine_leader():
     twin = {"phase": ["Append", "Stored"], "from": [1], "to": [3, 4], "does": "replace"}
     script = [twin | {"value": "twin"}, {"from": [0, 2], "to": [3, 4], "does": "drop"}]
@@ -122,6 +123,7 @@ def test_what_breaks_a_synchrony_bound(variant, changes, keys):
     assert [each.key for each in excesses(scenario)] == keys
 
 
+@pytest.mark.integration
 def test_fuzz_draws_only_faults_within_the_model(variant):
     for kind in (RAFT, variant("resilience = 2", 'synchrony = "timer_base"')):
         drawn = [draw_around(parts_of(kind), 1, number) for number in range(15)]

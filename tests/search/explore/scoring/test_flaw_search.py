@@ -15,6 +15,7 @@ QUICK = ("dbft1_fork", "pbft_lost", "streamlet_two", "dbft2_lock")
 """The flaws that take about a second to find."""
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", QUICK)
 def test_the_search_finds_a_quick_flaw(name):
     (search,) = sim.flaws(name, seeds=1, workers=0).searches
@@ -61,6 +62,7 @@ def test_one_alarm_fails_the_mended_twins():
     assert (score.passed, score.card().lines[0][1]) == (False, "1 of 1 raised an alarm; alarms: a")
 
 
+@pytest.mark.integration
 def test_the_command_writes_each_search_and_fails_on_a_miss(tmp_path, monkeypatch):
     asked = []
 

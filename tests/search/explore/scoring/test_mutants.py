@@ -98,6 +98,7 @@ def test_every_mutant_loads_and_keeps_the_lines_of_the_original(protocol):
         assert changed[:1] in ([], [mutant.line])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "outcome", "finding"),
     [
@@ -121,6 +122,7 @@ def test_a_mutant_in_an_endless_loop_does_not_hold_up_the_others(monkeypatch):
     assert scoring._search(job).outcome == "raises an exception"
 
 
+@pytest.mark.integration
 def test_a_search_that_overruns_its_budget_is_not_taken_for_an_endless_loop(monkeypatch):
     def confirm_slowly(protocol, seed, cpu_s):
         rules, end_s = load(protocol["kind"]), time.process_time() + 0.35
@@ -134,6 +136,7 @@ def test_a_search_that_overruns_its_budget_is_not_taken_for_an_endless_loop(monk
     assert scoring._search(job).outcome == "caught"
 
 
+@pytest.mark.integration
 def test_a_mutant_does_not_stay_loaded_at_the_cost_of_later_ones(tmp_path):
     mutator = mutator_of(tmp_path)
     before = {name for name in sys.modules if name.startswith("own_")}
@@ -143,6 +146,7 @@ def test_a_mutant_does_not_stay_loaded_at_the_cost_of_later_ones(tmp_path):
     assert mutator.mutants(), "the protocol itself is still loaded"
 
 
+@pytest.mark.integration
 def test_the_score_leaves_out_what_fails_without_faults_and_is_stored(monkeypatch, tmp_path):
     searched = []
 
@@ -174,6 +178,7 @@ def test_a_stored_search_counts_only_if_the_new_budget_gives_the_same_outcome():
     assert [late.holds_for(5), late.holds_for(20)] == [False, True]
 
 
+@pytest.mark.integration
 def test_a_broken_protocol_gets_no_score(tmp_path):
     text = PROTOCOL + "\n    def quorum_of(self, phase):\n        return self.n\n"
     mutator_of(tmp_path, text)

@@ -42,6 +42,7 @@ def first_view(sent, phase):
     return {(by, to): (number, word) for number, by, to, word in words}
 
 
+@pytest.mark.integration
 def test_the_first_matching_rule_decides(sent):
     rules = [
         {"phase": "Proposal", "to": [0], "does": "deliver"},
@@ -70,6 +71,7 @@ def test_a_rule_that_delays_all_messages_loses_no_retransmission(sent):
     assert any(to == 3 and isinstance(each, Again) for _, _, to, each in sent)
 
 
+@pytest.mark.integration
 def test_a_byzantine_leader_equivocates_and_votes_for_both_blocks(sent):
     rule = {"phase": ["Proposal", "Prepare"], "from": [2], "to": [3], "does": "replace"}
     assert Probe(scripted(rule | {"value": "twin"})).run().verdict.outcome == "met"
@@ -79,6 +81,7 @@ def test_a_byzantine_leader_equivocates_and_votes_for_both_blocks(sent):
     assert votes[3, 0][1].value == blocks[2, 3][1].value.id
 
 
+@pytest.mark.integration
 def test_a_further_message_is_sent_once_with_a_certificate_that_the_sender_completes(sent):
     hidden = {"phase": "Prepare", "from": [1], "does": "drop"}
     unsent = {"phase": "Proposal", "view": 1, "height": 1, "to": [1], "does": "drop"}
@@ -89,6 +92,7 @@ def test_a_further_message_is_sent_once_with_a_certificate_that_the_sender_compl
     assert (number, word.value.signers) == (3, 0b1101)
 
 
+@pytest.mark.integration
 def test_the_verdict_names_rules_that_never_applied():
     never = {"phase": "ViewChange", "view": 7, "does": "drop"}
     unknown = {"phase": "Prepare", "from": [2], "does": "replace", "value": "block of view 7"}
@@ -101,12 +105,14 @@ def test_the_verdict_names_rules_that_never_applied():
     assert Probe(scripted(never, unknown)).run().verdict.outcome == "not tested"
 
 
+@pytest.mark.integration
 def test_the_verdict_names_only_the_first_of_many_such_rules():
     rules = [{"view": 900 + number, "does": "drop"} for number in range(40)]
     (line,) = Probe(scripted({"phase": "Commit", "does": "deliver"}, *rules)).run().verdict.lines
     assert line.found.endswith("lockstep.script.6 and 34 more never applied")
 
 
+@pytest.mark.integration
 def test_the_main_protocol_loses_its_proposals():
     main = {"protocol": {"kind": "creto"}, "lockstep.leaders": None}
     rule = {"phase": "Proposal", "does": "drop"}
@@ -146,6 +152,7 @@ def test_a_wrong_rule_is_refused(rule, error):
         scripted(rule)
 
 
+@pytest.mark.integration
 def test_a_scripted_validator_sends_only_its_numbered_blocks_and_certificates(sent):
     rule = {"view": 1, "height": 1, "from": [2], "does": "send"}
     proposal = rule | {"phase": "Proposal", "round": 1}

@@ -1,5 +1,7 @@
 """The explanation of a stall names its cause, and not the messages that are merely under way."""
 
+import pytest
+
 import sim
 from sim.engine.probe import Probe
 
@@ -15,6 +17,7 @@ def stall_under(*script):
     return Probe(sim.load_scenario("flaws/no_attack", settings)).run().verdict.evidence[0]
 
 
+@pytest.mark.integration
 def test_blocks_without_votes_are_named_and_timeouts_under_way_are_not():
     late = {"phase": "Skip", "round": {"from": 1, "to": 140}, "does": "delay", "rounds": 6}
     lost = {"phase": "Proposal", "view": {"from": 2}, "round": late["round"], "does": "drop"}

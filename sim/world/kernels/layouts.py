@@ -24,7 +24,10 @@ class PassedByAddress:
     @cached_property
     def laid_out(self) -> Any:
         """What compiled kernels receive in place of the tuple. Reading this imports Numba."""
-        return getattr(import_module("sim.world.kernels.pointers"), self.laid_out_by)(self)
+        layout = getattr(import_module("sim.world.kernels.pointers"), self.laid_out_by)(self)
+        # From Python 3.12 on, two threads can get here at once. The first layout must stay alive,
+        # because the layout of an enclosing tuple may already hold its address.
+        return vars(self).setdefault("laid_out", layout)
 
     def __getstate__(self) -> None:
         """Leave the address out of copies and pickles."""

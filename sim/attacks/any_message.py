@@ -40,6 +40,7 @@ from sim.protocol.messages import (
 )
 from sim.protocol.multi_signature import members
 from sim.protocol.state_sync.messages import (
+    LARGEST_CHUNK_BYTES,
     LEDGER,
     Checkpoint,
     Chunk,
@@ -328,6 +329,8 @@ class Forger:
         if kind in _CORRUPTION_ODDS and not self.below(_CORRUPTION_ODDS[kind]):
             return _corrupted(value)
         other = self._other(getattr(value, name), _FIELDS[kind][name], name)
+        if kind is Chunk and name == "filler_bytes":
+            other = min(other, LARGEST_CHUNK_BYTES)  # The wire cannot carry more.
         if kind is QC:
             at = {"epoch": value.epoch, "view": value.view, "block": value.block, name: other}
             return self._certificate(at["epoch"], at["view"], at["block"])

@@ -10,7 +10,7 @@ import pytest
 from sim.attacks.any_message import Forger
 from sim.live.codec import decode, encode
 from sim.protocol.messages import CoreMessage, OperationMessage, VoteMessage
-from sim.protocol.state_sync.messages import StateSyncMessage
+from sim.protocol.state_sync.messages import Chunk, StateSyncMessage
 from sim.protocol.types import Operation, Vote
 from sim.world.crypto.signer import FORGED
 from sim.world.crypto.signing import MARK, Signatures
@@ -28,9 +28,11 @@ def test_all_types_are_made_and_fit_the_wire(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made: list[Any] = []
+    forgers: list[Forger] = []
 
     def kept(method: Any) -> Any:
         def call(self: Forger, *arguments: Any) -> Any:
+            forgers.append(self)
             made.append(method(self, *arguments))
             return made[-1]
 
@@ -41,6 +43,9 @@ def test_all_types_are_made_and_fit_the_wire(
     replicate = world(tmp_path, **WORLD)
     replicate.start()
     replicate.advance(2 * SECOND)
+    chunk = next(each for each in made if isinstance(each, Chunk))
+    for _ in range(200):  # A run seldom mutates the size of a chunk.
+        forgers[0].changed(chunk)
     messages = [each for each in made if isinstance(each, get_args(CoreMessage | StateSyncMessage))]
     assert {type(each) for each in messages} == set(get_args(CoreMessage | StateSyncMessage))
     assert len({encode(each) for each in messages}) > 200

@@ -5,8 +5,8 @@ A test belongs to the slowest tier that it is marked with, and is `quick` if it 
 
 from __future__ import annotations
 
-import os
 from collections.abc import Generator, Iterable
+from os import times  # Some tests replace `os.times`.
 
 import pytest
 
@@ -45,7 +45,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 def cpu_s() -> float:
     """Return the CPU time of this process and of its finished children."""
-    return sum(os.times()[:4])
+    return sum(times()[:4])
 
 
 class CiRules:

@@ -70,7 +70,6 @@ def test_each_of_two_crashes_has_the_alerts_that_it_adds(tmp_path: Path) -> None
     assert second["alerted_ns"] is not None
 
 
-@pytest.mark.slow
 def test_an_attack_in_two_entries_has_the_alerts_of_one(tmp_path: Path) -> None:
     attacks = [owned("double_vote", who, start="1 s") for who in (2, 3)]
     done = on_disk(tmp_path, duration="4 s", adversaries=attacks, validators={"count": 7})

@@ -121,7 +121,7 @@ def test_the_ranges_hold_if_a_stall_ends_just_after_the_run(tmp_path):
     assert share_ppm.most - share_ppm == pytest.approx(100_000, rel=0.1)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_mean_wait_is_open_while_one_gateway_is_cut_off(tmp_path):
     cut = {"kind": "partition", "groups": [{"ids": [3]}], "at": "8 s", "until": "12 s"}
     short, finished = cut_short_and_finished(tmp_path, [cut])

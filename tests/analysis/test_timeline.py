@@ -44,7 +44,7 @@ def test_the_course_of_double_voting() -> None:
     assert seen.recovered_ns == 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_who_halts_the_chain_leaves_no_recovery() -> None:
     outcome = shared_run(THREATS / "level_then_silence.yaml")
     seen = course(open_run(outcome.path))

@@ -90,7 +90,7 @@ def test_it_can_be_pickled(kind: str, tmp_path: Path) -> None:
     assert pickle.loads(pickle.dumps(one)) == one
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_does_what_its_docstring_says(kind: str, struck: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]

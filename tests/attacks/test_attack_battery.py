@@ -208,6 +208,7 @@ def test_an_attack_with_a_history_works_through_relays(
     assert case.moves(*figures), figures
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 @pytest.mark.parametrize("broadcast", ["tree", "mesh", "coded"])
 def test_twins_relay_nothing_from_one_side_to_the_other(broadcast: str) -> None:

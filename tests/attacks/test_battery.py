@@ -73,7 +73,7 @@ def test_it_can_be_pickled(kind: str, tmp_path: Path) -> None:
     assert pickle.loads(pickle.dumps(attack)) == attack
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_does_what_its_docstring_says(
     kind: str, attacked: dict[str, Ran], tmp_path: Path
@@ -84,7 +84,7 @@ def test_it_does_what_its_docstring_says(
     assert case.moves(*figures), figures
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_is_deterministic(kind: str, attacked: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]

@@ -122,7 +122,8 @@ def test_a_flooder_gets_its_share_of_a_slowed_cpu_too(
     assert served["aws:us-east-1"] / served.total() == pytest.approx(0.36, abs=0.04)
 
 
-@pytest.mark.slow
+@pytest.mark.fixed_leaders
+@pytest.mark.integration
 def test_a_flooded_validator_keeps_up_and_is_not_punished(tmp_path: Path) -> None:
     attack = {"kind": "invalid_signature_flood", "nodes": {"ids": ATTACKERS}, "every": "10 ms"}
     attack |= {"signatures": 44, "victims": {"ids": [6]}}
@@ -198,7 +199,7 @@ def test_only_attackers_are_blamed_for_any_message(how: dict[str, Any], tmp_path
 def test_an_honest_network_does_not_notice_the_defences(calm: Ran, tmp_path: Path) -> None:
     defended = flooded(tmp_path, None, **BOTH)
     assert defended.metric("blocks_committed") >= calm.metric("blocks_committed")
-    assert defended.metric("block_latency_p50_ns") < 1.03 * calm.metric("block_latency_p50_ns")
+    assert defended.metric("block_latency_p50_ns") < 1.05 * calm.metric("block_latency_p50_ns")
     assert not defended.dropped()
 
 

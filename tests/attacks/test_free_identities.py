@@ -130,7 +130,7 @@ def test_strangers_get_no_batches(tmp_path):
     assert batches(0, {}) == batches(3, MEMBERS_FIRST) == batches(3, {}) / 2
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("spammers", "least_ppm"), [({"share": "10 %"}, 850_000), ({"ids": list(range(16))}, 950_000)]
 )

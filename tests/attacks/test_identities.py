@@ -151,6 +151,7 @@ def in_turn(first: Any, second: Any, nodes: Any) -> list[dict[str, Any]]:
     ]
 
 
+@pytest.mark.fixed_leaders
 def test_attackers_provoke_below_a_level_and_fall_silent_at_it() -> None:
     attacks = in_turn({"level": {"at_most": 1}}, {"level": {"at_least": 2}}, {"ids": [0, 1, 2]})
     probe = Probe(network(*attacks, count=10, duration="5 s")).run()

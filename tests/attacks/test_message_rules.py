@@ -189,7 +189,7 @@ def test_late_batches_hold_up_the_voters_that_lack_them(load: dict[str, Any]) ->
     assert wait_ns(run(late, attack={"when": {"probability": "0 %"}}, **load)) == calm
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_pulls_and_acknowledgements_pass_the_rules() -> None:
     withheld = {"message": "batch", "action": "drop", "to": {"ids": [1]}}
     assert sent(run(withheld, **BATCHED), "pulled_batch") > 0

@@ -217,7 +217,7 @@ def test_the_last_leader_of_an_epoch_can_choose_to_fail_views_of_the_next(tmp_pa
     assert run.metric("longest_commit_gap_ns") > 4 * 200 * MS
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(("seed", "least", "most"), [("block", 0.25, 1), ("vrf", 0.09, 0.2)])
 def test_a_grinder_leads_only_its_seventh_if_a_vrf_seeds_the_leaders(
     seed: str, least: float, most: float, tmp_path: Path
@@ -227,12 +227,14 @@ def test_a_grinder_leads_only_its_seventh_if_a_vrf_seeds_the_leaders(
     assert least < (proposers == 6).mean() < most
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_the_answer_says_that_a_victim_was_slashed_for_downtime(tmp_path: Path) -> None:
     run = sim.run("threats/framing_by_downtime", tmp_path, progress=False)
     assert "Stake was slashed for downtime" in " ".join(str(run).split())
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_the_answer_says_that_a_validator_is_still_without_its_snapshot(tmp_path: Path) -> None:
     scenario = {"duration": "3 s", "validators": {"count": 7, "placement": [WEST]}}

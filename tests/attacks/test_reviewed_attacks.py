@@ -116,7 +116,7 @@ def test_late_votes_of_small_seats_do_not_crowd_out_a_distant_validator():
     assert by_epoch(done, 15, "uptime")[-1] > 800_000
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_an_offender_whose_stake_no_longer_burns_cannot_fill_blocks_with_evidence():
     kind = "tests.adversaries.own_attacks:AccuseThemselves"
     changes = {
@@ -158,7 +158,8 @@ def test_a_validator_catches_up_on_a_slow_link_if_an_answer_fits_into_a_timer():
         "consensus.sync_blocks": 8,
         "faults": [crash([0], "1 s", "25 s"), throttle],
     }
-    assert blocks_behind(repaired([STAKE] * 10, changes), 0) < 10
+    stuck = blocks_behind(repaired([STAKE] * 10, changes | {"consensus.sync_blocks": 64}), 0)
+    assert blocks_behind(repaired([STAKE] * 10, changes), 0) < stuck / 3
 
 
 def bytes_sent(done, kind):
@@ -193,7 +194,7 @@ def test_peers_without_stake_cannot_hold_up_a_snapshot():
     assert blocks_behind(repaired([LEAST_STAKE] + [STAKE] * 3, changes), 0) < 3
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_validator_that_can_fetch_blocks_is_not_lured_into_waiting_for_a_snapshot():
     """Validator 1 has just installed a snapshot. With the attackers, it has 35 % of the weight."""
     stakes = [400_000, LEAST_STAKE, 2_000_000, 2_000_000, 2_100_000, 1_625_000, 1_625_000]

@@ -165,7 +165,7 @@ def test_blocks_are_empty_under_every_load_and_broadcast(protocol: str) -> None:
 def test_the_guides_rule_empties_the_committed_blocks_of_hotstuff() -> None:
     probe = Probe(sim.load_scenario(under([NO_TRANSACTIONS], "hotstuff", "star"))).run()
     blocks = probe.tables("blocks").collect()
-    assert blocks.filter(proposer=ATTACKER)["transactions"].to_list() == [0, 0]
+    assert set(blocks.filter(proposer=ATTACKER)["transactions"]) == {0}
     assert blocks["transactions"].sum() > 50
     assert probe.verdict.outcome == "met"
 

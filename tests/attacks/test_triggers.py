@@ -138,7 +138,8 @@ def test_twins_cut_the_network_only_while_their_trigger_holds(tmp_path: Path) ->
     assert end_ns is not None
     assert SECOND < begin_ns < end_ns < 2_900 * MS
     cut = done.frame("messages").filter(reason="link_rule")["sent_ns"].to_list()
-    assert begin_ns <= min(cut) <= max(cut) <= end_ns
+    # A message that was still in flight is cut too.
+    assert begin_ns - 5 * MS <= min(cut) <= max(cut) <= end_ns
     blocked = {row["second"] for row in done.rows("traffic", lane="agents", reason="link_blocked")}
     assert {1} <= blocked <= {1, 2}
 

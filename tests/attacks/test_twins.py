@@ -37,6 +37,7 @@ def test_halves_are_drawn_anew_each_turn() -> None:
     assert halves(others, 7, 3) == drawn[3]
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_the_copies_are_cores_of_one_identity(tmp_path: Path) -> None:
     sides = [{"ids": [4, 5, 6]}, {"ids": [7, 8, 9]}]
@@ -152,7 +153,7 @@ def test_sides_that_are_given_leave_the_members_on_both(tmp_path: Path) -> None:
     assert twins.sides_at(0) == twins.sides_at(10 * SECOND) == ((4, 5), (6,))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_old_keys_can_halt_who_still_judges_their_epoch(tmp_path: Path) -> None:
     """Unbonding that is shorter than the four epochs judged leaves keys with nothing at stake.
 

@@ -104,7 +104,6 @@ def test_a_run_without_the_later_tables_is_viewed_billed_and_compared(name, tmp_
     assert old.frame(metrics=["served_in_time"])["served_in_time_percent"].to_list() == [None]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("commit", "version"), [("fcdf6e9e", "0.1.0"), ("96e2b87a", "0.5.0"), ("c250e0f8", "0.6.0")]
 )

@@ -73,6 +73,7 @@ def test_an_unfinished_search_is_completed_from_its_request(answers):
     assert found.frame().height >= 3
 
 
+@pytest.mark.replay
 @pytest.mark.parametrize(
     ("pattern", "verdict"),
     [("net/worst-*/attack.yaml", "met"), ("explore/*_conflict.yaml", "violated")],

@@ -15,7 +15,7 @@ from sim.scenario.sections.protocols import Protocol
 KINDS = [protocol.kind for protocol in PROTOCOLS]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("protocol", PROTOCOLS, ids=KINDS)
 def test_a_block_takes_what_its_protocol_sends(protocol: Protocol) -> None:
     n = 8
@@ -44,7 +44,7 @@ def test_streamlets_epoch_has_room_for_what_it_takes() -> None:
     assert epoch_ns(512, 20 * MS) > epoch_ns(64, 20 * MS)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_command_prints_a_table_and_writes_files(tmp_path: Path) -> None:
     result = CliRunner().invoke(
         app, ["baselines", "--sizes", "4", "--workers=0", f"--out={tmp_path}"]

@@ -13,6 +13,7 @@ from sim import load_scenario, run
 from sim.cli.main import app
 from sim.experiments.published import deployments, measure, model
 from sim.experiments.published_quirks import QUIRKS
+from tests.support.figures import unless_outdated
 from tests.support.paths import ROOT
 
 FOLDER = ROOT / "scenarios" / "published"
@@ -67,8 +68,10 @@ def printed_rows(name: str, out: Path, *options: str) -> list[list[str]]:
     return [line.split() for line in result.output.splitlines() if line.strip().startswith(name)]
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("name", ["comet/10", pytest.param("2-chain/10", marks=pytest.mark.slow)])
+@pytest.mark.replay
+@unless_outdated("published")
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["comet/10", "2-chain/10"])
 def test_the_command_prints_the_stored_latencies(name: str, tmp_path: Path) -> None:
     stored = MEASUREMENTS["published"].stored().filter(deployment=name).to_dicts()
     printed = printed_rows(name, tmp_path)

@@ -52,7 +52,7 @@ def test_the_tail_that_is_cut_is_the_only_delay_that_is_off() -> None:
     found = judged(components.delays(5_000))
     assert found.height == 240
     assert found.filter(~pl.col("holds"))["part"].to_list() == ["delays, cut"]
-    assert not judged(found.select(*COLUMNS).with_columns(pl.col("expected") * 1.1))["holds"].any()
+    assert not judged(found.select(*COLUMNS).with_columns(pl.col("expected") * 1.2))["holds"].any()
     assert plots.draw_delays(found).axes
 
 

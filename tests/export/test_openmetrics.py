@@ -225,7 +225,6 @@ def test_compliance_is_reported_second_by_second(tmp_path: Path) -> None:
     assert found["personal_reads", "processed"][-1] == reads
 
 
-@pytest.mark.slow
 def test_services_of_the_clouds_are_reported_region_by_region(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,

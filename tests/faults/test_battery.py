@@ -84,7 +84,7 @@ def test_it_is_documented(kind: str, tmp_path: Path) -> None:
     assert "Shows in" in " ".join(words)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_scenario_uses_each() -> None:
     used = {fault.kind for path in FILES for fault in load_scenario(path).faults}
     assert not set(KINDS) - used, "not used under scenarios/faults or scenarios/threats"
@@ -98,7 +98,7 @@ def test_it_can_be_pickled(kind: str, tmp_path: Path) -> None:
         assert again == fault
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_does_what_its_docstring_says(
     kind: str, faulty: dict[str, Ran], calm: dict[str, Ran]

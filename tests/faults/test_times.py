@@ -197,7 +197,7 @@ def test_whom_a_fault_by_rates_strikes(tmp_path: Path) -> None:
     assert len(struck) > 1
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_every_begin_and_end_is_on_the_record(tmp_path: Path) -> None:
     fault = {"kind": "kms_outage", "name": "keys", "nodes": {"ids": [6]}, "at": "0 s", **EVERY}
     done = ran(tmp_path, **SEVEN | {"duration": "20 s"}, faults=[fault | {"until": "18 s"}])

@@ -62,7 +62,7 @@ def assert_one_chain(cluster: Cluster, height: int) -> None:
             assert other[level] == first[level]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "amnesia"),
     [("pycryptodome", False), (None, True)],

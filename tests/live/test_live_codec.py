@@ -123,7 +123,7 @@ def test_changed_bytes_are_refused_or_say_something_else(message: Message, data:
     assert repr(decoded) != repr(message)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @QUIET
 @given(message=MESSAGES, data=st.data())
 def test_cut_and_lengthened_messages_are_refused(message: Message, data: Any) -> None:
@@ -152,7 +152,7 @@ def test_the_edge_can_list_the_signatures_of_whatever_was_decoded(message: Messa
         assert isinstance(signature, bytes)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @QUIET
 @given(messages=st.lists(MESSAGES, min_size=1, max_size=4), verified=st.booleans())
 def test_the_core_answers_whatever_was_decoded(messages: list[Message], verified: bool) -> None:

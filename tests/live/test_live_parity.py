@@ -146,7 +146,7 @@ def test_both_drivers_draw_the_same_leaders_from_a_seed() -> None:
     assert live[0] != live[1]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.usefixtures("golden_leaders")
 @pytest.mark.parametrize("signatures", ["modelled", "real"])
 def test_simpy_commits_the_golden_chain(signatures: str) -> None:

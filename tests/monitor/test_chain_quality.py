@@ -72,6 +72,7 @@ def breach(attack):
     return proofs[0] if len(proofs) else None
 
 
+@pytest.mark.fixed_leaders
 def test_a_mute_leader_spoils_the_turn_before_its_own_only_without_the_backup(monkeypatch):
     assert breach(MUTE) is None
     monkeypatch.setattr(Leading, "release", lambda *_: None)

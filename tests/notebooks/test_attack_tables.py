@@ -42,7 +42,7 @@ def test_newcomers_are_counted_with_the_weight_of_their_seats() -> None:
     assert [text.startswith(">") for text in words(gap.texts)] == [True, False]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_notebook_of_weights_counts_newcomers(tmp_path: Path) -> None:
     rules = {"weights.combine": ["additive", "stake_multiplied"]}
     study = sim.sweep(with_newcomers(), rules, out=tmp_path, workers=0)

@@ -33,6 +33,7 @@ def test_every_exported_name_resolves_and_completes() -> None:
     assert dir(experiments) == sorted(experiments.__all__)
 
 
+@pytest.mark.replay
 @pytest.mark.integration
 def test_the_first_lengths_of_the_healing_experiment_give_the_stored_rows() -> None:
     found = experiments.measure_healing(1, [10**9])

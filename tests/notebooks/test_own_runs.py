@@ -106,7 +106,6 @@ def test_the_hunt_finds_an_equivocation_that_no_validator_saw(tmp_path):
     assert run_cells("find_the_attackers", run, until_tag="truth")["accused"] == {1}
 
 
-@pytest.mark.slow
 def test_a_leader_that_restarts_during_its_turn_is_not_accused(tmp_path):
     outage = sim.load_scenario(CALM).with_fault("crash", nodes="all", at="3 s", until="4 s")
     book = run_cells("find_the_attackers", sim.run(outage, tmp_path), until_tag="truth")
@@ -130,7 +129,6 @@ def test_a_study_is_read_with_the_settings_of_its_first_point(tmp_path):
     assert run_cells("price_of_a_halt", study)["min_stake"] == 500_000
 
 
-@pytest.mark.slow
 def test_a_fork_of_later_attackers_is_shown_apart_from_the_verdict(tmp_path):
     fork = sim.load_scenario("threats/fork_undone")
     later = fork.with_attack("silent", nodes={"ids": [6, 7, 8]}, start="15 s")
@@ -195,7 +193,6 @@ def test_a_fork_that_outlasts_an_epoch_stays(tmp_path):
     assert book["slashes"]["stake_lost"].sum() == run.frame()["stake_slashed"].item()
 
 
-@pytest.mark.slow
 def test_a_history_that_everybody_has_forgotten_is_orphaned(tmp_path):
     network = sim.load_scenario(CALM | {"clients": {"rate": "40 /s"}})
     lost = network.with_fault(
@@ -213,7 +210,6 @@ def test_a_dag_is_not_taken_for_a_fork(tmp_path):
         run_cells("forks", run)
 
 
-@pytest.mark.slow
 def test_a_part_of_a_second_is_not_taken_for_a_lower_rate(tmp_path):
     run = sim.run(CALM | {"duration": "7100 ms", "agents": AGENTS}, tmp_path)
     assert run_cells("retry_storm", run)["last_second"]["second"].item() == 6
@@ -230,7 +226,6 @@ def test_designs_are_compared_in_two_regions_without_their_partition():
     assert book["work"]["crossings_per_lookup"][0] > 0
 
 
-@pytest.mark.slow
 def test_attackers_that_never_wake_still_have_their_weight(tmp_path):
     asleep = {"nodes": {"ids": [0]}, "then": "silent", "until_height": 500}
     run = sim.run(sim.load_scenario(CALM).with_attack("sleeper", **asleep), tmp_path)
@@ -238,7 +233,6 @@ def test_attackers_that_never_wake_still_have_their_weight(tmp_path):
     assert weight.item() == pytest.approx(20)
 
 
-@pytest.mark.slow
 def test_the_loss_of_a_shard_has_no_end(tmp_path):
     network = sim.load_scenario(CALM | {"agents": AGENTS})
     lost = network.with_fault("shard_loss", at="2 s", hosts={"ids": [1]})
@@ -307,7 +301,6 @@ def test_network_rules_are_on_the_timeline(tmp_path):
     ]
 
 
-@pytest.mark.slow
 def test_failovers_are_no_new_requests(tmp_path):
     network = sim.load_scenario(CALM | {"agents": AGENTS | {"count": 200, "failover": {}}})
     outage = network.set(duration="12 s").with_fault(
@@ -432,7 +425,6 @@ def test_the_full_queue_of_one_region_is_not_averaged_away(tmp_path):
     assert wait_s == pytest.approx(300 * 0.01, abs=0.1)
 
 
-@pytest.mark.slow
 def test_held_messages_that_overflow_a_queue_count_as_dropped(tmp_path):
     agents = AGENTS | {"egress": {"queue": 2}, "retries": {"limit": 0}}
     network = sim.load_scenario(CALM | {"agents": agents, "request_deadline": "1 s"})

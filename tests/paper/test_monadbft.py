@@ -55,6 +55,7 @@ def test_a_block_is_proposed_every_two_delays_and_is_final_after_five() -> None:
     assert delays(blocks["quorum_committed_ns"] - blocks["proposed_ns"]) == {5}
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_a_crashed_leader_costs_one_view_and_no_block() -> None:
     probe = ran(faults=crashed(2), duration="3 s")

@@ -34,11 +34,11 @@ CLAIMS = {
     ),
     "Bamboo: forking of chained HotStuff": (
         "paper/test_bamboo_attacks.py",
-        "test_the_curve_of_forking",
+        "test_forking_costs_the_two_blocks_above_the_lock",
     ),
     "Bamboo: silence in chained HotStuff": (
         "paper/test_bamboo_attacks.py",
-        "test_the_curve_of_silence",
+        "test_silence_costs_the_block_whose_votes_nobody_collects",
     ),
     "Chan, Tay, Yen: HotStuff in a clique": (
         "paper/test_hotstuff_clique.py",

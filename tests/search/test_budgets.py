@@ -85,7 +85,7 @@ def test_a_new_budget_lets_fuzz_go_on(scenarios, tmp_path):
     assert sim.resume(found, budget="30 s CPU", workers=0, progress=False).tally.runs == 5
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_new_budget_lets_explore_go_on(monkeypatch, tmp_path):
     turns = cycle([False, False, True])
     monkeypatch.setattr(portfolio._PortfolioSearch, "_is_over", lambda *_: next(turns))

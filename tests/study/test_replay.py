@@ -59,7 +59,7 @@ def test_tables_that_both_keep_have_equal_rows_in_the_stretch(
     assert again.state == "complete"
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_replay_may_end_while_agents_are_cut_off(tmp_path: Path) -> None:
     """The rows of the time step that begins as the replay ends belong only to the whole run."""
     agents = {
@@ -118,11 +118,14 @@ def test_every_message_of_the_tables_is_there_one_by_one(tmp_path: Path) -> None
 
 @pytest.mark.integration
 def test_a_window_keeps_messages_that_it_meets_and_no_others(busy: Ran) -> None:
-    again = replayed(busy.run, 1_200 * MS, 1_450 * MS)
+    # Begin just after a proposal, so that its copies are in flight.
+    begin_ns = 1 + min(t for t in busy.frame("blocks")["proposed_ns"] if t > 1_200 * MS)
+    end_ns = begin_ns + 250 * MS
+    again = replayed(busy.run, begin_ns, end_ns)
     rows = again.table("messages").collect()
-    assert rows["ended_ns"].min() >= 1_200 * MS
-    assert rows["sent_ns"].max() <= 1_450 * MS
-    assert rows["sent_ns"].min() < 1_200 * MS  # under way when it began
+    assert rows["ended_ns"].min() >= begin_ns
+    assert rows["sent_ns"].max() <= end_ns
+    assert rows["sent_ns"].min() < begin_ns
     assert again.window is not None
     assert again.replay_of is not None
     # The original stays what `latest` names.

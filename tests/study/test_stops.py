@@ -54,7 +54,7 @@ def files_of(path):
     return sorted(file.relative_to(path) for file in path.glob("replicate=*/*"))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_ctrl_c_in_resume_leaves_what_ctrl_c_in_run_leaves(tmp_path, at):
     scenario = study(tmp_path, duration="1500 ms")
     at[S] = ctrl_c

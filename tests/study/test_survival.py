@@ -224,7 +224,7 @@ def test_the_headline_of_resilience_follows_from_its_runs(stakes, fewest, alone,
     assert "not confirmed by a run" in unrun.card().answer
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_without_a_standby_no_loss_leaves_a_copy(tmp_path):
     scenario = network(4, 4, quorum={"adaptive": False})
     drawn = sim.recovery(scenario, draws=200, out=tmp_path, workers=0).frame()

@@ -92,7 +92,7 @@ def test_a_disk_holds_the_busiest_period_that_is_as_long_as_its_history(tmp_path
 def test_a_short_run_overloads_a_disk_that_is_a_tenth_too_slow(tmp_path: Path) -> None:
     """1,000 transactions per second and their blocks are 5.17 MB, but the first commit is late."""
     slow = {"consensus.min_block_interval": "500 ms", "validators.disk.write_per_second": "4700 kB"}
-    scenario = network({"kind": "poisson", "rate": "10 /s"}, agents=100).set(slow)
+    scenario = network({"kind": "poisson", "rate": "10 /s"}, agents=100, duration="8 s").set(slow)
     account = MachineAccount(scenario, sim.run(scenario, tmp_path, progress=False).table)
     (disk,) = (use for use in account.uses() if use.station == "disk")
     assert disk.used_ppm == pytest.approx(1_100_000, rel=0.07)

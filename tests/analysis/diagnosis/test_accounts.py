@@ -23,7 +23,7 @@ from sim.analysis.story.incidents import told_in_turn
 from tests.analysis.diagnosis.test_incidents import BASE, SLIGHT, THREE, attack, fault
 from tests.export.viewer.test_content import read
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.fixed_leaders, pytest.mark.integration]
 
 IN_TURN = BASE["consensus"] | {"leader": "round_robin"}
 TWO = {"ids": [4, 5]}

@@ -123,7 +123,7 @@ def test_what_follows_a_fault_is_not_dated_to_the_fault() -> None:
     assert {"was down" in each for each in dated} == {True}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_long_pause_by_failed_leaders_does_not_pass_for_a_halt() -> None:
     """The outage alone leaves a quorum, but under this seed pauses the chain for over 40 timers."""
     placement = {"aws:us-east-1": 3, "aws:us-west-2": 2, "aws:eu-central-1": 2}

@@ -162,7 +162,6 @@ def test_a_link_that_is_too_narrow_for_consensus(tmp_path: Path) -> None:
     assert "for the uplink" in found.incidents[0].summary
 
 
-@pytest.mark.slow
 def test_a_backlog_that_outlasts_its_throttle_is_not_told_as_a_wait(tmp_path: Path) -> None:
     """The queues empty at full speed when the throttle ends, so nobody waits longer than that."""
     throttle = fault("throttle", nodes=THREE, bandwidth_left="0.01 %", until="1500 ms")

@@ -76,7 +76,8 @@ def test_a_bucket_that_lives_on_its_burst_is_full(changes, setting, used):
     full = judgement.resource
     assert relief(limits.account.scenario, full.station, full.lane).setting == setting
     uses = [use.used_ppm / 1e6 for use in limits.account.uses() if use.station == full.station]
-    assert sum(uses) / len(uses) == pytest.approx(used, rel=0.12)
+    # Three standard errors of 160 registrations, or more of the 3,200 requests under the quota.
+    assert sum(uses) / len(uses) == pytest.approx(used, rel=0.12 if QUOTA in changes else 0.24)
 
 
 def test_the_registrations_of_a_thinned_run_are_scaled_up():

@@ -105,7 +105,7 @@ def test_splitting_agrees_with_the_exact_chain_of_equal_validators() -> None:
     assert found.levels[-1] == 8
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_splitting_is_unbiased_whatever_the_levels() -> None:
     exact = shortfall_in_time(10, 0.05, 0.4, 4, 20)
     process = LateWeight([1] * 10, 0.05, 0.4)

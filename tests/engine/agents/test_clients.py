@@ -105,7 +105,6 @@ def cut_off_region(**agents: Any) -> Probe:
     return run(network(12, SIX, "30 s", outage, workload=workload, **stated, **agents))
 
 
-@pytest.mark.slow
 def test_the_agents_of_a_cut_off_region_do_not_recover_without_failover() -> None:
     metrics = cut_off_region().metrics
     assert metrics["agents_stranded"] == 200
@@ -113,7 +112,6 @@ def test_the_agents_of_a_cut_off_region_do_not_recover_without_failover() -> Non
     assert metrics["agent_recovery_time_ns"] == pytest.approx(28 * SECOND, abs=0.5 * SECOND)
 
 
-@pytest.mark.slow
 def test_the_agents_of_a_cut_off_region_fail_over_and_each_counts_once() -> None:
     metrics = cut_off_region(failover={}).metrics
     assert 7 * SECOND < metrics["agent_recovery_time_ns"] < 8.5 * SECOND

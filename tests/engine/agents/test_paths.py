@@ -34,6 +34,7 @@ def bridge_bytes(run, lane, bits_per_s):
     return sum(row["busy_ns"] for row in rows) * bits_per_s / (8 * SECOND)
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.parametrize("trouble", ["crash", "silence", "partition"])
 def test_a_gateway_is_served_only_while_it_has_a_path(trouble, tmp_path):
     agents = agents_of([6], transactions=("2 /s", "5 kB"))

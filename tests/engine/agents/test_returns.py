@@ -136,7 +136,6 @@ def test_a_departure_excuses_no_message_that_was_already_late(ttl):
     assert metrics["served_in_time_ppm"] / 1e6 == pytest.approx(1 / 2, abs=0.06)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ttl", ["1 h", "1 s"], ids=["still_stored", "expired"])
 def test_a_departure_before_the_retries_arrive_hides_no_outage(ttl):
     """The messages from 1 s to 2 s fail. Half of the agents leave before their retries at 5 s."""

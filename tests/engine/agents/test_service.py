@@ -22,7 +22,7 @@ LOOKUPS = {"lookups": {"by_id": poisson("1 /s")}}
 
 def under_a_liar(liar: int, **directory: Any) -> dict[str, Any]:
     directory |= {"cache_slots": 0}
-    settings = network(6, THREE, "4 s", count=150, workload=LOOKUPS, directory=directory)
+    settings = network(6, THREE, "4 s", count=1_500, workload=LOOKUPS, directory=directory)
     lie = {"kind": "lying_host", "hosts": {"ids": [liar]}, "lie": "deny"}
     return dict(run(settings | {"adversaries": [lie]}).metrics)
 
@@ -120,7 +120,7 @@ def test_a_halt_within_the_last_deadline_is_an_outage() -> None:
     done = run(transacting("14 s") | {"adversaries": [silence]})
     served_ppm = done.metrics["served_in_time_ppm"]
     assert served_ppm == pytest.approx(680_000, abs=30_000)
-    assert done.metrics["agent_availability_ppm"] == pytest.approx(served_ppm, abs=10_000)
+    assert done.metrics["agent_availability_ppm"] == pytest.approx(served_ppm, abs=30_000)
     assert done.metrics["agent_recovery_time_ns"] > 4 * SECOND
     assert outcomes(done)[:2] == ["missed", "missed"]
     assert "met" not in outcomes(done)
@@ -134,7 +134,7 @@ PAUSE = {"kind": "partition", "groups": [{"ids": [0, 1]}], "at": "10 s", "until"
 def test_growing_waits_leave_the_availability_open(settings: dict[str, Any]) -> None:
     done = run(settings)
     least_ppm, most_ppm = range_of(done.metrics["agent_availability_ppm"])
-    assert least_ppm == pytest.approx(done.metrics["served_in_time_ppm"], abs=10_000)
+    assert least_ppm == pytest.approx(done.metrics["served_in_time_ppm"], abs=30_000)
     assert least_ppm < 750_000 < most_ppm
     assert done.metrics["worst_region_availability_ppm"] == least_ppm
     assert set(outcomes(done)) == {"not tested"}

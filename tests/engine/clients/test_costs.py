@@ -69,7 +69,6 @@ def test_transactions_inside_blocks_cost_the_same(tmp_path: Path, kind: str) -> 
     assert served_per_s(over) == pytest.approx(20_000, rel=0.05)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("more", [{}, {"batches": BATCHES}], ids=["inline", "batches"])
 def test_a_vote_waits_for_the_check(tmp_path: Path, more: dict[str, Any]) -> None:
     free, costly = (

@@ -53,7 +53,6 @@ def on_link(kind: str, source: int, target: int | None = None, **more: Any) -> d
     return {"rules": [{"kind": kind, **ends, **more}]}
 
 
-@pytest.mark.slow
 def test_a_validator_that_is_cut_off_commits_none_of_its_quarter(tmp_path: Path) -> None:
     clients = {"rate": "4000 /s", "size": "512 B"}
     cut = ALONE | {"until": "10 s"}

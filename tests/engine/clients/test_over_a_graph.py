@@ -73,7 +73,7 @@ def test_every_validator_of_a_one_way_ring_is_served(kind, tmp_path):
     assert min(committed_by_gateway(tmp_path, sections)) > 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["plain", "batched"])
 def test_transactions_cross_a_bridge_no_faster_than_its_bandwidth(kind, tmp_path):
     peers = nx.barbell_graph(3, 0)

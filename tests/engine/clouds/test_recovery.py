@@ -169,7 +169,7 @@ def test_more_trials_than_integers_can_take_have_nearly_the_same_bounds() -> Non
         assert floats[1] - 3 <= round(exact.upper * 1e6) <= floats[1]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_three_topologies_differ_as_their_quorums_do() -> None:
     found = {}
     for name in ("two_regions_backup", "two_regions_warm", "five_regions_warm"):

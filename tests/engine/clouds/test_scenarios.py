@@ -15,7 +15,7 @@ from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["misconfigured_nsg", "narrow_rules", "narrow_tunnels"])
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")

@@ -233,7 +233,7 @@ def test_failing_back_loses_no_commit(tmp_path: Path) -> None:
     assert after.filter(pl.col("second") > 55)["age_ns"].max() < S
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_stream_lags_where_more_is_written_than_it_carries(tmp_path: Path) -> None:
     """16 Mbit/s into 8 Mbit/s: after t seconds half of it has arrived, so the copy is t / 2 old."""
     asked = sections(records=[{"at": "0 s", "rate": "16 Mbit/s"}], stream="8 Mbit/s")
@@ -248,7 +248,7 @@ def test_the_stream_lags_where_more_is_written_than_it_carries(tmp_path: Path) -
     assert rows["written_bytes"].sum() - rows["arrived_bytes"].sum() == rows["waiting_bytes"][-1]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_cut_stream_waits_and_then_catches_up(tmp_path: Path) -> None:
     asked = sections(records=[{"at": "0 s", "rate": "1 Mbit/s"}])
     cut = {"kind": "partition", "groups": [{"regions": [WEST]}, {"regions": [VIRGINIA]}]}
@@ -306,7 +306,7 @@ def test_nobody_comes_up_at_a_site_that_is_down(tmp_path: Path) -> None:
     assert when["held_back"] < 35 * S < when["routed"] < when["back"]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_region_can_be_lost_twice(tmp_path: Path) -> None:
     asked = sections(fail_back=fixed("3 s"))
     asked["duration"] = "80 s"
@@ -323,7 +323,7 @@ def test_a_region_can_be_lost_twice(tmp_path: Path) -> None:
     assert 25 * S < failed_back[0] < 45 * S < 65 * S < failed_back[1]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_home_that_fails_again_halfway_is_returned_to_later(tmp_path: Path) -> None:
     """Struck again 4 s after the order: who is there crashes, who is not yet stays away."""
     asked = sections(fail_back=fixed("2 s"))

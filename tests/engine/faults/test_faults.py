@@ -27,7 +27,7 @@ def nobody_is_accused(done: Ran) -> None:
     assert done.rows("violations") == []
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["crash", "amnesia_crash"])
 def test_a_minority_crash_does_not_stop_the_chain(kind: str, tmp_path: Path) -> None:
     done = faulty(tmp_path, crash([5, 6], "1 s", "4 s", kind), consensus=SHORT)
@@ -63,7 +63,7 @@ def test_validators_that_restart_together_reach_one_another_at_once(tmp_path: Pa
     assert {row["outcome"] for row in first} == {"delivered"}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_restarted_validator_keeps_its_blocks_unless_it_has_amnesia(tmp_path: Path) -> None:
     """After a plain crash a validator commits each height once, after amnesia all of them again."""
     kept = faulty(tmp_path / "kept", crash([6], "3 s", "4 s"))
@@ -75,6 +75,7 @@ def test_a_restarted_validator_keeps_its_blocks_unless_it_has_amnesia(tmp_path: 
         assert max(heights) >= done.metric("blocks_committed") - 3
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 @pytest.mark.parametrize("until", [None, "1410 ms"])
 def test_what_has_not_left_when_its_sender_crashes_never_comes(
@@ -133,7 +134,7 @@ def test_amnesia_within_a_crash_is_amnesia_when_the_crash_ends(tmp_path: Path) -
     assert halted.monitors.accountable == 0b0111
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_liveness_may_be_asked_for_from_a_time_on(tmp_path: Path) -> None:
     """A loss of everything for two seconds, which no heal ends: asked for later on, all is well."""
     cut = {"kind": "drop", "from": {"ids": [3, 4, 5, 6]}, "start": "1 s", "end": "3 s"}

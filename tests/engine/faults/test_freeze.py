@@ -79,6 +79,7 @@ def test_it_holds_for_every_way_of_sending(name: str, tmp_path: Path) -> None:
     assert done.rows("violations") == []
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_an_overdue_timer_fires_before_the_messages_that_waited(tmp_path: Path) -> None:
     done = ran_on(tmp_path, "creto", fault("freeze", [6], 500, 900), duration="1 s", **TRACED)
@@ -104,6 +105,7 @@ def test_ballots_that_are_counted_in_bulk_wait_too(tmp_path: Path) -> None:
     assert not heights_of(bulk, 3, 121, 500)
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_a_frozen_third_pauses_the_chain_and_halts_it_if_that_lasts(tmp_path: Path) -> None:
     paused = ran_on(tmp_path, "tendermint", fault("freeze", THREE, 300, 800), duration="1 s")

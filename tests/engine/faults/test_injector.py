@@ -22,7 +22,6 @@ def nobody_is_accused(done: Ran) -> None:
     assert done.rows("violations") == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_who_cannot_write_never_contradicts_itself(seed: int, tmp_path: Path) -> None:
     """Disks fail half of the time and are slow, and validators crash meanwhile: what left was
@@ -91,7 +90,6 @@ def test_a_slow_clock_that_is_set_right_gives_up_at_once(tmp_path: Path) -> None
     nobody_is_accused(jumped)
 
 
-@pytest.mark.slow
 def test_a_fault_and_an_attack_share_a_validator(tmp_path: Path) -> None:
     """The mind sits on a struck computer: its core cannot sign, so there is nothing to double."""
     double = {"kind": "double_vote", "nodes": {"ids": [3]}, "start": "1200 ms", "end": "2900 ms"}
@@ -159,7 +157,6 @@ def test_outages_and_links_strike_the_gateways_too(tmp_path: Path) -> None:
     assert slow.metric(p99) > calm.metric(p99) + 800 * MS
 
 
-@pytest.mark.slow
 def test_a_skewed_clock_does_not_reach_the_agents(tmp_path: Path) -> None:
     """Only when blocks are committed may differ for them."""
     skew = {"kind": "clock_skew", "nodes": {"ids": [0]}, "at": "2 s", "ahead": "1 h"}

@@ -104,7 +104,7 @@ def test_loss_of_the_network_compounds_with_that_of_faults_for_agents(tmp_path: 
     assert made.agent_model._world.links.loss_ppb[0, 2] == 1_000_000_000 - 900_000_000 // 4
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_cut_stays_shut_for_agents_while_another_fault_comes_and_goes(tmp_path: Path) -> None:
     """Registrations made behind the cut are lost with their hosts, unless their copies got out."""
     agents = {

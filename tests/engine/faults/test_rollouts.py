@@ -80,7 +80,7 @@ def test_an_alert_calls_a_canary_off_before_the_others_follow(tmp_path: Path) ->
     }
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("attack", "rule"),
     [
@@ -112,7 +112,7 @@ def test_the_same_version_at_once_is_guilty_over_the_limit(tmp_path: Path) -> No
     assert len({row["offender"] for row in done.rows("evidence")}) == 10
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_who_is_back_on_the_old_version_is_believed_again(tmp_path: Path) -> None:
     """All ten ran it: nobody's commits counted meanwhile, all of them do after."""
     done = double_voting(tmp_path, AT_ONCE, {"alerts": ["offence_proved"]})
@@ -122,7 +122,7 @@ def test_who_is_back_on_the_old_version_is_believed_again(tmp_path: Path) -> Non
     assert len([t for t in times if t > row["back_ns"]]) > 20
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_an_adversary_owns_whoever_runs_the_version_and_no_others(tmp_path: Path) -> None:
     strategy = {"kind": "rolling", "wave": 1, "pause": "800 ms"}
     done = double_voting(tmp_path, strategy, {"alerts": ["offence_proved"]})
@@ -137,7 +137,7 @@ def test_an_adversary_owns_whoever_runs_the_version_and_no_others(tmp_path: Path
     assert {row["offender"] for row in done.rows("evidence")} == {0}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_no_commit_calls_off_a_version_that_does_not_come_up(tmp_path: Path) -> None:
     faults = [rollout(AT_ONCE, {"no_commit_for": "2 s"}, bad_version={})]
     done = ran(tmp_path, **TEN, faults=faults)
@@ -195,7 +195,7 @@ def test_a_stated_time_comes_first_where_it_is_first(tmp_path: Path) -> None:
     assert row["reached"] == 2
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_rollout_that_the_run_cuts_short_is_unfinished(tmp_path: Path) -> None:
     slow = {"kind": "rolling", "wave": 1, "pause": "2 s"}
     done = ran(tmp_path, **TEN, faults=[rollout(slow, {"monitors": ["agreement"]})])

@@ -164,7 +164,7 @@ def test_a_chain_called_halted_never_reaches_another_epoch(at_ms: int, tmp_path:
     assert standing(built).halted_since_ns == built.chain_rows.last_commit_ns
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_protocol_of_ones_own_halts_below_its_own_quorum(tmp_path: Path) -> None:
     """Minimmit advances views with 2f + 1 of 5f + 1, so only fewer than that are a certain halt."""
     found = []

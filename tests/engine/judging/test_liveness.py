@@ -55,7 +55,6 @@ def test_a_chain_has_not_halted_while_delayed_votes_can_still_commit():
     assert Probe(scenario.set({"duration": "12 s"})).run().metrics["halted_since_ns"] is not None
 
 
-@pytest.mark.slow
 def test_the_answer_names_the_pause_that_missed_the_bound():
     periods = (("1 s", "7 s"), ("10 s", "13 s"))
     cuts = [{"kind": "partition", "groups": [HALF], "at": a, "until": b} for a, b in periods]
@@ -96,7 +95,6 @@ def test_the_blocks_that_a_dag_commits_at_once_do_not_shorten_its_usual_gap():
     assert Probe(scenario).run().metrics["stalled_since_ns"] is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "hotstuff"])
 def test_a_partition_that_heals_is_not_the_whole_cause_of_a_halt(protocol):
     faults = [

@@ -144,7 +144,7 @@ def test_all_cores_count_together() -> None:
     assert unstated.needed.cores == pytest.approx(2.5, rel=0.1)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("change", "resource", "used_ppm"),
     [
@@ -215,7 +215,7 @@ def test_a_curve_names_the_leaders_uplink(tmp_path: Path) -> None:
     assert "The limit is the leader's uplink during its own views" in text
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_lane_that_limits_an_idle_link_is_named_with_its_share() -> None:
     """Each of four sends 3 x 10,000 x 512 B per second: 123 Mbit/s, on a lane of 100."""
     batches = {"rate": "40000 /s", "batches": {"size": "500 kB", "age": "50 ms"}}

@@ -45,7 +45,7 @@ def laned(folder: Path, lanes: str, agents: dict[str, Any], **more: Any) -> Ran:
     return ran(folder, **settings | more)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_consensus_is_faster_with_what_agents_leave(tmp_path: Path) -> None:
     """Blocks of 28 kB to six others take 68 ms a hop on half of the link, 34 ms on all of it."""
     alone, idle, eager = (

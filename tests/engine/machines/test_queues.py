@@ -106,12 +106,12 @@ def test_agents_get_what_the_validators_leave_of_the_uplink() -> None:
     shares = "network.consensus_share=10 %", "network.dissemination_share=90 %"
     plain = "agents.compression.transactions=100 %", "agents.transaction_batch.age=20 ms"
     probe = Probe(gateway(workload, 8.5, *shares, *plain)).run()
-    assert longest_waits_s(probe) == {"uplink": pytest.approx(0.43, abs=0.13)}
-    assert p99_s(probe) == pytest.approx(0.5, abs=0.15)
+    # The Poisson arrivals give the wait a standard deviation of about 0.055 s.
+    assert longest_waits_s(probe) == {"uplink": pytest.approx(0.43, abs=0.2)}
+    assert p99_s(probe) == pytest.approx(0.5, abs=0.2)
     assert p99_s(probe, "commit") < 1.2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("ingress_us", "egress_us"), [(1_500, 500), (500, 1_500)])
 def test_a_spike_waits_for_the_cores(ingress_us: int, egress_us: int) -> None:
     """500 x 2 ms per second are one of two cores. 2 s at 150 % leave 1 s of work for both."""
@@ -208,7 +208,6 @@ def test_the_transactions_of_clients_wait_for_the_downlink(tmp_path: Path, kind:
     assert probe.metrics["machine_overloaded_since_ns"] is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["clients.costs={verify: 0 s}", "clients.size=12500 B"])
 def test_a_transaction_is_not_proposed_before_it_has_arrived(tmp_path: Path, kind: str) -> None:
     """Each validator gets 10 per second. From 2 s on, the link of one carries at most 2.5."""

@@ -366,7 +366,7 @@ def test_a_command_that_is_no_program_is_an_error(command: list[str], error: str
     assert_nothing_is_left()
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_hung_program_does_not_outlive_a_killed_simulator() -> None:
     hung = ["sh", "-c", "echo $$; sleep 600"]
     script = (

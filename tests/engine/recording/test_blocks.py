@@ -6,6 +6,8 @@ import pytest
 
 import sim
 
+pytestmark = pytest.mark.fixed_leaders
+
 FIRST_LEADER = 0
 
 

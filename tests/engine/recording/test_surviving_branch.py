@@ -48,6 +48,7 @@ def test_a_block_that_was_proposed_again_keeps_one_row():
     assert statuses("a ab a z", "ab", proposed="ab") == {"committed": "a ab", "orphaned": "z"}
 
 
+@pytest.mark.replay
 @pytest.mark.integration
 def test_every_commit_of_a_long_range_attack_is_in_the_table(tmp_path):
     run = sim.run("threats/long_range_fresh_node", tmp_path)

@@ -160,7 +160,6 @@ def test_the_answers_of_a_one_hop_directory_load_links_on_their_way_back(tmp_pat
     assert billed == 1_000 * answers
 
 
-@pytest.mark.slow
 def test_the_lookups_of_a_dht_overload_narrow_links(tmp_path):
     def overloaded_since_ns(routing):
         workload = {"lookups": {"by_id": {"arrivals": {"kind": "poisson", "rate": "5 /s"}}}}
@@ -200,7 +199,6 @@ def test_batches_of_clients_are_recorded(tmp_path):
     )
 
 
-@pytest.mark.slow
 def test_overloaded_uplinks_record_no_more_batches_of_clients_than_they_carry(tmp_path):
     clients = {"rate": "10000 /s", "size": "500 B", "batches": {"size": "10 kB"}}
     network = {"bandwidth": "16 Mbit/s", "consensus_share": "50 %"}

@@ -39,7 +39,7 @@ def withholding(*nodes: int) -> list[dict[str, Any]]:
     return [{"kind": "bad_chunks", "nodes": {"ids": list(nodes)}}]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("count", "gbit_per_s"), [(70, 0.1), pytest.param(1000, 10, marks=pytest.mark.slow)]
 )
@@ -144,6 +144,7 @@ def test_the_bytes_and_messages_of_slices(count: int, signed: str, tmp_path: Pat
     assert len(sent.filter(kind="proposal", outcome="delivered")) == count - 1
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 @pytest.mark.parametrize("how", ["crash", "withhold", "cut off"])
 def test_a_repair_brings_exactly_what_the_failed_relays_of_each_slice_leave_missing(
@@ -195,7 +196,7 @@ def test_alpenglow_signs_each_slice_unless_told_otherwise(tmp_path: Path) -> Non
     assert chunk_bytes({"signed": "block"}) < 5 * 8 * SIGNATURE_BYTES
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_blocks_fail_as_often_as_too_many_relays_withhold(tmp_path: Path) -> None:
     world = coded(
         10,
@@ -252,6 +253,7 @@ def test_every_protocol_commits_coded_blocks(protocol: str, tmp_path: Path) -> N
     assert total(run, "proposal", column="bytes") == total(run, "repair_request") == 0
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 @pytest.mark.parametrize(
     "trouble",
@@ -272,6 +274,7 @@ def test_the_leader_repairs_what_a_relay_does_not_pass_on(trouble: Any, tmp_path
     assert alone.dropped()["too_few_chunks"] >= 5
 
 
+@pytest.mark.fixed_leaders
 def test_peers_repair_a_validator_that_cannot_reach_the_leader(tmp_path: Path) -> None:
     rules = [{"kind": "drop", "between": [{"ids": [5]}, {"ids": [0, 1, 2]}]}]
     code = {"chunks": 6, "redundancy": 1.2, "repair_after": "45 ms", "repairs": 20}
@@ -281,6 +284,7 @@ def test_peers_repair_a_validator_that_cannot_reach_the_leader(tmp_path: Path) -
     assert set(rebuilt["origin"]) & {0, 1, 2}
 
 
+@pytest.mark.fixed_leaders
 def test_every_receiver_refuses_an_inconsistent_block(tmp_path: Path) -> None:
     attack = [withholding(5)[0] | {"how": "inconsistent"}]
     defences = {"shut_out": "10 s", "fair_queueing": {}}

@@ -34,7 +34,7 @@ def block_latency_ns(done: Ran, start_ns: int, end_ns: int) -> int:
     return taken[len(taken) // 2]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_delay_rule_delays_while_it_lasts(tmp_path: Path) -> None:
     """A commit takes four hops after the proposal leaves: 30 ms on each are 120 ms."""
     rule = {"kind": "delay", "from": EVERYONE, "amount": "30 ms", "start": "1 s", "end": "3 s"}
@@ -168,7 +168,7 @@ def test_a_tree_takes_the_load_off_the_leader(tmp_path: Path) -> None:
     assert taken["tree"] * 3 < taken["star"] * 2
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_shared_lane_borrows_what_an_isolated_one_may_not(tmp_path: Path) -> None:
     """Without agents, consensus at 25 % reserve sends four times as fast on shared lanes."""
     slow = {"bandwidth": "40 Mbit/s", "flow_limit": "40 Mbit/s", "consensus_share": "25 %"}
@@ -217,7 +217,7 @@ def test_distance_shows(tmp_path: Path) -> None:
     assert block_latency_ns(far, 0, 3 * SECOND) > block_latency_ns(near, 0, 3 * SECOND) + 150 * MS
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_packet_loss_costs_time_not_messages(tmp_path: Path) -> None:
     """The transport below is reliable: a lost packet is sent again, one round trip later."""
     clean = ran(

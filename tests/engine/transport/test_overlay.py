@@ -48,6 +48,7 @@ def hops(run: Ran, origin: int) -> list[tuple[int, int]]:
     return [(row["source"], row["destination"]) for row in rows]
 
 
+@pytest.mark.fixed_leaders
 def test_messages_follow_the_edges(tmp_path: Path) -> None:
     run = over(tmp_path, RING)
     assert run.verdict == "met", run.evidence
@@ -57,6 +58,7 @@ def test_messages_follow_the_edges(tmp_path: Path) -> None:
     assert hops(run, 5) == [(5, 4), (4, 3), (3, 2), (2, 1)]
 
 
+@pytest.mark.fixed_leaders
 def test_messages_take_directed_edges_one_way_only(tmp_path: Path) -> None:
     one_way = {"graph": {"file": str(tmp_path / "peers.txt"), "directed": True}}
     run = over(tmp_path, RING, one_way, duration="900 ms")
@@ -65,6 +67,7 @@ def test_messages_take_directed_edges_one_way_only(tmp_path: Path) -> None:
     assert hops(run, 5) == [(5, 6), (6, 0), (0, 1)]
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.parametrize(
     "trouble",
     [
@@ -92,6 +95,7 @@ def test_a_route_avoids_a_validator_only_while_it_is_down(tmp_path: Path) -> Non
     assert next_hops == [4, 6, 4]
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 @pytest.mark.parametrize("kind", ["tree", "gossip", "mesh"])
 def test_a_silent_validator_forwards_nothing(kind: str, tmp_path: Path) -> None:
@@ -111,6 +115,7 @@ def test_a_silent_validator_forwards_nothing(kind: str, tmp_path: Path) -> None:
         assert not {row["source"] for row in attacked} & {*silent}
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_an_edge_limits_the_bandwidth_and_pauses_add_to_its_latency(tmp_path: Path) -> None:
     run = over(tmp_path, RING.replace("1 2 10ms", "1 2 10ms 200kbit/s"))

@@ -61,6 +61,7 @@ def test_an_aggregate_of_other_signers_is_verified_again():
     assert first.certificates != second.certificates
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_chonky_bft_after_a_crashed_leader(tmp_path):
     """Verifying 25 timeouts in each of 30 messages would add 260 ms to the next block."""

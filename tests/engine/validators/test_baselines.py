@@ -183,7 +183,7 @@ def test_names_of_messages_are_told_apart_in_traffic(tmp_path: Path) -> None:
     assert all(re.fullmatch(r"[a-z_]+", kind) for kind in kinds)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_full_blocks_are_named_as_the_limit(tmp_path) -> None:
     asked = sections("simplex", duration="8 s", validators={"count": 4}, clients={"rate": "500 /s"})
     asked["consensus"]["max_block_transactions"] = 5

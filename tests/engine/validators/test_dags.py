@@ -98,7 +98,6 @@ def test_batches_that_travel_ahead_of_the_blocks_are_committed(tmp_path: Path, k
     assert 340 < committed(dag(tmp_path, kind, clients=clients, duration="1 s")) <= 400
 
 
-@pytest.mark.slow
 def test_the_transactions_of_agents_are_committed(tmp_path: Path) -> None:
     done = dag(tmp_path, "mysticeti", clients=None, agents=AGENTS, duration="1 s")
     assert done.metric("transactions_committed") > 0

@@ -130,6 +130,7 @@ def test_a_cut_is_as_large_as_the_decision_that_is_its_ticket(tmp_path: Path) ->
         assert size_bytes == pytest.approx(commit_bytes if slot > 4 else 4_812, rel=0.01)
 
 
+@pytest.mark.fixed_leaders
 def test_alpenglow_skips_the_window_of_inconsistent_chunks_at_once(tmp_path: Path) -> None:
     consensus = {"timer_base": "750 ms", "min_block_interval": "400 ms"}
     done = distant(

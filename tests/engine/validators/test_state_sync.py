@@ -149,7 +149,6 @@ def test_the_applications_state_defaults_to_the_registry(tmp_path: Path) -> None
     assert size(agents=AGENTS, consensus={"state_sync": {"application_state": "0 B"}}) == 0
 
 
-@pytest.mark.slow
 def test_transactions_commit_once_across_a_snapshot(tmp_path: Path) -> None:
     done = ran(tmp_path, **absent(agents=AGENTS, duration="3 s"))
     back_ns = rejoin(done)["ended_ns"]

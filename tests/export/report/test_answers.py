@@ -38,7 +38,6 @@ def study(tmp_path_factory):
     return sim.sweep(silent, axes, design="zip", workers=0, out=tmp_path_factory.mktemp("study"))
 
 
-@pytest.mark.slow
 def test_a_calm_run_says_what_it_committed_and_what_was_busiest(tmp_path):
     run = sim.run(sim.load_scenario(NETWORK).set({"duration": "1 s"}), tmp_path)
     why, happened, limit = answer(run)
@@ -69,7 +68,6 @@ def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path
     assert {file.suffix for file in tmp_path.glob("latency.*")} == {".svg", ".png", ".pdf", ".csv"}
 
 
-@pytest.mark.slow
 def test_a_replicate_is_named_with_its_punishments_and_an_untitled_study_by_its_name(tmp_path):
     net = sim.load_scenario({"name": "cheat", "duration": "2 s", "validators": {"count": 4}})
     cheat = net.with_attack("double_vote", nodes={"ids": [3]})

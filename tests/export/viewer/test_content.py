@@ -119,6 +119,7 @@ def test_a_quorum_that_is_lost_after_the_last_commit_is_dated(run_of) -> None:
     assert "could sign until" not in read(run_of("outage").view())[0]
 
 
+@pytest.mark.fixed_leaders
 def test_conflicting_certificates_without_a_fork_are_explained(run_of) -> None:
     text = read(run_of("certified").view())[0]
     assert "Two different blocks were certified in one view. No honest validators" in text
@@ -278,6 +279,7 @@ def test_a_study_shows_its_worst_run_unless_one_is_named(run_of) -> None:
     assert "halted" not in read(named)[0]
 
 
+@pytest.mark.fixed_leaders
 def test_a_long_run_is_merged_and_loses_no_view(run_of, monkeypatch, tmp_path: Path) -> None:
     run = run_of("partition")
     whole = read(run.view())[1]

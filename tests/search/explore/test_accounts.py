@@ -88,6 +88,7 @@ def test_the_genesis_block_keeps_its_name_when_it_is_proposed_again():
     assert " on genesis in view 2" in told
 
 
+@pytest.mark.replay
 def test_a_dag_is_drawn_as_two_validators_held_it_when_they_decided():
     late = [(3, 3, 2, [1], 2), (4, 4, 2, [0], 2), (4, 4, 3, [1, 2], 2), (5, 5, 3, [0], 2)]
     late += [(7, 6, 0, [1], 2), (8, 7, 0, [1, 3], 1)]

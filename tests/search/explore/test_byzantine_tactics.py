@@ -61,7 +61,7 @@ def test_a_report_without_a_value_can_be_given_a_false_one():
     assert any(r.phase == ("ViewChange",) and "certificate" in str(r.value) for r in rules)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("twin", ["Flawed", "Mended"])
 def test_a_certificate_of_an_earlier_height_misleads_an_honest_leader(twin):
     small = network(f"concord_invalid.py:{twin}")
@@ -72,6 +72,7 @@ def test_a_certificate_of_an_earlier_height_misleads_an_honest_leader(twin):
     assert bool(first_fork(small, FalseReports, (0,), faults=faults, begin=7)) == (twin == "Flawed")
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_a_late_rival_block_forks_a_synchronous_protocol_within_its_bound(tmp_path):
     small = network("sync_wait.py:Flawed", 5)

@@ -11,6 +11,8 @@ from sim.search.explore.rounds.schedule import BYZANTINE, STABLE, Step
 from sim.search.explore.rounds.script_rules import delay, drop
 from tests.search.explore.test_wide_space import network
 
+pytestmark = pytest.mark.fixed_leaders
+
 FLAWED = f"{Path(__file__).with_name('timeout_quorums.py')}:VotesAfterItsTimeout"
 FORK = (
     drop(1, Slot("Vote", 1, 0), [1, 2, 3], [1, 2, 3]),

@@ -248,6 +248,7 @@ def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
     assert len(told.lines) < 100
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_faults_strike_at_the_end_of_an_epoch(monkeypatch):
     small = SmallNetwork({"kind": "creto"}, 4, 4, monitors=True, epoch_blocks=3)

@@ -55,7 +55,7 @@ def test_only_a_pipelined_commit_rule_is_granted_several_honest_leaders(kind, ne
     assert network(kind).honest_leaders == needed
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(("declared", "counts"), [(None, False), (3, True), (4, False)])
 def test_hotstuff_needs_more_honest_leaders_than_a_rotation_of_four_has(tmp_path, declared, counts):
     small = network(hotstuff_that_declares(tmp_path, declared))

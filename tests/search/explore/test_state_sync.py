@@ -29,6 +29,7 @@ def with_small_store(node: WatchedNode) -> WatchedNode:
     return node
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 @pytest.mark.parametrize("kind", ["creto", "simplex"])
 def test_a_validator_that_is_copied_in_every_round_rejoins_with_a_snapshot(kind):

@@ -109,7 +109,7 @@ def test_a_heavy_validator_is_byzantine_too(tmp_path):
     assert found.store(tmp_path).outcome == "violated"
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_leader_that_waits_for_heads_stalls_when_light_validators_crash():
     waits = HEADS.replace("QuorumOfHeads", "WaitsForHeads")
     assert searched(waits, (lopsided(4, 3),), 200)[1].finding.broke == "standstill"

@@ -23,7 +23,7 @@ from tests.support.paths import ROOT, python_path
 
 LINES = 15
 """Most lines of YAML of a shrunk scenario, comments apart."""
-QUICK = ("quorum off by one", "penalty that forgets unbonded stake")
+QUICK = ("quorum off by one",)
 MISSED = ("lost persistence",)
 """Too few scenarios show this bug. The random schedules of `tests/protocol` find it."""
 
@@ -68,12 +68,14 @@ def found_and_shrunk(name: str, out: Path) -> None:
     assert "violated" in ran.stdout
 
 
+@pytest.mark.replay
 @pytest.mark.integration
 @pytest.mark.parametrize("name", QUICK)
 def test_the_search_finds_a_planted_bug(name: str, tmp_path: Path) -> None:
     found_and_shrunk(name, tmp_path)
 
 
+@pytest.mark.replay
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in PLANTS if name not in QUICK + MISSED])
 def test_the_search_finds_every_planted_bug(name: str, tmp_path: Path) -> None:

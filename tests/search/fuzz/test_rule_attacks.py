@@ -36,7 +36,7 @@ def test_a_drawn_attack_is_valid_and_sends_nothing_after_healing():
             assert milliseconds(attack["end"]) + lag_ms <= HEAL_MS
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_fuzzer_draws_such_attacks_and_runs_them():
     scenarios = (draw(3, number) for number in range(60))
     attacked = [each for each in scenarios if "message_rules" in str(each.get("adversaries"))]

@@ -235,6 +235,7 @@ def test_a_search_states_its_bound(tmp_path: Path) -> None:
     assert found.bound_ppm == upper_bound_ppm(0, found.tally.below)
 
 
+@pytest.mark.replay
 @pytest.mark.integration
 def test_a_search_without_a_run_within_fault_tolerance_bounds_nothing(tmp_path: Path) -> None:
     found = fuzz(seed=4, runs=1, workers=0, out=tmp_path)

@@ -272,7 +272,7 @@ def test_the_number_of_volumes_can_bind_first(tmp_path) -> None:
     assert "runs do not apply it" in dict(words.facts())["limit untested"]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_plan_expects_the_view_that_a_run_of_its_machines_has() -> None:
     """With too short an estimate, the view timer leaves no room for the voters' wait."""
     changes = {"agents": None, "adversaries": [], "operations": [], "expect": [], "duration": "3 s"}

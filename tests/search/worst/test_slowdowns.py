@@ -124,7 +124,7 @@ def test_requests_that_a_short_run_leaves_waiting_are_not_denied(tmp_path: Path)
     assert found.answer().count("50 % of the stake") <= 1
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_halt_by_rules_is_followed_until_it_counts_as_lasting(tmp_path: Path) -> None:
     found = by_rules(BATCHED, tmp_path, "halt", stake="50 %", rules=8)
     assert found.stake == 0.5

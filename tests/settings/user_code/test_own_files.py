@@ -68,7 +68,7 @@ def test_an_own_fault_breaks_an_own_invariant():
     assert "few_views_lost broken" in verdict.evidence[0]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_copy_of_a_shipped_protocol_and_its_module_run_like_it():
     shutil.copy(ROOT / "sim/protocol/baselines/pbft.py", "lab")
     kinds = ("pbft", "pbft.py:Pbft", "sim.protocol.baselines.pbft:Pbft")

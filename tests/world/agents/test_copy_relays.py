@@ -125,7 +125,8 @@ def test_one_copy_enters_each_zone_and_takes_one_more_hop():
 def test_the_gateway_replaces_a_zones_dead_relay_and_then_avoids_it():
     zoned = spreading(world(s.TransactionRelays()), zones=(0, 1, 2, 3, 4, 4, 6, 7, 7))
     held, sent = settled(zoned, changes.NodeDown(4))
-    assert sent["resent_batch", 0, 1] == 1
+    # Only the batches that were sent before the first timeout can have used the dead relay.
+    assert 1 <= sent["resent_batch", 0, 1] <= len(held) // 8
     assert max(times[5] for times in held) < 3 * SECOND
 
 
@@ -182,6 +183,7 @@ def script_of(faults, nodes):
     return tuple((t * MS, what) for t, what in sorted([*faults, *asks], key=lambda row: row[0]))
 
 
+@pytest.mark.replay
 @pytest.mark.integration
 @pytest.mark.parametrize(
     ("seed", "changed"),

@@ -143,11 +143,12 @@ def test_a_crashed_entry_is_tried_anew_and_then_gone_around() -> None:
 def test_relays_slow_down_with_their_node_and_refuse_what_is_too_much() -> None:
     tight = replace(RELAY, station=s.Station(servers=1, service_ns=MS, queue=3))
     model = made(tight)
-    model.apply(changes.ServiceRate(node=4, service_ppm=50 * PPM))
+    for node in range(6):
+        model.apply(changes.ServiceRate(node=node, service_ppm=50 * PPM))
     model.advance(2 * SECOND)
     found = model.drain(final=True)
     traffic, stations = found.traffic, found.stations
-    slow = (stations["class"] == kinds.STATIONS.index("relay")) & (stations["station"] == 4)
+    slow = stations["class"] == kinds.STATIONS.index("relay")
     assert stations["busy_ns"][slow].sum() == 50 * MS * stations["served"][slow].sum() > 0
     full = traffic["reason"] == kinds.RELAY_FULL
     assert traffic["messages"][full].sum() > 50

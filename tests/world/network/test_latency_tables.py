@@ -183,7 +183,7 @@ def test_a_run_keeps_its_data_frame_and_agents_use_it() -> None:
     assert CliRunner().invoke(app, ["verify", str(run.path)]).exit_code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_memory_grows_with_the_cells_of_a_matrix() -> None:
     def peak(count: int) -> int:
         names = [f"p{i}" for i in range(count)]
@@ -289,7 +289,7 @@ def test_agents_are_refused_in_too_many_regions() -> None:
         sim.load_scenario({"validators": validators, "agents": {"count": 9, "workload": workload}})
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["measured", "bad_morning"])
 def test_the_shipped_examples_meet_what_they_expect(name: str) -> None:
     assert sim.run(f"networks/{name}").verdict == "met"

@@ -183,7 +183,7 @@ def test_hosts_as_an_array() -> None:
     assert array.dtype == np.int32
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @settings(max_examples=300, deadline=None)
 @given(st.data())
 def test_the_choice_of_a_replica_is_the_same_compiled(data: DataObject) -> None:

@@ -115,6 +115,7 @@ def test_functions_stay_readable() -> None:
     assert not long
 
 
+@pytest.mark.integration
 def test_every_module_says_what_it_owns() -> None:
     assert not [_name(path) for path in SOURCES if not ast.get_docstring(_nodes(path)[0])]
 

@@ -10,8 +10,8 @@ from os import times  # Some tests replace `os.times`.
 
 import pytest
 
-CPU_LIMITS_S = {"benchmark": float("inf"), "slow": 900, "integration": 50, "quick": 15}
-"""The limit for one test, or for its fixtures. Each is several times the tier's longest test.
+CPU_LIMITS_S = {"benchmark": float("inf"), "slow": 900, "integration": 60, "quick": 30}
+"""The limit for one test, or for its fixtures. Each leaves room for compiling a kernel.
 They count CPU time, including that of child processes, because wall time depends on other load."""
 
 

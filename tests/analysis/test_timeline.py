@@ -103,7 +103,7 @@ def test_an_attack_is_not_punished_for_the_offences_of_others(tmp_path: Path) ->
     assert card.table.rows[1][0].endswith(": amnesia crash (0, 1, 2)")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_shared_validator_counts_for_the_attack_that_made_it_offend(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,

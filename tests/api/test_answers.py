@@ -195,7 +195,7 @@ def test_paused_runs_count_in_the_cpu_time_of_a_search(place):
     assert read_search(cut.path)["cpu_s"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
     words = "resilience lab.yaml --by validator --largest 1 --workers 0 --json"
     folder = json.loads(invoke(*words.split()).stdout)["path"]

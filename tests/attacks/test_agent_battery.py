@@ -107,6 +107,7 @@ def test_it_is_deterministic(kind: str, struck: dict[str, Ran], tmp_path: Path) 
     assert again.digests() == struck[kind].digests()
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_table_of_faults_says_when_it_was_on(kind: str, struck: dict[str, Ran]) -> None:
     rows = struck[kind].rows("faults", kind=kind)

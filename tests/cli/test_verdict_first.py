@@ -60,7 +60,7 @@ def test_a_suggested_command_is_whole_on_a_narrow_screen(monkeypatch) -> None:
     assert f"creto-sim show {lines[-1]} --causes tests it." in lines
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_met_never_stands_alone_above_a_run_that_served_nobody_in_time() -> None:
     """No commit takes as little as a millisecond, and the scenario expects only safety."""
     hollow = {"duration": "1 s", "clients": {"rate": "100 /s"}, "request_deadline": "1 ms"}

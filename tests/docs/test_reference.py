@@ -63,14 +63,14 @@ def test_every_field_of_the_settings_is_on_a_page(pages: dict[str, str]) -> None
     assert not [name for name in sorted(names) if f"| `{name}` |" not in text]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_every_key_has_an_example_that_is_valid(keys: list[DocumentedKey]) -> None:
     errors = {key.path: validate(merged(base(), example_of(key)))[1] for key in keys}
     assert len(errors) > 1000
     assert not {path: found for path, found in errors.items() if found}, REMEDY
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_printed_examples_load_as_the_page_says(
     keys: list[DocumentedKey], tmp_path: Path
 ) -> None:

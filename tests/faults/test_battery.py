@@ -109,6 +109,7 @@ def test_it_does_what_its_docstring_says(
     assert case.moves(*figures), figures
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_is_on_the_record_and_harms_nobody_honest(kind: str, faulty: dict[str, Ran]) -> None:
     done = faulty[kind]

@@ -100,7 +100,6 @@ def test_an_attack_is_blamed_and_not_the_fault_beside_it(name: str, tmp_path: Pa
     assert words in found.incidents[0].summary
 
 
-@pytest.mark.slow
 def test_a_flood_is_blamed_for_the_queues_of_its_victims(tmp_path: Path) -> None:
     """Two attackers send twice as much as the downlink of their victim can take."""
     flood = attack("invalid_signature_flood", every="2 ms", signatures=8, nodes={"ids": [5, 6]})
@@ -239,7 +238,6 @@ def test_a_crash_within_a_stall_that_happens_anyway_is_no_cause(tmp_path: Path) 
     assert stop.unexplained_ns == ((stop.from_ns, 5 * 10**9),)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "kinds"),
     [

@@ -80,7 +80,6 @@ def test_a_validator_that_was_unheard_loses_no_transactions(
     assert 760 < committed(done) <= 800
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("attack", ATTACKS)
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_byzantine_validator_stops_nothing(tmp_path: Path, kind: str, attack: str) -> None:

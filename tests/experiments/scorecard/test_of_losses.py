@@ -64,7 +64,7 @@ def test_the_data_lost_is_the_percentile_of_the_assumed_lag():
     assert (rto.verdict, rto.reason) == ("open", "the outcome of a loss is not confirmed by a run")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("load", "stays_unserved", "verdict", "has_reason"),
     [

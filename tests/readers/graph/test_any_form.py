@@ -146,7 +146,7 @@ WRITERS = {
 EDGE_LISTS = ("table", "dictionaries")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("form", WRITERS)
 def test_a_graph_never_becomes_another_network(form):
     read = 0

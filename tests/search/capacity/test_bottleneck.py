@@ -290,7 +290,7 @@ def with_budget(link_share: str) -> dict[str, Any]:
     return sections
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_savings_do_not_hide_the_limit_of_a_budget_for_transactions(tmp_path: Path) -> None:
     found = searched(tmp_path, with_budget("25 %"))
     sustained_per_s = 0.25 * LANE_BITS_PER_S / 4 / TRANSACTION_BITS

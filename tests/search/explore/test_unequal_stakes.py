@@ -49,7 +49,7 @@ def test_lopsided_stakes_allow_more_faulty_validators_than_equal_ones(resilience
         assert may_be_faulty(lopsided(size, resilience), model)[0] > by_heads
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_quorum_of_heads_forks_only_with_unequal_stakes_and_the_engine_agrees(tmp_path):
     assert searched(HEADS, (), 30)[1].finding is None
     request, covered = searched(HEADS, (lopsided(4, 3),), 300)

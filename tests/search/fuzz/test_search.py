@@ -228,7 +228,7 @@ def test_a_search_is_the_same_on_any_workers(tmp_path: Path) -> None:
     assert found[0].failed == 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_search_states_its_bound(tmp_path: Path) -> None:
     found = fuzz(seed=4, runs=6, workers=0, out=tmp_path)
     assert 0 < found.tally.below < 6

@@ -51,7 +51,6 @@ def test_the_answer_is_the_cheapest_success_at_full_size(stopped, tmp_path, monk
     assert shows("slow", found.scenario_file)
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("without_known_attacks")
 def test_only_an_own_attack_that_did_not_run_is_said_not_to_have_run(tmp_path):
     scenario = late(ROTATING, "batch", "330 ms")

@@ -38,7 +38,6 @@ def baseline(kind: str) -> dict[str, Any]:
     }
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("short_budget")
 @pytest.mark.parametrize("goal", ["halt", "fork", "censor", "slow"])
 def test_a_short_budget_gives_the_price_of_the_known_attacks(goal: str, tmp_path: Path) -> None:

@@ -92,7 +92,7 @@ BATCHED = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_rules_deny_the_service_of_clients(tmp_path: Path) -> None:
     found = by_rules(BATCHED, tmp_path, "deny", rules=8)
     assert found.stake == 0.25
@@ -245,7 +245,7 @@ def test_an_attack_gets_no_credit_for_what_the_faults_of_its_scenario_do(tmp_pat
     assert (found.stake, found.errors) == (None, ())
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_graph_of_peers_is_cut_if_seats_are_granted(tmp_path: Path) -> None:
     found = by_rules(hub(tmp_path), tmp_path, "halt", rules=1, grant="seats")
     assert found.best.adversaries == [{"kind": "silent", "nodes": {"ids": [0]}}]

@@ -35,12 +35,8 @@ def life(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     ]
     compliance = {
         "audit": {"inspect_every": "3 s", "witnesses": {"ids": [2, 4]}},
-        "access": {"cache": "500 ms", "lock_out": "200 ms", "failures": 2, "session": "5 s"},
-        "people": [
-            PEOPLE[0] | {"rate": "40 /s"},
-            *PEOPLE[1:],
-            {"name": "eve", "roles": ["operator"]},
-        ],
+        "access": {"cache": "500 ms", "lock_out": "1 s", "failures": 2, "session": "5 s"},
+        "people": [*PEOPLE, {"name": "eve", "roles": ["operator"]}],
         "services": [SERVICE],
         "data": {
             **DATA,

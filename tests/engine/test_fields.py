@@ -526,7 +526,6 @@ def excused(kind: type[Any], name: str) -> bool:
     return name == "kind" or name in NOT_THE_ENGINE_S.get(kind.__name__, ())
 
 
-@pytest.mark.slow
 def test_every_field_of_a_scenario_is_read(tmp_path: Path) -> None:
     kinds = reachable(Scenario)
     assert len(kinds) > 60

@@ -8,10 +8,9 @@ import pytest
 from notebooks.evidence import deployments
 from notebooks.evidence.bug_searches import scored
 from notebooks.evidence.catalogue import MEASUREMENTS
-from notebooks.evidence.fingerprints import TOLERANCE
 from notebooks.evidence.measurement import ORIGIN
 from sim.search.explore.scoring.mutants import CAUGHT, OBVIOUS, RAISES, SURVIVED
-from tests.support.figures import unless_outdated
+from tests.support.figures import unless_outdated, within_tolerance
 
 
 def stored(name: str) -> pl.DataFrame:
@@ -112,5 +111,5 @@ def test_a_score_leaves_out_what_any_run_shows_and_what_has_its_own_tactic() -> 
 @pytest.mark.replay
 @unless_outdated("published")
 def test_a_new_run_gives_the_stored_latencies() -> None:
-    expected = [pytest.approx(row, rel=TOLERANCE) for row in published("unbatched/10")]
+    expected = [within_tolerance(row) for row in published("unbatched/10")]
     assert deployments.latencies("unbatched/10").to_dicts() == expected

@@ -10,10 +10,9 @@ import pytest
 import sim
 from notebooks.evidence import findings, leader_rates
 from notebooks.evidence.catalogue import MEASUREMENTS
-from notebooks.evidence.fingerprints import TOLERANCE
 from notebooks.evidence.measurement import ORIGIN
 from sim.search.worst.halting import halting_gap_ns
-from tests.support.figures import unless_outdated
+from tests.support.figures import unless_outdated, within_tolerance
 
 FINDINGS = {False: MEASUREMENTS["findings"], True: MEASUREMENTS["findings_repaired"]}
 """The measurement of the repaired design, and that of the other two."""
@@ -123,4 +122,4 @@ def test_each_figure_is_that_of_the_attack_which_is_worse_for_it() -> None:
 @pytest.mark.parametrize("name", ["silence_repaired", "framing_phase7", "framing_coded"])
 def test_a_new_run_gives_the_stored_cell(name: str) -> None:
     measurement, found = FINDINGS[name.endswith("_repaired")], findings.measured(name)
-    assert found == pytest.approx(stored(name), rel=TOLERANCE), f"run {measurement.command}"
+    assert found == within_tolerance(stored(name)), f"run {measurement.command}"

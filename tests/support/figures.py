@@ -1,7 +1,8 @@
-"""A marker for tests that compare a new run with published figures."""
+"""Support for tests that compare a new run with published figures."""
 
 import pytest
 
+from notebooks.evidence.fingerprints import TOLERANCE
 from notebooks.evidence.measurement import outdated
 
 
@@ -9,3 +10,9 @@ def unless_outdated(*measurements):
     """Skip a test while the pages mark one of these measurements as outdated."""
     marked = sorted(outdated() & set(measurements))
     return pytest.mark.skipif(bool(marked), reason=f"marked as outdated: {', '.join(marked)}")
+
+
+def within_tolerance(row):
+    """Return a stored row whose numbers also match values within the figures' tolerance."""
+    numbers = (name for name, value in row.items() if type(value) in (int, float))
+    return row | {name: pytest.approx(row[name], rel=TOLERANCE) for name in numbers}

@@ -129,7 +129,7 @@ def _beyond_retry_budget(account: MachineAccount, late: int) -> Iterator[LoadFin
     if agents is None or (budget := agents.retries.budget) is None:
         return
     kinds = (kind for group in GROUPS.values() for kind in group)
-    offered = Outcomes(account.tables, end_ns=account.ended_ns).of(*kinds).offered[late:].sum()
+    offered = int(Outcomes(account.tables, end_ns=account.ended_ns).of(*kinds).offered[late:].sum())
     traffic = account.tables("traffic").filter(pl.col("second") >= late, lane="agents")
     counts = few(traffic.group_by("outcome", "reason").agg(pl.sum("messages")))
     per_request = counts.filter(outcome="retried")["messages"].sum() / max(1, offered)

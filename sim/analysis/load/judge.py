@@ -225,7 +225,8 @@ class _LoadJudge:
 
     def _late_growth(self, requests: RequestCounts) -> float:
         late = slice(self._seconds // 2, self._seconds)
-        return float(requests.entered["waiting"][late].sum() / max(1, requests.offered[late].sum()))
+        offered = int(requests.offered[late].sum())
+        return float(requests.entered["waiting"][late].sum() / max(1, offered))
 
     def _growing_queues(self) -> Iterator[LoadFinding]:
         """Yield the stations whose waits grow. One among many holds back too little traffic."""

@@ -77,17 +77,17 @@ class LostRequests:
 
     def share(self, first: int, end: int) -> float:
         """Return the lost share of the requests between two seconds."""
-        offered = self._requests.offered[first:end].sum()
+        offered = int(self._requests.offered[first:end].sum())
         return min(1.0, float(self.counts[first:end].sum() / max(1, offered)))
 
     def are_many(self, first: int, end: int) -> bool:
         """Return whether more are lost between two seconds than a carried load may lose."""
-        return self._is_many(self.counts[first:end].sum(), first, end)
+        return self._is_many(int(self.counts[first:end].sum()), first, end)
 
     def are_few_without(self, reasons: set[str], first: int, end: int) -> bool:
         """Return whether few are lost between two seconds, apart from those with some reasons."""
         apart = sum(self._failed[why][first:end].sum() for why in reasons & self._failed.keys())
-        return not self._is_many(self.counts[first:end].sum() - apart, first, end)
+        return not self._is_many(int(self.counts[first:end].sum() - apart), first, end)
 
     def _is_many(self, lost: int, first: int, end: int) -> bool:
         return bool(lost > max(FEW_LOST, LOST * self._requests.offered[first:end].sum()))

@@ -223,7 +223,8 @@ class _LoadRows:
         if unit == "count":
             values = values * 1e18 / np.where(is_gap, usual_ns, lengths)
         spans = Spans(stamps_ns, np.where(is_empty, inner_ns[0], ends_ns), values)
-        return spans, (is_empty.sum(), is_held.sum(), (lengths[is_held] / usual_ns - 1).sum())
+        missing_rows = float((lengths[is_held] / usual_ns - 1).sum())
+        return spans, (int(is_empty.sum()), int(is_held.sum()), missing_rows)
 
     def _note_gaps(self, counts: list[float], unit: str | None, rows: int) -> None:
         empty, held, missing = counts

@@ -7,6 +7,7 @@ validators, the size of a signature and the limits on a block's content.
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Any, Final
 
 from sim.protocol.messages import (
@@ -84,6 +85,14 @@ _PARENTS_PER_VALIDATOR = 16
 _ENCODED_REF_BYTES = 64
 _ENCODED_ITEM_BYTES = 96
 """Upper bounds on the canonical encoding of a payload reference, and of a block's other items."""
+
+
+@lru_cache(maxsize=16)
+def _largest_offer_bytes(sizes: Sizes) -> int:
+    """Cached, because an offer has thousands of parts and a search builds many short runs."""
+    checkpoint = Checkpoint(0, 0, b"", (b"",) * LEDGER_CHUNKS)
+    offer = SnapshotOffer(0, 0, (b"",) * OFFERED_EPOCHS, (checkpoint,) * OFFERED_CHECKPOINTS)
+    return part_size_bytes(offer, sizes)
 
 
 def _payload_bytes(parameters: ConsensusParameters, transaction_bytes: int) -> int:
@@ -179,13 +188,11 @@ class Limits:
     def _catching_up(self) -> dict[type, int]:
         """Return the limits of the messages of block sync and state sync, without their frame."""
         closing = self.proof + self.certificate
-        checkpoint = Checkpoint(0, 0, b"", (b"",) * LEDGER_CHUNKS)
-        offer = SnapshotOffer(0, 0, (b"",) * OFFERED_EPOCHS, (checkpoint,) * OFFERED_CHECKPOINTS)
         return {
             BlocksRequest: 2 * FIELD_BYTES + ID_BYTES,
             BlocksResponse: FIELD_BYTES + self._parameters.sync_blocks * self.block + closing,
             SnapshotRequest: 2 * FIELD_BYTES,
-            SnapshotOffer: self._size(offer),
+            SnapshotOffer: _largest_offer_bytes(self.sizes),
             ChunkRequest: 3 * FIELD_BYTES,
             Chunk: 5 * FIELD_BYTES + LARGEST_CHUNK_BYTES + self.block + closing,
         }

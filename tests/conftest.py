@@ -56,6 +56,15 @@ def monkeypatch(monkeypatch):
                 names[name] = original
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _unload_user_files():
+    """Every run checks the state of all loaded user files, so keep them from piling up."""
+    yield
+    if own := sys.modules.get("sim.settings.user_code.own"):
+        while own._EXECUTED:
+            sys.modules.pop(own._EXECUTED.popitem()[0], None)
+
+
 _OBJECTS_PER_COLLECTION = 50_000
 """With Python's 700, a test that builds many objects spends most of its time collecting."""
 

@@ -19,12 +19,16 @@ SHIPPED = sorted(
 SHORTENED = {
     "a_day": ["duration=30s", "record.step=1s"],
     "clouds/lose_any_region": ["duration=10s"],
+    "designs/erasure_codes": ["duration=5s"],
+    "designs/on_target": ["duration=10s"],
+    "designs/repaired": ["duration=10s"],
     "findings/calm_long_repaired": ["duration=10s"],
     "findings/large_blocks_repaired": ["duration=10s"],
     "findings/mute_denial_repaired": ["duration=10s"],
     "findings/mute_leader_repaired": ["duration=10s"],
     "findings/spoiled_turns_repaired": ["duration=10s"],
     "findings/ten_minutes_repaired": ["duration=10s"],
+    "networks/coded_thousand": ["duration=1s"],
 }
 QUICK = ("smoke", "seven_nodes", "thousand_agents", "live", "transaction_relays")
 MILLION = (

@@ -29,9 +29,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def slow_after(count: int, cases: Iterable[object]) -> list[object]:
-    """Mark all but the first `count` cases of a parametrized test as slow."""
+    """Mark all but the first `count` cases as slow. A tuple holds the arguments of one case."""
+    rows = (case if isinstance(case, tuple) else (case,) for case in cases)
     slow = pytest.mark.slow
-    return [pytest.param(case, marks=slow if n >= count else ()) for n, case in enumerate(cases)]
+    return [pytest.param(*row, marks=slow if n >= count else ()) for n, row in enumerate(rows)]
 
 
 def tier_of(item: pytest.Item) -> str:

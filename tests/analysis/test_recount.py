@@ -64,7 +64,7 @@ def differences(done: Any) -> list[str]:
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("name", WORLDS)
 def test_the_recount_finds_the_same_figures(name: str, tmp_path: Path) -> None:
     sections = {"duration": "6 s", "agents": AGENTS, "validators": SEVEN, **WORLDS[name]}

@@ -25,7 +25,7 @@ def flat(text: object) -> str:
     return " ".join(str(text).split())
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_run_of_five_equal_stakes_states_two_thirds_everywhere(tmp_path):
     halted = sim.load_scenario(FIVE).with_fault("crash", nodes={"ids": [3, 4]}, at="1 s")
     run = sim.run(halted, tmp_path, progress=False)

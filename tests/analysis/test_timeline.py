@@ -26,7 +26,7 @@ ECLIPSE = Eclipse(kind="eclipse", nodes=RandomAgents(random=3), victims=AgentIds
 CENSOR = Censor(kind="censor", nodes=Ids(ids=(0,)), agents=AgentIds(ids=(7,)))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_course_of_double_voting() -> None:
     outcome = shared_run(THREATS / "double_voting.yaml")
     seen = course(open_run(outcome.path))
@@ -73,7 +73,7 @@ def test_a_silence_that_ends_is_recovered_from(tmp_path: Path) -> None:
     assert row["detected_ns"] is row["punished_ns"] is row["excluded_ns"] is None
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_an_attack_is_not_punished_for_the_offences_of_others(tmp_path: Path) -> None:
     stakes = [100_000 * each for each in (14, 12, 11, 10, 9, 9, 8, 7, 6, 6, 5, 3)]
     regions = ["aws:us-east-1", "aws:us-west-2", "aws:eu-central-1"]
@@ -180,7 +180,7 @@ def test_recovery_is_the_end_of_the_last_stall(
     assert (usual, *_recovery(waits, 100, end + 1, STALL * usual if usual else 50)) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_fault_does_not_get_the_recovery_time_of_a_later_one(tmp_path: Path) -> None:
     half = {"ids": [0, 1]}
     network = {

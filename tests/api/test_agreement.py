@@ -101,7 +101,7 @@ def test_to_pandas_names_the_missing_libraries(
             frame.to_pandas()
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_several_results_are_each_compared_with_the_first(runs: list[sim.Result]) -> None:
     a, b, c = runs
     found = sim.compare(a, b, str(c.path))

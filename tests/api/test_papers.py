@@ -190,7 +190,7 @@ def test_labels_tell_points_apart_and_fit_the_figure(starved: sim.Result) -> Non
     assert (labels[0], len(set(labels))) == ("simplex; 900; 1 kB", 12)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_point_chooses_the_slice(starved: sim.Result) -> None:
     axes = starved.plot("commit_latency_p50", point=1).axes[0]
     assert axes.get_title("left").endswith("(clients size 100 B)")
@@ -200,7 +200,7 @@ def test_a_point_chooses_the_slice(starved: sim.Result) -> None:
         starved.plot("commit_latency_p50", point=12)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_report_names_points_as_the_figures_do(starved: sim.Result, monkeypatch) -> None:
     monkeypatch.setattr("sim.export.report.page.can_draw", lambda: False)
     page = starved.report().read_text(encoding="utf-8")

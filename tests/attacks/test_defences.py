@@ -16,6 +16,7 @@ from sim.protocol.peer_defences import LONGEST_SHUT_OUT_NS, ShutOuts
 from sim.settings.errors import ScenarioErrors
 from tests.adversaries.shut_outs import campaign
 from tests.engine.worlds import AGENTS, EAST, EUROPE, WEST, Ran, ran, scenario
+from tests.tiers import slow_after
 
 FAIR: dict[str, Any] = {"fair_queueing": {}}
 BOTH: dict[str, Any] = {**FAIR, "shut_out": "300 ms"}
@@ -51,7 +52,7 @@ def calm(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return flooded(tmp_path_factory.mktemp("calm"), None)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_draws_by_weight_do_not_keep_a_validator_on_a_slow_link_behind() -> None:
     slow = {"kind": "throttle", "nodes": {"ids": [14]}, "at": "0 s", "bandwidth_left": "1 %"}
     down = {"kind": "crash", "nodes": {"ids": [14]}, "at": "1 s", "until": "3 s"}
@@ -70,8 +71,8 @@ def test_a_few_flooders_get_only_the_shares_of_their_connections(calm: Ran, tmp_
     assert flooded(tmp_path, "requests").metric("blocks_committed") > 0.8 * blocks
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("what", ["forged_votes", "valid_votes", "blocks"])
+@pytest.mark.integration
+@pytest.mark.parametrize("what", slow_after(1, ["forged_votes", "valid_votes", "blocks"]))
 def test_fair_queueing_keeps_the_block_rate(what: str, calm: Ran, tmp_path: Path) -> None:
     blocks = calm.metric("blocks_committed")
     assert flooded(tmp_path, what).metric("blocks_committed") < 0.6 * blocks

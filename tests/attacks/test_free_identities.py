@@ -42,7 +42,7 @@ def test_idle_peers_delay_a_broadcast_that_goes_to_all_at_once(calm_blocks, tmp_
     assert with_idle_peers(tmp_path, 14, {}).metric("blocks_committed") < calm_blocks / 2
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("deposit", [0, 10**5])
 @pytest.mark.parametrize("key", ["members_first", "small_stakes_last"])
 def test_idle_peers_neither_slow_the_members_nor_get_the_smallest_slashed(

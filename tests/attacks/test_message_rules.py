@@ -180,7 +180,7 @@ def test_a_message_that_is_held_at_the_end_of_the_attack_still_arrives() -> None
     assert wait_ns(probe) > wait_ns(run(PASS, nodes=(0, 1)))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("load", [BATCHED, AGENTS], ids=["clients", "agents"])
 def test_late_batches_hold_up_the_voters_that_lack_them(load: dict[str, Any]) -> None:
     late = {"message": "batch", "action": "delay", "amount": "200 ms", "to": {"weight": "50 %"}}

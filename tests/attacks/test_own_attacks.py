@@ -10,6 +10,7 @@ import sim
 from sim.engine.probe import Probe
 from tests.adversaries.liveness_plants import nobody_asks_for_certificates, one_request_for_all
 from tests.engine.worlds import AGENTS, MS, SECOND, WEST, ran
+from tests.tiers import slow_after
 
 
 def attack(name: str, ids: list[int]) -> list[dict[str, Any]]:
@@ -71,8 +72,10 @@ def hiding_a_certificate(name: str, ids: list[int]) -> Probe:
     return Probe(sim.load_scenario("designs/repaired", changes)).run()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("name", "ids"), [("UseUpPulls", [3]), ("Strand", [3, 4, 5])])
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("name", "ids"), slow_after(1, [("UseUpPulls", [3]), ("Strand", [3, 4, 5])])
+)
 def test_hiding_a_certificate_from_half_costs_views_but_breaks_no_bound(
     name: str, ids: list[int]
 ) -> None:

@@ -76,7 +76,7 @@ def keeping_behind(changes, **settings):
     return repaired([LEAST_STAKE] + [STAKE] * 6, fast | changes)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_withheld_blocks_and_false_claims_get_no_validator_jailed():
     jailing = {"ledger.min_signed": "10 %", "ledger.max_downtime_loss": None}
     done = keeping_behind({"duration": "8 s"} | jailing)
@@ -84,7 +84,7 @@ def test_withheld_blocks_and_false_claims_get_no_validator_jailed():
     assert blocks_behind(done, 0) < 28
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_views_end_in_time_when_attackers_keep_a_validator_behind_and_then_fall_silent():
     timers = {"consensus.timer_max": "2 s", "consensus.stable_from": "0 s"}
     assert keeping_behind({"duration": "13 s"} | timers, silent="6 s").violations == ()

@@ -12,6 +12,7 @@ from sim.analysis.timeline import course
 from tests.attacks import agent_effects, effects
 from tests.attacks.effects import HOTSTUFF, Settings, owned
 from tests.engine.worlds import AGENTS, MS, SECOND, Ran, on_disk, ran
+from tests.tiers import slow_after
 
 OWN = "pester.py:Pester"
 OWN_SOURCE = '''
@@ -69,8 +70,8 @@ def spans(done: Ran, node: int, index: int = 0) -> list[tuple[int, int | None]]:
     return [(begin, ends[i] if i < len(ends) else None) for i, begin in enumerate(begins)]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(1, KINDS))
 def test_an_attack_does_nothing_while_its_trigger_does_not_hold(kind: str, tmp_path: Path) -> None:
     waiting = attacked(tmp_path / "waiting", kind, when={"views": {"from": 100_000}})
     too_late = attacked(tmp_path / "late", kind, start="1199999999 ns")
@@ -82,8 +83,8 @@ def test_an_attack_does_nothing_while_its_trigger_does_not_hold(kind: str, tmp_p
     assert first_second[0].equals(first_second[1])
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(1, KINDS))
 def test_an_attack_is_shown_from_when_its_trigger_holds(kind: str, tmp_path: Path) -> None:
     done = attacked(tmp_path, kind, when={"views": {"from": 4}})
     blocks = done.frame("blocks").sort("proposed_ns", descending=True)

@@ -12,6 +12,7 @@ from sim.engine.build import Replicate
 from tests.attacks.effects import CASES, VIOLATED, one_of_each, owned
 from tests.attacks.rows import Rows
 from tests.engine.worlds import AGENTS, SECOND, WEST, Ran, ran, world
+from tests.tiers import slow_after
 
 TEN: dict[str, Any] = {
     "duration": "12 s",
@@ -81,8 +82,8 @@ def test_the_guilty_are_convicted_when_the_sides_meet_and_nobody_else(
     }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2, 3, 4])
+@pytest.mark.integration
+@pytest.mark.parametrize("seed", slow_after(1, [1, 2, 3, 4]))
 def test_below_the_limit_no_schedule_of_partitions_breaks_anything(
     seed: int, tmp_path: Path
 ) -> None:

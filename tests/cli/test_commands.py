@@ -183,7 +183,7 @@ def test_a_wrong_count_is_refused(call: Callable[..., Result], text: str, said: 
     assert (result.exit_code, said in result.stderr) == (2, True)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_help_of_each_command_has_its_options_and_no_python_types(
     call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch
 ) -> None:

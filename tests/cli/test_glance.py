@@ -177,7 +177,6 @@ def test_transactions_that_no_quorum_has_confirmed_are_named_beside_the_committe
     assert remark("transactions_committed", dict.fromkeys(metrics, 9)) == ""
 
 
-@pytest.mark.slow
 def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     expect = [{"metric": "blocks_committed", "at_least": least} for least in (1, 2, 500, 600)]
     lines = ran({"duration": "500 ms", "validators": {"count": 4}, "expect": expect})
@@ -188,7 +187,6 @@ def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     assert sum(bool(re.match("(met|missed): blocks committed at least", e)) for e in shown) == 4
 
 
-@pytest.mark.slow
 def test_a_met_expectation_is_printed_if_it_says_what_was_not_tested() -> None:
     lines = ran({**FORK, "adversaries": [TWINS]})
     assert "verdict: met" in lines

@@ -48,7 +48,7 @@ def test_parts_get_room_by_their_rank(fixed: int, first: int, second: int) -> No
     assert printed[-1].startswith(f"Add --all to see {15 - first} first") == (first < 15)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_met_expectations_make_room_and_missed_ones_never_do(tmp_path: Path) -> None:
     met = [{"metric": "blocks_committed", "at_most": 1_000 + n} for n in range(50)]
     missed = [{"metric": "blocks_committed", "at_least": 1_000 + n} for n in range(50)]

@@ -151,7 +151,7 @@ def test_folders_may_have_any_name(call: Callable[..., Result], here: Path) -> N
     assert "small" in call("list", here).stdout
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_names_that_are_no_text_here_are_reported_or_taken(here: Path) -> None:
     latin = {"LC_ALL": "C", "PYTHONUTF8": "0"}
     (here / "größe.yaml").write_text(SMALL, encoding="utf-8")

@@ -21,7 +21,7 @@ def call(*args: object, columns: int = 80) -> Result:
     return CliRunner().invoke(app, [str(arg) for arg in args], env={"COLUMNS": str(columns)})
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_timeline_of_runs(tmp_path: Path) -> None:
     done = on_disk(
         tmp_path,

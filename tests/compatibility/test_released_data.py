@@ -36,7 +36,8 @@ def assert_files_are_read(run: Run) -> None:
         for file in run.folder(point, replicate).glob("*.parquet"):
             stored = pl.read_parquet(file, hive_partitioning=False)
             table = run.table(file.stem, point=point, replicate=replicate)
-            assert table.select(stored.columns).collect().rows() == stored.rows(), file
+            read_now = table.select(stored.columns).collect()
+            assert read_now.equals(stored) or read_now.rows() == stored.rows(), file
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ import sim
 from tests.compatibility.releases import since
 from tests.docs.examples import RUN_ONLY, run_examples
 from tests.release.commands import commands
+from tests.tiers import slow_after
 
 NOTEBOOKS = {
     "2e66ae2": (2, 3, 5, 6, 8),
@@ -189,8 +190,8 @@ def test_every_scenario_is_accepted(release):
         assert sim.load_scenario(file).points(), file
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", SAMPLE)
+@pytest.mark.integration
+@pytest.mark.parametrize("name", slow_after(1, SAMPLE))
 def test_a_scenario_runs(release, name, tmp_path):
     scenario = sim.load_scenario(f"scenarios/{name}.yaml", ["duration=2s"])
     run = sim.open_run(sim.run(scenario, tmp_path).path)
@@ -209,7 +210,7 @@ def test_a_user_defined_class_runs(release, name, tmp_path):
     assert run.summary["replicates"][0]["metrics"]["blocks_committed"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_study_takes_the_workers_of_the_first_release(release, tmp_path):
     from sim.study.sweep import Workers, run_study
 

@@ -55,7 +55,7 @@ def test_the_generated_pages_are_current(pages: dict[str, str]) -> None:
     assert not stale, f"run `{COMMAND}` and commit the result"
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_every_field_of_the_settings_is_on_a_page(pages: dict[str, str]) -> None:
     text = "".join(pages.values())
     names = {yaml_key(item.name) for kind in classes_in(Scenario) for item in fields(kind)}
@@ -98,7 +98,7 @@ def test_every_command_is_in_a_group_of_the_help() -> None:
     assert list(PROGRAM.commands) == [name for names in GROUPS.values() for name in names]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_released_program_prints_the_tables_and_metrics(pages: dict[str, str]) -> None:
     command = [sys.executable, "-X", "utf8", "-m", "sim.record.reference"]
     printed = subprocess.run(command, capture_output=True, check=True, encoding="utf-8").stdout

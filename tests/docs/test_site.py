@@ -98,7 +98,7 @@ def test_the_site_builds_and_loads_nothing_from_other_hosts(site: Path) -> None:
     assert not [file.name for file in built if remote.search(file.read_text("utf-8"))]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_guide_leads_to_its_notebook_with_pictures_and_tables(site: Path) -> None:
     assert "../notebooks/05_forks.html" in (site / "guide/diagnose.html").read_text("utf-8")
     page = (site / "notebooks/05_forks.html").read_text("utf-8")
@@ -112,7 +112,7 @@ def test_every_notebook_is_linked_from_the_manual_and_the_readme() -> None:
         assert set(NOTEBOOKS) <= {file for page in pages for file, _ in links(page)}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_search_works_without_a_server(site: Path, tmp_path: Path) -> None:
     browser = shutil.which("chromium") or pytest.skip("no chromium here; .ci/run installs it")
     page = shutil.copytree(site, tmp_path / "site") / "index.html"

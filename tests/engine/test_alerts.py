@@ -16,13 +16,15 @@ from tests.attacks.effects import owned
 from tests.attacks.test_threats import THREATS
 from tests.engine.worlds import BUSY, SECOND, WEST, Ran, crash, ran, scenario
 from tests.shared_runs import shared_run
+from tests.tiers import slow_after
 
 HEALTHY = ("faults=[]", "adversaries=[]", "network.rules=[]", "expect=[{safety: held}]")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
-    ("name", "duration"), [("smoke", "10 s"), ("seven_nodes", "60 s"), ("thousand_agents", "30 s")]
+    ("name", "duration"),
+    slow_after(1, [("smoke", "10 s"), ("seven_nodes", "60 s"), ("thousand_agents", "30 s")]),
 )
 def test_a_healthy_network_is_silent(name: str, duration: str, tmp_path: Path) -> None:
     path = THREATS.parent / f"{name}.yaml"
@@ -156,7 +158,7 @@ def test_agents_counters_are_those_of_the_tables(counted: Ran) -> None:
     assert summed(counted, "lookups") == {"": lookups["lookups"].sum()}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_alerting_changes_nothing_else(tmp_path: Path) -> None:
     off = ran(tmp_path / "off", **{**BUSY, "alerts": {"enabled": False}})
     on = ran(tmp_path / "on", **BUSY)

@@ -318,8 +318,8 @@ def test_stake_that_is_burned_for_downtime_is_reported() -> None:
     assert not silent_rules(troubled("repaired", absent), ["stake_slashed"])
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("design", [*DESIGNS, *CHAINS, *DAGS])
+@pytest.mark.integration
+@pytest.mark.parametrize("design", slow_after(1, [*DESIGNS, *CHAINS, *DAGS]))
 def test_a_healthy_network_of_any_design_is_silent(design: str) -> None:
     probe = Probe(troubled(design, {"duration": "6 s"})).run()
     assert probe.tables("alerts").collect()["rule"].to_list() == []

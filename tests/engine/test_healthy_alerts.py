@@ -9,6 +9,7 @@ import pytest
 
 from sim.export.deploy.dashboards import prometheus_rules
 from tests.engine.worlds import AGENTS, EAST, EUROPE, SECOND, WEST, crash, ran, scenario
+from tests.tiers import slow_after
 
 TWO_REGIONS = {"placement": [WEST, EAST]}
 WORLDWIDE = [WEST, EAST, EUROPE, "az:uksouth", "aws:us-east-1", "az:westus2"]
@@ -117,8 +118,8 @@ SHAPES: dict[str, dict[str, Any]] = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.integration
+@pytest.mark.parametrize("shape", slow_after(1, SHAPES))
 def test_a_healthy_network_fires_no_alert(shape: str, tmp_path: Path) -> None:
     done = ran(tmp_path, **SHAPES[shape])
     assert done.verdict == "met", done.evidence

@@ -40,7 +40,7 @@ def test_a_probe_has_the_results_of_a_run_and_writes_nothing(
     assert probe.tables("blocks").collect().equals(blocks.collect())
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_later_replicate_in_two_stretches_is_that_of_a_run(tmp_path: Path) -> None:
     asked = scenario(tmp_path, duration="2 s", replicates=2, agents=AGENTS)
     first, second = run(asked, tmp_path).results

@@ -36,7 +36,7 @@ def test_every_lookup_has_an_outcome(attack: pl.DataFrame) -> None:
     assert success(attack, malicious_percent=0) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_one_recursive_path_among_poisoners_is_as_theory_says(attack: pl.DataFrame) -> None:
     for percent in (10, 20, 30, 40, 50):
         single = attack.filter(style=RECURSIVE, malice=POISON, paths=1, malicious_percent=percent)
@@ -45,7 +45,7 @@ def test_one_recursive_path_among_poisoners_is_as_theory_says(attack: pl.DataFra
         assert success(single) == pytest.approx(p, abs=4.5 * sigma)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_silent_owner_is_all_that_stops_a_recursive_path(attack: pl.DataFrame) -> None:
     """Whoever is silent is gone round, except for the one node that holds the record."""
     for percent in (10, 30, 50):
@@ -56,7 +56,7 @@ def test_a_silent_owner_is_all_that_stops_a_recursive_path(attack: pl.DataFrame)
         assert of["timeouts"].sum() > 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_more_paths_find_more_and_cost_more(attack: pl.DataFrame) -> None:
     for style in (RECURSIVE, ITERATIVE):
         point = {"style": style, "malice": POISON, "malicious_percent": 50}

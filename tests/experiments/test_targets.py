@@ -116,7 +116,7 @@ def test_a_run_that_was_deleted_is_made_again():
     assert judged().equals(before)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_stored_runs_are_judged_and_a_second_one_only_adds_readings(monkeypatch):
     one_hop = sim.load_scenario("mine.yaml", {"agents.directory.routing": {"kind": "one_hop"}})
     first, second = (sim.run(each, progress=False).path for each in (one_hop, "mine.yaml"))

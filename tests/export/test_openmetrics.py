@@ -75,7 +75,6 @@ def test_the_text_is_openmetrics(recorded: tuple[Scenario, Run, Figures, int]) -
     assert found.ends_ns[-1] == asked.duration_ns // 10**9 * 10**9
 
 
-@pytest.mark.slow
 def test_everything_that_rules_and_panels_ask_for_is_there(
     recorded: tuple[Scenario, Run, Figures, int],
 ) -> None:

@@ -31,7 +31,7 @@ EFFECTS = {
 """For each feature of operation, a table and the values of a row that shows it at work."""
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("number", QUICK)
 def test_a_few_scenarios_break_no_law(number: int, tmp_path: Path) -> None:
     found = examine(SEED, number, tmp_path)

@@ -164,7 +164,7 @@ def test_validators_restart_from_snapshot_and_log(protocol, tmp_path, monkeypatc
     assert outcome.results[0].metrics["transactions_committed"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_validator_that_has_lost_its_disk_rejoins_from_a_peers_snapshot(tmp_path, caplog):
     scenario = scenario_in(tmp_path, EPOCHS, "consensus.store_blocks=16")
     caplog.set_level("INFO", "creto-sim.validator")
@@ -322,7 +322,7 @@ def test_bad_frames_and_requests_end_only_their_connection(tmp_path):
     asyncio.run(story())
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_validator_reports_missed_votes_and_burned_stake_under_a_fixed_quorum(tmp_path):
     settings = EPOCHS, "quorum.adaptive=false", "ledger.min_signed=50 %"
     leaders = "consensus.leader=round_robin", "consensus.timer_base=200 ms"

@@ -289,6 +289,16 @@ def test_validity(reason: str) -> None:
     assert found.keys() <= {"validity", "commit_monotonicity"}
 
 
+def test_a_forgotten_conflicting_block_is_a_fork_but_not_invalid() -> None:
+    chain = Chain(2)
+    watch = chain.watch(commit_within_ns=None)
+    watch.observe(0, 1, commit(chain.line[0]))
+    watch.observe(1, 2, Committed(b"\x44" * 32, 0, 1, 1, b""))
+    monitors = {violation.monitor for violation in watch.finish(2)}
+    assert "agreement" in monitors
+    assert "validity" not in monitors
+
+
 def test_validity_needs_the_block_and_its_epoch() -> None:
     chain = Chain(2)
     watch = chain.watch()

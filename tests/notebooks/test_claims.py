@@ -74,7 +74,6 @@ def test_the_price_of_a_halt():
     assert 5 < book["estimates"].filter(pl.col("weight_percent") > 33)["stake_percent"][0] < 10
 
 
-@pytest.mark.slow
 def test_the_fork():
     book = run_cells("forks")
     assert len(book["leaves"]) == 2
@@ -96,7 +95,6 @@ def test_finding_agents():
         assert row["poisoned_percent"] == pytest.approx(expected_percent, rel=0.25)
 
 
-@pytest.mark.slow
 def test_the_retry_storm():
     book = run_cells("retry_storm")
     unchanged, backoff, jitter, budget, deadline, queue = book["summary"].sort("point").to_dicts()

@@ -102,7 +102,6 @@ def test_a_validator_that_misses_proposals_is_no_selective_sender(trouble, tmp_p
     assert book["lapses"].filter(validator=20)["most_lapses"].item() == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "at"), [(6, "5548 ms"), (10, "6096 ms")])
 def test_connections_that_return_late_after_a_partition_accuse_nobody(seed, at, tmp_path):
     network = {"seed": seed, "duration": "30 s", "validators": {"count": 36, "placement": REGIONS}}
@@ -167,7 +166,6 @@ def test_under_short_views_only_the_crashed_validators_of_a_distant_region_are_u
     assert (book["accused"], book["unwell"]) == (set(), {2, 30})
 
 
-@pytest.mark.slow
 def test_a_delay_below_the_block_interval_is_told_from_slow_clocks_and_disks(tmp_path):
     slow_blocks = {"timer_base": "2 s", "min_block_interval": "1 s"}
     scenario = (

@@ -46,14 +46,12 @@ def test_validators_have_their_own_names_or_their_numbers(attacked, idle):
     assert list(idle.validator_names().values()) == list("01234")
 
 
-@pytest.mark.slow
 def test_a_calm_chain_has_no_pause_and_nobody_waits(run):
     book = run_cells("main_run", run)
     assert book["waits"]["wait_s"].max() < 1.2
     assert book["setbacks"]["missed"].sum() == 0
 
 
-@pytest.mark.slow
 def test_the_hunt_names_exactly_the_attackers(attacked, idle):
     assert run_cells("find_the_attackers", attacked)["accused"] == {3}
     assert run_cells("find_the_attackers", idle)["accused"] == set()
@@ -64,7 +62,6 @@ def test_the_bill_is_that_of_the_own_run(run):
     assert run_cells("targets", run)["items"]["usd"].sum() == pytest.approx(run.cost().total_usd)
 
 
-@pytest.mark.slow
 def test_one_of_five_equal_validators_has_a_fifth_of_the_weight(attacked, idle):
     for each, percent in ((attacked, 20), (idle, 0)):
         peak = run_cells("price_of_a_halt", each)["at_their_peak"]
@@ -112,14 +109,12 @@ def test_a_leader_that_restarts_during_its_turn_is_not_accused(tmp_path):
     assert book["bad_turns"].is_empty()
 
 
-@pytest.mark.slow
 def test_each_point_of_a_storm_is_judged_by_its_own_duration(tmp_path):
     durations = {"duration": ["6 s", "9 s"]}
     study = sim.sweep(CALM | {"agents": AGENTS}, durations, out=tmp_path, workers=0)
     assert run_cells("retry_storm", study)["service"]["point"].to_list() == [0, 1, 1, 1, 1]
 
 
-@pytest.mark.slow
 def test_a_study_is_read_with_the_settings_of_its_first_point(tmp_path):
     swept = {"request_deadline": ["2 s", "3 s"], "ledger.min_stake": [500_000, 1_000]}
     study = sim.sweep(
@@ -147,7 +142,6 @@ def test_views_that_are_replayed_after_the_loss_of_a_disk_do_not_count(tmp_path)
     assert book["attendance"].filter(pl.col("began_s") < 3)["entered_s"].max() < 4
 
 
-@pytest.mark.slow
 def test_expired_messages_count_once(tmp_path):
     forgetful = sim.load_scenario(CALM | {"agents": AGENTS | {"store": {"ttl": "1 s"}}})
     absent = forgetful.with_fault("mass_disconnect", share="50 %", at="2 s", until="5 s")
@@ -156,7 +150,6 @@ def test_expired_messages_count_once(tmp_path):
     assert set(balance["remainder"]) == {0}
 
 
-@pytest.mark.slow
 def test_transactions_that_await_execution_are_under_way(tmp_path):
     clients = {"rate": "200 /s", "costs": {"execute": "20 ms", "delay": "1 s"}}
     run = sim.run(CALM | {"clients": clients}, tmp_path)
@@ -168,7 +161,6 @@ def test_transactions_that_await_execution_are_under_way(tmp_path):
     assert overdue - 0.35 * 200 <= run_cells("main_run", run)["overdue"] <= overdue
 
 
-@pytest.mark.slow
 def test_agents_that_wait_for_a_halted_chain_have_not_recovered(tmp_path):
     workload = {"transactions": {"arrivals": {"kind": "closed_loop", "think": "200 ms"}}}
     waiting = sim.load_scenario(CALM | {"agents": AGENTS | {"workload": workload}})
@@ -177,7 +169,6 @@ def test_agents_that_wait_for_a_halted_chain_have_not_recovered(tmp_path):
     assert summary["is_bad_at_the_end"].item()
 
 
-@pytest.mark.slow
 def test_a_fork_that_outlasts_an_epoch_stays(tmp_path):
     fork = sim.load_scenario("threats/fork_undone", {"consensus.epoch_blocks": 14})
     run = sim.run(fork, tmp_path)
@@ -268,7 +259,6 @@ def test_hotstuff_is_slower_than_pbft_on_the_own_network(tmp_path, monkeypatch):
     assert book["gaps"]["hotstuff"].lower > 0
 
 
-@pytest.mark.slow
 def test_messages_for_offline_agents_do_not_hide_a_halt(tmp_path):
     poisson = {"arrivals": {"kind": "poisson", "rate": "5 /s"}}
     workload = {"messages": poisson, "transactions": poisson}
@@ -290,7 +280,6 @@ def test_messages_for_offline_agents_do_not_hide_a_halt(tmp_path):
     assert metrics["agent_availability_percent"] == pytest.approx(100 - missed_percent, abs=4)
 
 
-@pytest.mark.slow
 def test_network_rules_are_on_the_timeline(tmp_path):
     cut = {"kind": "drop", "from": {"ids": [0, 1]}, "start": "2 s", "end": "4 s"}
     rules = [cut, {"kind": "delay", "amount": "5 ms", "to": {"ids": [2]}}]
@@ -314,7 +303,6 @@ def test_failovers_are_no_new_requests(tmp_path):
     assert load["retries"].sum() == traffic.filter(outcome="retried")["messages"].sum()
 
 
-@pytest.mark.slow
 def test_an_attack_that_ended_before_a_fork_adds_no_weight(tmp_path):
     fork = sim.load_scenario("threats/fork_undone")
     earlier = fork.with_attack("delay_proposals", nodes={"ids": [9]}, amount="10 ms", end="500 ms")
@@ -331,7 +319,6 @@ def test_replicas_go_only_to_the_regions_with_gateways(tmp_path, monkeypatch):
     assert book["work"]["crossings_per_lookup"][-1] == 0
 
 
-@pytest.mark.slow
 def test_the_hunt_names_a_large_group_of_selective_senders(tmp_path):
     network = sim.load_scenario(CALM | {"validators": {"count": 20}, "duration": "20 s"})
     attacked = network.with_attack("selective_send", nodes={"ids": [0, 1, 2, 3]}, reach="50 %")
@@ -339,7 +326,6 @@ def test_the_hunt_names_a_large_group_of_selective_senders(tmp_path):
     assert book["accused"] == {0, 1, 2, 3}
 
 
-@pytest.mark.slow
 def test_the_load_of_attackers_is_shown_apart(tmp_path):
     network = sim.load_scenario(CALM | {"agents": AGENTS})
     spam = network.with_attack("agent_spam", agents={"ids": [0]}, rate="500 /s")
@@ -349,7 +335,6 @@ def test_the_load_of_attackers_is_shown_apart(tmp_path):
     assert load["offered_per_s"] - load["attackers_per_s"] == pytest.approx(40 * 2, rel=0.15)
 
 
-@pytest.mark.slow
 def test_a_collapsed_network_has_no_latency_and_a_warning_on_its_bill(tmp_path):
     crowded = {"clients": {"rate": "5000 /s"}, "network": {"bandwidth": "100 Mbit/s"}}
     book = run_cells("targets", sim.run(CALM | crowded | {"duration": "10 s"}, tmp_path))
@@ -374,7 +359,6 @@ def test_a_fork_without_recorded_weights_is_not_said_to_have_no_attacker(tmp_pat
     assert book["overlaps"].is_empty()
 
 
-@pytest.mark.slow
 def test_the_halts_of_all_replicates_are_counted(tmp_path):
     silent = sim.load_scenario(CALM).with_attack("silent", nodes={"random": 1})
     swept = {"adversaries.0.nodes.random": [1, 2]}
@@ -409,7 +393,6 @@ def test_a_fork_that_was_only_seen_is_not_said_to_be_committed(tmp_path):
     assert fork.what == "an honest validator saw two conflicting final chains"
 
 
-@pytest.mark.slow
 def test_the_full_queue_of_one_region_is_not_averaged_away(tmp_path):
     regions = ["aws:us-east-1", "aws:eu-central-1"]
     agents = {

@@ -17,6 +17,7 @@ import pytest
 
 from sim.analysis.stats.theory import nakamoto, rosenfeld
 from sim.experiments.validation.components import caught_up
+from tests.tiers import slow_after
 
 TABLE = {(0.1, 1): 0.2045873, (0.1, 2): 0.0509779, (0.3, 5): 0.1773523, (0.3, 10): 0.0416605}
 """[N], section 11: P for q = 0.1 at z = 1, 2 and for q = 0.3 at z = 5, 10."""
@@ -33,14 +34,14 @@ def test_the_table_follows_from_its_formula(q: float, z: int) -> None:
     assert round(nakamoto(q, z), 7) == TABLE[q, z]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("q", "z"), TABLE)
+@pytest.mark.integration
+@pytest.mark.parametrize(("q", "z"), slow_after(1, TABLE))
 def test_a_steady_honest_chain_is_caught_as_in_the_table(q: float, z: int) -> None:
     assert within(caught_up(q, z, TRIALS, poisson=True), TABLE[q, z])
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("q", "z"), [(0.1, 2), (0.3, 5)])
+@pytest.mark.integration
+@pytest.mark.parametrize(("q", "z"), slow_after(1, [(0.1, 2), (0.3, 5)]))
 def test_two_poisson_processes_race_as_rosenfeld_says(q: float, z: int) -> None:
     assert within(caught_up(q, z, TRIALS, poisson=False), rosenfeld(q, z))
 

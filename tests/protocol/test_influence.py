@@ -21,6 +21,7 @@ from tests.protocol.influence.mutators import FIXED, MUTATORS, SEARCHES
 from tests.protocol.influence.plants import PLANTS
 from tests.protocol.influence.search import Effort, search
 from tests.protocol.influence.situations import FREE_STAKE, SITUATIONS, Situation
+from tests.tiers import slow_after
 
 EFFORT = Effort(steps=25, later_seeds=40)
 
@@ -29,8 +30,8 @@ def test_every_field_of_a_block_is_searched_or_fixed() -> None:
     assert sorted([*MUTATORS, *FIXED]) == sorted(each.name for each in fields(Block))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("seed", "name"), list(enumerate(SITUATIONS, 1)))
+@pytest.mark.integration
+@pytest.mark.parametrize(("seed", "name"), slow_after(1, list(enumerate(SITUATIONS, 1))))
 def test_no_field_gives_influence(seed: int, name: str) -> None:
     game = Game(SITUATIONS[name], seed)
     for field in SEARCHES:

@@ -16,6 +16,7 @@ from sim.protocol.pacemaker import (
 )
 from sim.protocol.types import EpochParameters, WeightTable
 from tests.protocol.harness import MS, Network, draw, hash_delay, rules
+from tests.tiers import slow_after
 
 SLOWEST_MS = 60
 SIZES = [(n, down) for n in (4, 7, 10) for down in range((n - 1) // 3 + 1)]
@@ -126,8 +127,8 @@ def worst_of(n: int, down: int, runs: range) -> tuple[float, float]:
     return max(waits) / parameters.timer_base_ns, bound_ns / parameters.timer_base_ns
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("n", "down"), SIZES)
+@pytest.mark.integration
+@pytest.mark.parametrize(("n", "down"), slow_after(1, SIZES))
 def test_no_moment_of_a_cut_breaks_the_bound(n: int, down: int) -> None:
     worst, bound = worst_of(n, down, range(12))
     assert worst <= bound
@@ -175,7 +176,7 @@ def test_a_new_order_of_turns_doubles_that_at_most(n: int, down: int) -> None:
     assert max(found) == 4 * down
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_leaders_by_weight_lose_what_the_formula_says_on_average() -> None:
     weights = (20, 30, 10, 25, 15)
     for gone in (0, 1, 3):

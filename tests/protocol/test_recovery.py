@@ -75,7 +75,7 @@ def check(step: int, *, dead: bool) -> None:
     assert network.accused() == {}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("dead", [False, True], ids=["all up", "another one dead"])
 def test_a_restart_at_any_step_stops_nothing(dead: bool) -> None:
     for step in range(1, steps(dead=dead)):

@@ -12,7 +12,7 @@ from tests.protocol.schedule_play import Schedule, Setup, Step, Terms, draw, run
 from tests.protocol.schedules import first_failure, main, search
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_no_schedule_breaks_an_invariant() -> None:
     """Search, then look at what happened: an idle search proves nothing."""
     report = search(1, range(120))

@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.fields import to_plain
+from tests.tiers import slow_after
 
 ROOT = Path(__file__).parents[2]
 FILES = sorted((ROOT / "scenarios").glob("*.yaml"))
@@ -75,8 +76,8 @@ def everything(loaded: Callable[..., Scenario], minimal: str) -> Scenario:
     return loaded("".join(head) + "consensus: {timer_base: 500 ms}\n" + EVERYTHING)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+@pytest.mark.integration
+@pytest.mark.parametrize("path", slow_after(1, FILES), ids=lambda path: path.stem)
 def test_committed_scenarios_survive_a_round_trip(path: Path, tmp_path: Path) -> None:
     _round_trip(load_scenario(path), tmp_path)
 
@@ -110,7 +111,7 @@ def smoke() -> Scenario:
     return load_scenario(ROOT / "scenarios" / "smoke.yaml")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=15)
 @any_values
 def test_any_values_survive_a_round_trip(

@@ -96,7 +96,7 @@ def test_show_names_the_metrics_that_there_are(call: Callable[..., Result], tmp_
     assert "no metric 'speed'; `creto-sim explain metrics` lists all" in result.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path: Path) -> None:
     left = ran(tmp_path, "a", replicates=3, sweep=GRID)
     slower = {"min_block_interval": "80 ms"}

@@ -41,7 +41,7 @@ def cluster() -> Iterator[Any]:
         yield running
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_cluster_gives_the_digests_of_one_process(cluster: Any, tmp_path: Path) -> None:
     scenario = study(tmp_path, replicates=3, sweep={"grid": {"validators.count": [4, 7]}})
     workers = WorkerPool(scheduler=cluster.scheduler_address)
@@ -52,7 +52,7 @@ def test_a_cluster_gives_the_digests_of_one_process(cluster: Any, tmp_path: Path
     assert open_run(there.path).summary["supervision"]["workers"] == 2
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_cluster_runs_a_file_of_ones_own(cluster: Any, tmp_path: Path) -> None:
     scenario = ROOT / "scenarios/own/disorder.yaml"
     there = run_study(scenario, tmp_path, workers=WorkerPool(scheduler=cluster.scheduler_address))

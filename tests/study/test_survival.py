@@ -44,7 +44,7 @@ def said(answer):
     return " ".join(repr(answer).split())
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("regions", "sections", "chain"),
     [
@@ -62,7 +62,7 @@ def test_the_quorum_is_followed_until_it_has_settled(regions, sections, chain):
     assert (found.down, found.cut_off, found.basis) == (chain, chain, "run")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_loss_within_an_epoch_slips_past_the_liveness_guard():
     placement = dict(zip(REGIONS, (3, 3, 2, 2), strict=False))
     found = without_first_region(network(10, placement, quorum={"liveness_guard": True}))
@@ -106,7 +106,7 @@ def test_the_backlog_is_followed(rate, load):
     assert (found.chain, found.load) == ("goes on", load)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_clients_of_a_lost_validator_are_a_load_that_is_not_carried():
     """They do not fail over, so a sixth of the transactions waits for good."""
     consensus = {"timer_base": "500 ms", "min_block_interval": "250 ms", "leader_reputation": {}}
@@ -187,21 +187,21 @@ def test_recovery_says_that_four_regions_halt_when_the_quorum_has_risen(tmp_path
 @pytest.mark.slow
 def test_recovery_waits_for_the_limit_on_registrations(tmp_path):
     agents = {
-        "count": 144_000,
+        "count": 14_400,
         "placement": REGIONS,
         "failover": {},
-        "directory": {"replicas": 3, "registration_limits": {"rate": "10 /s"}},
+        "directory": {"replicas": 3, "registration_limits": {"rate": "1 /s", "burst": 100}},
         "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "0.01 /s"}}},
     }
-    scenario = network(12, 6, consensus={}, agents=agents)
+    scenario = network(12, 6, consensus={"min_block_interval": "500 ms"}, agents=agents)
     found = sim.recovery(scenario, draws=100, out=tmp_path, workers=0, progress=False)
-    # 99 % of 24,000 agents, less a burst of 1,000, at 10 per second.
+    # 99 % of 2,400 agents, less a burst of 100, at one per second.
     slowest_ns = found.frame().filter(scope="region")["agents_rto_ns"].max()
-    assert slowest_ns == pytest.approx((23_760 - 1_000) / 600 * MINUTE_NS, rel=0.03)
-    assert "24,000 agents need 38 min to fail over (extrapolated" in found.card().answer
+    assert slowest_ns == pytest.approx((2_376 - 100) / 60 * MINUTE_NS, rel=0.03)
+    assert "2,400 agents need 38 min to fail over (extrapolated" in found.card().answer
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("stakes", "fewest", "alone"),
     [
@@ -260,7 +260,7 @@ def test_a_note_says_why_the_agents_time_exceeds_their_failover(served_s, ttl_s,
     assert all(("37 s" in each, "cache_ttl" in each) == (True, ttl_s > 0) for each in said)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_load_is_carried_once_a_zone_that_is_cut_off_has_left_the_dht():
     routing = {"kind": "hierarchical", "refresh": "2 s"}
     changes = {"schema": "creto-sim/2", "agents.count": 200, "agents.directory.routing": routing}
@@ -287,7 +287,7 @@ def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
     assert found.load_reason.endswith("if it is cut off and not down") != fails_if_down
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(("messages", "runs"), [(16_000, 1), (2_500_000, 2)])
 def test_a_run_that_cannot_tell_is_repeated_only_if_it_can_get_further(messages, runs, monkeypatch):
     monkeypatch.setattr(budget, "MESSAGES", messages)

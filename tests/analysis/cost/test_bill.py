@@ -64,7 +64,7 @@ def bill_of(
     return priced(sim.load_scenario(TINY | more), usage, prices)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_small_bill_agrees_with_hand_arithmetic(tmp_path: Path) -> None:
     found = sim.cost(sim.run(sim.load_scenario(SMALL), out=tmp_path))
     # Every validator receives every transaction. Consensus adds less than 1 % to that.

@@ -20,6 +20,7 @@ from sim.scenario.notes.offered import longitude_udeg
 from sim.search.plan.request import request_of
 from sim.search.plan.search import scenarios_for
 from sim.search.plan.variants import at_mean_load
+from tests.tiers import slow_after
 
 PER_MONTH = 730 * 3600 / 2**30
 CLOUDS, COASTS = ["aws:us-east-1", "az:eastus"], ["aws:us-east-1", "aws:us-west-2"]
@@ -141,8 +142,8 @@ def test_moving_the_peak_changes_none_of_the_scenarios_that_a_plan_runs(clock: A
     assert len(found) == 1
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("clock", [{}, {"clock": "local"}])
+@pytest.mark.integration
+@pytest.mark.parametrize("clock", slow_after(1, [{}, {"clock": "local"}]))
 def test_moving_the_peak_changes_no_bill(clock: Any, tmp_path: Path) -> None:
     """The mean is 1,000 transactions of 5,120 B per second. Each goes to two of the other cloud."""
     regions = ["aws:ap-northeast-1", "az:eastus"]

@@ -22,6 +22,7 @@ from sim.analysis.diagnosis.activity import ValidatorActivity
 from sim.analysis.story.incidents import told_in_turn
 from tests.analysis.diagnosis.test_incidents import BASE, SLIGHT, THREE, attack, fault
 from tests.export.viewer.test_content import read
+from tests.tiers import slow_after
 
 pytestmark = [pytest.mark.fixed_leaders, pytest.mark.integration]
 
@@ -141,8 +142,9 @@ def test_the_text_and_the_viewer_give_each_view_its_own_reason(tmp_path: Path) -
     ]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", ["pbft", "hotstuff", "simplex", "alpenglow", "autobahn"])
+@pytest.mark.parametrize(
+    "kind", slow_after(1, ["pbft", "hotstuff", "simplex", "alpenglow", "autobahn"])
+)
 def test_three_crashed_leaders_of_a_baseline_cost_three_views(kind: str, tmp_path: Path) -> None:
     run = run_of(
         tmp_path,

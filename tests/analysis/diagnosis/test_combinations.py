@@ -33,7 +33,7 @@ def sets_of(incident) -> list[list[str]]:
     return [[cause.key for cause in each] for each in incident.sufficient]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_two_faults_that_take_the_quorum_away_for_a_while_were_both_needed() -> None:
     period = {"at": "2 s", "until": "4 s"}
     faults = [on("crash", 0, 1, **period), on("kms_outage", 4, 5, **period)]
@@ -48,7 +48,7 @@ def test_a_certificate_shows_that_a_quorum_could_sign() -> None:
     assert not lost.shown_by(Observed(3_000, [0, 990, 2_500], certificates_ns=[1_500]))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_evidence_accounts_for_a_lost_quorum_where_one_fault_stops_the_chain_anyway() -> None:
     # With one of four validators down, so many views fail that all seeds show the pause.
     period = {"at": "2 s", "until": "3 s"}
@@ -59,7 +59,7 @@ def test_the_evidence_accounts_for_a_lost_quorum_where_one_fault_stops_the_chain
     assert "could not sign due to the fault “kms outage” (`faults.1`). Even without" in lost
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_halt_by_any_two_of_three_crashes_is_no_matter_of_luck() -> None:
     crashes = [on("crash", node, at="1 s") for node in range(3)]
     stop = diagnosis_of(4, "4 s", faults=crashes, validators={"count": 4}).stop
@@ -89,7 +89,7 @@ def test_a_crash_that_prevents_an_expected_punishment_is_the_cause() -> None:
     assert not impossible.causes
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_halt_after_a_fork_names_the_crash_that_it_took_as_well() -> None:
     sections = {
         "consensus": TIMERS | {"timer_base": "200 ms", "timer_backoff": 1, "leader": "round_robin"},
@@ -104,7 +104,7 @@ def test_a_halt_after_a_fork_names_the_crash_that_it_took_as_well() -> None:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_what_follows_a_fault_is_not_dated_to_the_fault() -> None:
     """The validator downloads a snapshot after its crash, and its downlink delays its views."""
     consensus = {"timer_base": "20 ms", "min_block_interval": "10 ms", "epoch_blocks": 20}
@@ -138,7 +138,7 @@ def test_a_long_pause_by_failed_leaders_does_not_pass_for_a_halt() -> None:
     assert sets_of(halt) == [["faults.0", "adversaries.0"]]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_branch_that_stalls_after_a_fork_is_no_stall_of_the_whole_network() -> None:
     stakes = [100_000 * share for share in (28, 20, 15, 12, 9, 7, 4, 3, 2)]
     placement = {"aws:us-east-1": 4, "aws:eu-central-1": 3, "aws:ap-northeast-1": 2}

@@ -78,7 +78,6 @@ def show(*words: object):
     return CliRunner().invoke(app, ["show", *map(str, words)])
 
 
-@pytest.mark.slow
 def test_a_delay_on_links_that_a_ring_lacks_is_no_cause() -> None:
     ring = mesh(((i, (i + 1) % 12) for i in range(12)), **TIMERS)
     sides = [{"ids": [0, 1, 2]}, {"ids": [5, 6, 7]}]
@@ -179,7 +178,6 @@ def test_nothing_is_repeated_until_an_answer_is_read() -> None:
     assert list(run.path.rglob(experiments.FILE))
 
 
-@pytest.mark.slow
 def test_a_damaged_file_and_a_read_only_folder_give_the_same_answer(monkeypatch) -> None:
     def refuse(*_):
         raise OSError(30, "Read-only file system")

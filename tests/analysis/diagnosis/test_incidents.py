@@ -15,6 +15,7 @@ from sim.analysis.formatting import time_text
 from sim.analysis.story.troubles import troubles_of
 from sim.record.folder.runs import open_run
 from tests.laws.case import drawn_case
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -72,8 +73,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", FAULTS)
+@pytest.mark.parametrize("name", slow_after(1, FAULTS))
 def test_a_fault_is_blamed_and_not_the_attack_beside_it(name: str, tmp_path: Path) -> None:
     entry, words = FAULTS[name]
     found = diagnosed(tmp_path, faults=[SLIGHT, entry], adversaries=[GRINDING])
@@ -91,8 +91,7 @@ ATTACKS = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ATTACKS)
+@pytest.mark.parametrize("name", slow_after(1, ATTACKS))
 def test_an_attack_is_blamed_and_not_the_fault_beside_it(name: str, tmp_path: Path) -> None:
     entry, words = ATTACKS[name]
     found = diagnosed(tmp_path, faults=[SLIGHT], adversaries=[GRINDING, entry])
@@ -173,7 +172,6 @@ def test_a_backlog_that_outlasts_its_throttle_is_not_told_as_a_wait(tmp_path: Pa
     assert f"{time_text(backlog_ns)} of work, at the throttled rate, queued" in pause.summary
 
 
-@pytest.mark.slow
 def test_faults_that_only_stop_the_chain_together_are_all_named(tmp_path: Path) -> None:
     faults = [
         fault("crash", nodes={"ids": [0, 1]}),
@@ -202,7 +200,6 @@ def test_a_raised_quorum_is_named_with_the_attack_that_raised_it(tmp_path: Path)
     )
 
 
-@pytest.mark.slow
 def test_a_fork_is_put_down_to_those_who_counted_on_both_sides(tmp_path: Path) -> None:
     twins = attack("twins", nodes={"ids": [0, 1, 2, 3, 4]})
     decoy = {"kind": "double_vote", "nodes": {"ids": [7]}}
@@ -271,7 +268,6 @@ def test_a_crash_and_a_cut_that_a_table_starts_together_both_count(tmp_path: Pat
     assert "A leader could collect only 57.1 % of the voting weight" in " ".join(stop.sentences)
 
 
-@pytest.mark.slow
 def test_a_disk_that_hardly_fails_is_not_blamed_for_withheld_votes(tmp_path: Path) -> None:
     faults = [fault("failing_disk", nodes=THREE, share="0.01 %")]
     found = diagnosed(tmp_path, faults=faults, adversaries=[ATTACKS["no votes"][0]])
@@ -300,7 +296,6 @@ def test_a_slow_relay_is_blamed_for_late_transactions_and_not_the_timer(tmp_path
     assert any("waited for batches" in each.summary for each in found.incidents)
 
 
-@pytest.mark.slow
 def test_a_throttle_is_not_blamed_if_the_other_links_are_full_too(tmp_path: Path) -> None:
     """Each validator must send 6 x 857 x 512 B, or 21 Mbit, per second."""
     found = diagnosed(

@@ -12,6 +12,7 @@ import sim
 from sim.analysis.diagnosis import Incident
 from sim.analysis.diagnosis.account import FailureKind
 from sim.analysis.story.headlines import Headlines
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -48,22 +49,23 @@ def test_a_block_that_begins_a_pause_is_known_to_have_reached_too_few(tmp_path: 
         assert "heard by too few in the attack" in pause.reason
 
 
-@pytest.mark.slow
 def test_without_a_known_mechanism_no_missing_votes_are_cited(tmp_path: Path) -> None:
     pauses_of(tmp_path, adversaries=[SELECTIVE], protocol={"kind": "hotstuff"}, quorum={})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("section", "entry", "words"),
-    [
-        ("adversaries", {"kind": "equivocate", "nodes": TWO}, "proposed rival blocks"),
-        (
-            "faults",
-            {"kind": "clock_skew", "nodes": TWO, "rate": 0.1, "at": "0 s"},
-            "proposed nothing",
-        ),
-    ],
+    slow_after(
+        1,
+        [
+            ("adversaries", {"kind": "equivocate", "nodes": TWO}, "proposed rival blocks"),
+            (
+                "faults",
+                {"kind": "clock_skew", "nodes": TWO, "rate": 0.1, "at": "0 s"},
+                "proposed nothing",
+            ),
+        ],
+    ),
 )
 def test_the_failed_views_give_the_mechanism(
     section: str, entry: dict[str, Any], words: str, tmp_path: Path

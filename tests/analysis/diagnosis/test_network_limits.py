@@ -156,7 +156,7 @@ def test_a_stall_on_a_slow_path_has_that_cause(name, tmp_path):
     assert words in stop.reason
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("backs_off", [True, False])
 def test_a_stall_that_outlasts_its_partition_names_the_backoff(backs_off, tmp_path):
     halves = {"kind": "partition", "groups": [{"ids": [0, 1]}], "at": "1 s", "until": "5 s"}

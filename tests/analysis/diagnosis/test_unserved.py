@@ -20,7 +20,6 @@ CRASH = {"kind": "crash", "nodes": {"ids": [3]}, "at": "0 s"}
 DECOY = {"kind": "slow_node", "nodes": {"ids": [1]}, "factor": 1.5, "at": "0 s"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "deadline", "cause"),
     [(CUT, "5 s", "cut off"), (CRASH, "1 s", "down")],
@@ -108,7 +107,6 @@ def _with_rates(rates: list[int], folder: Path, **settings) -> sim.Result:
     return sim.run(sim.load_scenario(scenario | settings), folder, progress=False)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("deadline", "kind", "verdict"), [("4 s", Between, "not tested"), ("3 s", Between, "missed")]
 )

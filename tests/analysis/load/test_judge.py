@@ -49,7 +49,7 @@ def test_a_noisy_backlog_with_a_flat_trend_is_steady_only_if_every_resource_has_
     assert growth(20_000, rising, calm=False, has_room=True) == pytest.approx(0.05, abs=0.01)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_requests_that_keep_failing_are_not_carried_although_no_backlog_grows(tmp_path):
     """The lost region held the only copy of a quarter of the records. Caches hide a few."""
     scenario = four_regions(LOSS | ONE_COPY | {"duration": "50 s"})
@@ -167,7 +167,7 @@ def test_failed_turns_that_recur_belong_to_the_service():
     assert (after.judgement.reason, after.may_improve) == ("expectation", False)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_first_turns_that_outlast_a_run_count_towards_the_service_which_may_then_improve():
     large = {"duration": "12 s", "validators.count": 32}
     lenient, timeouts_s = chain_after_loss(large, "8 s")

@@ -139,7 +139,6 @@ SLOW_QUERIES = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "state"),
     [({}, "unclear"), ({"duration": "80 s"}, "carried"), (NO_CACHES, "overloaded")],
@@ -228,7 +227,6 @@ REGISTER_AGAIN = {"faults": [FORGOTTEN]}
 NEWCOMERS = {"agents.directory.registered": "50 %", "agents.workload.registrations": poisson(0.3)}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [

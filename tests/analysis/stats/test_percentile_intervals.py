@@ -74,7 +74,7 @@ def test_a_difference_within_one_bucket_is_measured(tmp_path: Path) -> None:
     assert "ms (same)" in str(studies[0])
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_large_run_tells_two_per_cent_apart(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -85,7 +85,7 @@ def test_a_large_run_tells_two_per_cent_apart(
     assert sim.compare(studies[0], studies[0], [MEDIAN]).equal == 1
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_runs_of_earlier_releases_get_the_width_of_their_bucket(tmp_path: Path) -> None:
     studies = _two_studies(tmp_path)
     for file in tmp_path.glob("*/2*/replicate=*/result.json"):

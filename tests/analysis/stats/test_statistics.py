@@ -33,6 +33,7 @@ from sim.scenario.sections.until import Until
 from sim.study.runner import WorkerPool, next_target, run_study
 from sim.world.chance import Chance
 from tests.study.studies import study, study_file
+from tests.tiers import slow_after
 
 
 def test_the_t_interval_is_the_textbook_s() -> None:
@@ -228,8 +229,8 @@ def test_uncommitted_transactions_stay_in_the_latency(tmp_path: Path) -> None:
     assert times.total == offered.get_column("messages").sum()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("width", ["20 %", "14 %", "10 %", "6 %"])
+@pytest.mark.integration
+@pytest.mark.parametrize("width", slow_after(1, ["20 %", "14 %", "10 %", "6 %"]))
 def test_sequential_stopping_covers_as_often_as_it_says(width: str) -> None:
     until = Until(
         metric="blocks_committed",

@@ -38,7 +38,7 @@ def lines(done: Ran) -> dict[str, str]:
     return dict(headlines(done.run, asked, done.outcome.results[0]))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_halted_chain_is_reported_with_its_cause(tmp_path: Path) -> None:
     fault = {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "3 s"}
     found = lines(on_disk(tmp_path, duration="20 s", agents=AGENTS, faults=[fault]))

@@ -30,6 +30,7 @@ from tests.engine.worlds import (
     written,
 )
 from tests.support.paths import ROOT
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -130,26 +131,44 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
 # -- a commit within a bound -----------------------------------------------------------------------
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "bounds", "found"),
-    [
-        ([crash([0, 1], "1 s", "5 s"), crash([2], "1 s", "3 s")], [live("3 s")], ["missed"]),
-        ([crash([0, 1], "1 s", "4 s")], [live("3 s", after="4 s"), live("2 s")], ["met", "missed"]),
-        ([crash([0, 1], "1 s", None)], [live("3 s")], ["violated"]),
-        ([crash([0, 1], "6 s", None)], [live("3 s")], ["violated"]),
-        # A pause that ends is no worse while its fault lasts than after it.
-        ([crash([0], "1 s", None)], [live("400 ms")], ["missed"]),
-        # A pause that has ended does not hide a final stall, whichever is longer.
-        ([crash([0, 1], "1 s", "3 s"), crash([0, 1], "4 s", "1 h")], [live("1 s")], ["violated"]),
-        ([crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")], [live("1 s")], ["violated"]),
-        ([crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")], [live("5 s")], ["not tested"]),
-        ([crash([0, 1], "1 s", "1 h")], [live("3 s", after="5 s")], ["not tested"]),
-        ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
-        ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
-        # A fault that ends with the run leaves the bound untested once a commit is overdue.
-        ([crash([0, 1], "7800 ms", "7999 ms")], [live("3 s")], ["not tested"]),
-    ],
+    slow_after(
+        1,
+        [
+            ([crash([0, 1], "1 s", "5 s"), crash([2], "1 s", "3 s")], [live("3 s")], ["missed"]),
+            (
+                [crash([0, 1], "1 s", "4 s")],
+                [live("3 s", after="4 s"), live("2 s")],
+                ["met", "missed"],
+            ),
+            ([crash([0, 1], "1 s", None)], [live("3 s")], ["violated"]),
+            ([crash([0, 1], "6 s", None)], [live("3 s")], ["violated"]),
+            # A pause that ends is no worse while its fault lasts than after it.
+            ([crash([0], "1 s", None)], [live("400 ms")], ["missed"]),
+            # A pause that has ended does not hide a final stall, whichever is longer.
+            (
+                [crash([0, 1], "1 s", "3 s"), crash([0, 1], "4 s", "1 h")],
+                [live("1 s")],
+                ["violated"],
+            ),
+            (
+                [crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")],
+                [live("1 s")],
+                ["violated"],
+            ),
+            (
+                [crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")],
+                [live("5 s")],
+                ["not tested"],
+            ),
+            ([crash([0, 1], "1 s", "1 h")], [live("3 s", after="5 s")], ["not tested"]),
+            ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
+            ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
+            # A fault that ends with the run leaves the bound untested once a commit is overdue.
+            ([crash([0, 1], "7800 ms", "7999 ms")], [live("3 s")], ["not tested"]),
+        ],
+    ),
 )
 def test_a_bound_holds_through_heals_and_needs_time(
     faults: list[Any], bounds: list[Any], found: list[str], tmp_path: Path
@@ -198,7 +217,6 @@ def test_a_halted_chain_meets_no_bound_on_latency(tmp_path: Path) -> None:
     assert lines(done)["transactions"].endswith("waiting in the network")
 
 
-@pytest.mark.slow
 def test_an_overload_of_messages_is_reported(tmp_path: Path) -> None:
     slow = agents(messages=STEADY) | {"ingress": {"servers": 1, "service": "300 ms"}}
     done = ran(tmp_path, duration="8 s", agents=slow)
@@ -267,7 +285,6 @@ def test_each_point_has_its_verdict_and_all_tables_fit(
         assert not re.search(r"…|\de\+\d\d |\s\d{7}", page)
 
 
-@pytest.mark.slow
 def test_the_report_of_an_ever_worse_network_draws_what_had_not_ended(tmp_path: Path) -> None:
     fewer = ["duration=6s", "sweep={grid: {faults.0.nodes.random: [1, 5]}}"]
     fewer.append("expect=[{metric: commit_latency_p50, at_most: 2 s}]")
@@ -288,7 +305,10 @@ def test_no_copy_is_promoted_that_was_lost_with_its_provider(
 ) -> None:
     recovery = {"standby": "warm", "sites": {WEST: other, other: WEST} if named else {}}
     asked = scenario(
-        tmp_path, validators={"placement": {WEST: 2, other: 2}}, clouds={"recovery": recovery}
+        tmp_path,
+        validators={"placement": {WEST: 2, other: 2}},
+        clouds={"recovery": recovery},
+        consensus={"min_block_interval": "500 ms"},
     )
     drawn = recoveries(asked, 100)
     lost = drawn.filter(scope="provider")

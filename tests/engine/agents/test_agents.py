@@ -13,6 +13,7 @@ from sim.protocol.types import Block, PayloadRef
 from sim.record.tables.recorder import NullRecorder
 from sim.world.agents.kinds import TRANSACTION
 from tests.engine.worlds import AGENTS, EAST, SECOND, WEST, Ran, crash, ran, world
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -92,8 +93,7 @@ TROUBLES: dict[str, dict[str, Any]] = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("trouble", list(TROUBLES))
+@pytest.mark.parametrize("trouble", slow_after(1, list(TROUBLES)))
 def test_transactions_are_committed_exactly_once(trouble: str, tmp_path: Path) -> None:
     """Across forks, retries and crashes; ranges of each gateway follow one another."""
     made = world(

@@ -163,7 +163,6 @@ def test_the_waits_of_different_agents_do_not_add_up() -> None:
     assert recovery_ns(*faults) == pytest.approx(3 * SECOND, abs=0.3 * SECOND)
 
 
-@pytest.mark.slow
 def test_a_commit_timeout_saves_the_transactions_of_a_cut_off_gateway() -> None:
     done = cut_off_region(failover={}, retries={"commit_timeout": "8 s"})
     assert done.metrics["longest_commit_gap_ns"] < 8 * SECOND
@@ -192,7 +191,6 @@ def test_agents_are_not_served_while_the_chain_is_halted() -> None:
     assert isinstance(metrics["agent_recovery_time_ns"], AtLeast)
 
 
-@pytest.mark.slow
 def test_agents_leave_slow_gateways() -> None:
     slow = {"kind": "slow_node", "nodes": {"region": THREE[0]}, "at": "1 s", "factor": 100}
     agents = {
@@ -220,7 +218,6 @@ def test_agents_move_back_after_an_outage(failback: dict[str, str], on_each: set
     assert total(done, "registry", "count", event="failed_back") == 100 * bool(failback)
 
 
-@pytest.mark.slow
 def test_retries_get_around_one_gateway_that_is_down() -> None:
     crash = {"kind": "crash", "nodes": {"ids": [1]}, "at": "1 s"}
     agents = {"count": 1_800, "failover": {}, "directory": {"replicas": 3}}

@@ -74,7 +74,6 @@ def spammed(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return on_disk(tmp_path_factory.mktemp("spammed"), **SPAMMED)
 
 
-@pytest.mark.slow
 def test_spam_is_no_service(calm: Ran, spammed: Ran) -> None:
     assert spammed.metric("transactions_served") > calm.metric("transactions_served")
     assert spammed.metric("honest_transactions_offered") == calm.metric("transactions_offered")
@@ -136,7 +135,6 @@ def as_of_an_earlier_version(done: Ran) -> Callable[[str], pl.LazyFrame]:
     return lambda name: done.run.table(name).filter(not TABLES[name].supplementary)
 
 
-@pytest.mark.slow
 def test_an_earlier_run_with_spam_has_no_honest_figures(calm: Ran, spammed: Ran) -> None:
     with pytest.raises(NotRecorded, match="an earlier version"):
         Outcomes(as_of_an_earlier_version(spammed), honest=True)

@@ -148,7 +148,7 @@ def test_check_loads_neither_numba_nor_polars(tmp_path: Path) -> None:
     assert imported_by("check", "smoke", "million_agents_under_fire", cache=tmp_path) == []
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_first_run_of_the_tutorial_loads_no_compiler(tmp_path: Path) -> None:
     shorter = "--set", "duration=2 s", "--set", "expect=[{safety: held}]"
     assert imported_by("run", "smoke", *shorter, "--out", tmp_path, cache=tmp_path) == ["polars"]

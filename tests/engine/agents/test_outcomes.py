@@ -19,6 +19,7 @@ from sim.record.tables.definitions import table_of
 from sim.settings.quantities import AtLeast
 from sim.world.agents.kinds import KINDS, REASONS
 from tests.engine.worlds import EAST, SECOND, WEST, Ran, crash, on_disk, scenario
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -70,8 +71,7 @@ def drawn(seed: int) -> dict[str, Any]:
     }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", slow_after(1, range(8)))
 def test_outcomes_add_up_to_the_counters_of_the_agent_model(seed: int, tmp_path: Path) -> None:
     """The model counts what is in flight and in store from its own rows, not from `traffic`."""
     worlds: list[Replicate] = []

@@ -29,7 +29,6 @@ def share_of(*faults, **agents):
     return metrics_of(*faults, **agents)["served_in_time_ppm"] / 1e6
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("store", [{}, {"release_delay": "2 s"}, {"ttl": "2 s"}])
 def test_an_absence_alone_costs_nothing(store):
     assert share_of(AWAY, store=store) == 1
@@ -48,7 +47,6 @@ def test_losses_during_an_absence_count_if_the_deliveries_do(back, lost, judged)
     assert share == pytest.approx(1 - lost / judged, abs=0.025)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("restart", "ttl", "served"),
     [

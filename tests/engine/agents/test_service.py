@@ -163,7 +163,6 @@ def light_region_lost(**outage: str) -> dict[str, Any]:
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("outage", "recovered_s"), [({}, None), ({"until": "6 s"}, 4.5)])
 def test_the_timeline_recovers_with_the_agents(
     outage: dict[str, str], recovered_s: float | None, tmp_path: Any
@@ -175,7 +174,6 @@ def test_the_timeline_recovers_with_the_agents(
     assert row["recovered_s"] == pytest.approx(recovered_s, abs=0.6)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("outage", "rto_s"), [({}, None), ({"until": "25 s"}, 15)])
 def test_the_rto_and_the_timeline_wait_for_the_clients(
     outage: dict[str, str], rto_s: int | None, tmp_path: Any
@@ -195,7 +193,6 @@ def test_the_rto_and_the_timeline_wait_for_the_clients(
     assert recovered_ns == pytest.approx(rto_s and rto_ns, abs=SECOND)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("factor", "recovery"), [(1.1, (0, "")), (3, (None, "waiting"))])
 def test_the_timeline_claims_no_recovery_while_the_waits_of_agents_grow(
     factor: float, recovery: tuple[int | None, str], tmp_path: Any
@@ -222,7 +219,6 @@ def test_the_timeline_claims_no_recovery_while_the_waits_of_clients_grow(
     assert (found.recovered_ns, found.recovery_unknown) == recovery
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("delay", "is_bound"), [("1 ms", False), ("500 ms", True)])
 def test_the_rto_is_a_lower_bound_while_waits_grow(
     delay: str, is_bound: bool, tmp_path: Any

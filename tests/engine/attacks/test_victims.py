@@ -36,7 +36,6 @@ def flat(text: object) -> str:
     return " ".join(str(text).split())
 
 
-@pytest.mark.slow
 def test_the_answer_on_an_eclipse_says_how_its_one_victim_fared(tmp_path: Path) -> None:
     expect = [{"metric": "victim_served_in_time", "at_least": "90 %"}]
     record = {"detail": "messages", "sample": "100 %"}
@@ -89,7 +88,6 @@ def test_counting_the_victims_requests_leaves_the_samples_as_they_are() -> None:
     assert aimed.table_digests["samples"] == plain.table_digests["samples"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [{}, {"protocol": {"kind": "hotstuff"}, "quorum": None}])
 def test_validators_as_victims_have_their_share_of_the_blocks(
     tmp_path: Path, protocol: dict

@@ -14,6 +14,7 @@ from sim.scenario.notes.format_notes import format_notes
 from sim.search.capacity.resources import relief
 from tests.engine.worlds import MS, SECOND, Ran, on_disk, ran, scenario
 from tests.support.paths import ROOT
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -59,8 +60,9 @@ def test_the_knee_is_the_workers_divided_by_the_costs(tmp_path: Path, kind: str)
     assert run.verdict == "met"
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", ["creto", "hotstuff", WAVES], ids=["creto", "hotstuff", "dag"])
+@pytest.mark.parametrize(
+    "kind", slow_after(1, ["creto", "hotstuff", WAVES]), ids=["creto", "hotstuff", "dag"]
+)
 def test_transactions_inside_blocks_cost_the_same(tmp_path: Path, kind: str) -> None:
     costs = {"receive": "320 us", "verify": "20 us"}
     half, over = (ran(tmp_path, **world(rate, costs, kind)) for rate in (10_000, 30_000))

@@ -5,6 +5,7 @@ import pytest
 
 from sim.engine.probe import Probe
 from tests.engine.worlds import AGENTS, SECOND, ran, scenario
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -42,7 +43,6 @@ def monitors(result):
     return set(result.frame("violations")["monitor"])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "case", [*(f"creto-{load}" for load in LOADS), "pbft-plain", "bullshark-batches"]
 )
@@ -69,8 +69,7 @@ def test_both_sides_of_a_fork_commit_the_transactions_of_their_gateways(tmp_path
     assert monitors(result) <= {"agreement", "certificate_uniqueness"}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("load", ["plain", "mempool", "batches", "agents"])
+@pytest.mark.parametrize("load", slow_after(1, ["plain", "mempool", "batches", "agents"]))
 def test_a_chain_without_empty_blocks_starts_again_after_it_lost_all_disks(tmp_path, load):
     result = forked(tmp_path, "pbft", load, {"empty_blocks": False}, faults=[ALL_DISKS_LOST])
     offered = transactions(result, "offered")

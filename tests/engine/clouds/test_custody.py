@@ -109,7 +109,7 @@ def test_faults_of_key_services_act_on_it(tmp_path: Path) -> None:
     assert refused(keyless, "not_signed") > 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["kms_throttled_at_peak", "kms_local_at_peak"])
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")

@@ -22,7 +22,7 @@ def test_the_scenario_meets_what_it_expects(name: str) -> None:
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_forgotten_rule_is_what_halts_the_chain(tmp_path: Path) -> None:
     file = ROOT / "scenarios" / "clouds" / "misconfigured_nsg.yaml"
     mended = load_scenario(file, ["clouds.allow=[{kind: validators}, {kind: agents}]"])

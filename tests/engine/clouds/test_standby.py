@@ -70,7 +70,7 @@ def test_the_order_of_the_sites_in_a_file_changes_no_table(tmp_path: Path) -> No
     assert digests[0] == digests[1]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_lost_region_comes_up_at_its_site_after_the_stages(tmp_path: Path) -> None:
     verdict, opened = ran(tmp_path, **sections())
     assert verdict == "met"
@@ -91,7 +91,7 @@ def test_a_lost_region_comes_up_at_its_site_after_the_stages(tmp_path: Path) -> 
     assert set(blocks.filter(pl.col("proposed_ns") > when["back"])["proposer"]) >= {0, 1, 2, 3}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_who_comes_up_elsewhere_is_as_far_away_as_its_site(tmp_path: Path) -> None:
     _, opened = ran(tmp_path, **sections())
     votes = opened.table("traffic").filter(kind="vote", outcome="offered").collect()
@@ -125,7 +125,7 @@ class Accusations(NullRecorder):
             self.rows.append(values)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("at_ms", [10_000, 10_232, 10_290, 10_777, 12_117])
 def test_nobody_contradicts_what_it_had_signed(at_ms: int, tmp_path: Path) -> None:
     """Wherever in a view the loss comes: who comes up again signs in later views only."""
@@ -141,7 +141,7 @@ def test_nobody_contradicts_what_it_had_signed(at_ms: int, tmp_path: Path) -> No
     assert sink.rows == []
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_two_regions_that_come_up_one_after_the_other_take_the_chain_on(tmp_path: Path) -> None:
     """The first alone is too little to draw who is left out of their view: it joins them there."""
     asked = sections(promotion={"kind": "lognormal", "median": "4 s", "sigma": 1})
@@ -185,7 +185,7 @@ def test_nobody_moves_while_the_rest_makes_a_quorum(tmp_path: Path) -> None:
     assert "decided" not in steps(opened, EAST)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_short_loss_ends_what_had_been_ordered(tmp_path: Path) -> None:
     asked = sections(decision=fixed("20 s"))
     asked["faults"] = [lost(until="15 s")]
@@ -197,7 +197,7 @@ def test_a_short_loss_ends_what_had_been_ordered(tmp_path: Path) -> None:
     assert "decided" not in when
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_failing_back_loses_no_commit(tmp_path: Path) -> None:
     """One after the other, each once it has caught up; the chain goes on all the while."""
     asked = sections(fail_back=fixed("5 s"))
@@ -261,7 +261,7 @@ def test_a_cut_stream_waits_and_then_catches_up(tmp_path: Path) -> None:
     assert age[24] <= 1.1 * S
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_backups_are_as_old_as_the_last_one(tmp_path: Path) -> None:
     """An hour between two: what is lost half an hour after the last is half an hour old."""
     asked = sections(standby="backup", state="1 MB", restore="8 Mbit/s")
@@ -341,7 +341,7 @@ def test_a_home_that_fails_again_halfway_is_returned_to_later(tmp_path: Path) ->
     assert steps(opened)["failed_back"] > 45 * S
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_what_only_the_lost_place_knew_is_gone_and_shows(tmp_path: Path) -> None:
     """Seven of ten alone make a quorum: what they committed before the copy left contradicts."""
     asked = sections(stream="1 kbit/s", records=[{"at": "0 s", "rate": "1 Mbit/s"}])
@@ -373,7 +373,7 @@ SCENARIOS = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "name", [SCENARIOS[0], *(pytest.param(each, marks=pytest.mark.slow) for each in SCENARIOS[1:])]
 )

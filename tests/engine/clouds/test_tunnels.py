@@ -64,7 +64,7 @@ def test_tunnels_join_only_different_providers() -> None:
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("load", [{"agents": PEOPLE}, {"clients": CLIENTS}])
 def test_a_wide_tunnel_is_busy_for_every_byte_and_delays_none(
     tmp_path: Path, load: dict[str, Any]

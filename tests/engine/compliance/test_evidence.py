@@ -62,7 +62,7 @@ def test_proofs_are_rows_of_the_run(life: Ran) -> None:
     assert len(shown) > 70
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_late_notification_contradicts_its_article(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -60,7 +60,6 @@ def test_acts_of_agents_are_counted_by_class_action_and_second(tmp_path: Path) -
 CONTAINED = {"react": "100 ms", "step": "100 ms"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("insider", "outcome", "finding"),
     [

@@ -221,7 +221,7 @@ def test_liveness_is_violated_by_a_halt_that_outlasts_the_bound(tmp_path: Path) 
     assert [row["monitor"] for row in done.rows("violations")] == ["liveness"]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_slow_node_slows_its_own_views_and_recovers(tmp_path: Path) -> None:
     """Three verifications a vote at 200 times the cost: the quorum waits for a slow one."""
     pace = {"min_block_interval": None, "timer_base": "5 s"}
@@ -235,7 +235,7 @@ def test_a_slow_node_slows_its_own_views_and_recovers(tmp_path: Path) -> None:
     assert done.metric("timeouts") == 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_throttle_holds_while_it_lasts(tmp_path: Path) -> None:
     pace = {"min_block_interval": None, "timer_base": "5 s"}
     everyone = {"ids": list(range(7))}
@@ -248,7 +248,7 @@ def test_a_throttle_holds_while_it_lasts(tmp_path: Path) -> None:
     assert after * 10 > before * 9
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_strongest_of_overlapping_throttles_applies(tmp_path: Path) -> None:
     """The stronger one ends first: the weaker one is still in force, and then none."""
     pace = {"min_block_interval": None, "timer_base": "5 s"}

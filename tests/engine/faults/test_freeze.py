@@ -67,7 +67,7 @@ def test_it_is_silent_loses_nothing_and_continues(kind: str, tmp_path: Path) -> 
     assert done.rows("violations") == []
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("name", CARRIERS)
 def test_it_holds_for_every_way_of_sending(name: str, tmp_path: Path) -> None:
     freeze = fault("freeze", [6], 200, 600)

@@ -167,7 +167,7 @@ def test_a_monitor_calls_it_off_only_for_what_breaks_after_it_began(tmp_path: Pa
     assert row["seen_ns"] >= early.rows("violations", monitor="agreement")[0]["time_ns"]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_good_version_is_not_called_off_nor_is_one_that_is_watched_no_longer(
     tmp_path: Path,
 ) -> None:
@@ -206,7 +206,7 @@ def test_a_rollout_that_the_run_cuts_short_is_unfinished(tmp_path: Path) -> None
 # The same whoever looks
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_aborts_depend_on_the_run_alone(tmp_path: Path) -> None:
     """Twice the same digest; and the same abort where no table is kept."""
     abort_on = {"alerts": ["offence_proved"]}
@@ -247,7 +247,7 @@ def test_every_monitor_that_can_call_off_is_there(tmp_path: Path) -> None:
     assert set(MONITORS) <= there
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_probe_counts_who_ran_the_version_and_no_others() -> None:
     """Two of ten may sign twice: safety is owed. All ten: it is not."""
     found = [
@@ -318,7 +318,7 @@ def test_metrics_of_rollouts_need_one(tmp_path: Path) -> None:
 # The scenarios
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["canary_with_safety_bug", "blue_green_under_load"])
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")

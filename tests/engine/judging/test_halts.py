@@ -194,7 +194,7 @@ def leads(lines: list[str], label: str) -> bool:
     return first.startswith(label)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_views_lost_to_leaders_who_are_down_are_a_stall(tmp_path: Path) -> None:
     """Five of seven sign, and the run ends while the next leader is one of the other two."""
     slow = {"timer_base": "4 s", "epoch_blocks": 1_000}

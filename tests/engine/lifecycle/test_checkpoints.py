@@ -85,7 +85,6 @@ def test_ctrl_c_stops_agents_in_their_thread_and_another_process_goes_on(tmp_pat
     assert resume_study(first.path, workers=1).digest == sim.run(scenario, tmp_path).digest
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "how", ["{kind: coded, chunks: 8}", "{kind: mesh, graph: {file: ring.txt}}"]
 )

@@ -68,7 +68,7 @@ def test_the_backlog_of_clients_is_known_by_second_too(tmp_path):
     assert one.results[0].metrics == other.results[0].metrics
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_rates_and_loads_are_still_those_of_a_second(runs):
     both = [data for data, _ in runs]
     fine, coarse = (d.by_second(d.table("traffic").collect(), "messages") for d in both)
@@ -90,7 +90,7 @@ def test_long_runs_are_drawn_by_the_minute(runs, hours, unit):
     assert f"({unit}); means of 60 s" in figures.throughput(long).axes[-1].get_xlabel()
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_replay_that_ends_inside_a_step_agrees(runs):
     run = runs[1][0].run
     again = replay(run, Stretch(point=0, replicate=0, from_ns=3 * SECOND, to_ns=6 * SECOND))

@@ -10,6 +10,7 @@ import pytest
 import sim
 from sim.engine.probe import Probe
 from sim.engine.validators.servers import Servers
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -29,8 +30,7 @@ def on_two_cores(**agents: Any) -> dict[str, Any]:
     }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("stage", ["ingress", "egress", "directory"])
+@pytest.mark.parametrize("stage", slow_after(1, ["ingress", "egress", "directory"]))
 def test_servers_beyond_the_cores_do_not_help(stage: str) -> None:
     def latency_ns(servers: int) -> int:
         queue = {"servers": servers, "service": "20 ms"}
@@ -48,7 +48,6 @@ def test_edge_gateways_bring_cores_for_ingress_and_egress() -> None:
     assert [servers.at(name, "agents", 0) for name in ("ingress", "egress", "shard")] == [4, 4, 2]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "workload", [LOOKUPS, {"lookups": {"by_capability": POISSON}}, {"renewals": POISSON}]
 )

@@ -82,7 +82,6 @@ def test_pysyncobj_forks_only_while_it_forgets_its_term(starter: Starter) -> Non
     assert findings == ({"agreement"} if version("pysyncobj") == "0.3.14" else set())
 
 
-@pytest.mark.slow
 def test_a_fork_is_shrunk_to_a_scenario_that_run_repeats(
     starter: Starter, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -30,7 +30,6 @@ pytestmark = pytest.mark.integration
 QUIETLY = {"budget": "60 min", "workers": 0, "progress": False}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flaw", "runs"),
     [

@@ -5,6 +5,7 @@ import pytest
 
 import sim
 from sim.engine.recording.surviving_branch import surviving_order, with_final_status
+from tests.tiers import slow_after
 
 
 def statuses(committed, last_commits, proposed=""):
@@ -58,8 +59,8 @@ def test_every_commit_of_a_long_range_attack_is_in_the_table(tmp_path):
     assert rivals["committed_s"].to_list() == rivals["time_s"].to_list()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("protocol", ["creto", "hotstuff", "pbft", "tendermint"])
+@pytest.mark.integration
+@pytest.mark.parametrize("protocol", slow_after(1, ["creto", "hotstuff", "pbft", "tendermint"]))
 def test_a_long_history_that_everybody_has_lost_is_orphaned(protocol, tmp_path):
     scenario = sim.load_scenario(
         {
@@ -148,7 +149,7 @@ def test_a_dag_that_lost_all_disks_counts_only_its_new_history(protocol, lost_at
     assert 0 < committed <= offered
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("protocol", ["creto", "hotstuff", "pbft"])
 @pytest.mark.parametrize("sides", [([1], [2, 3]), ([2, 3], [1])], ids=["second", "first"])
 def test_either_copy_of_a_twin_completes_the_quorum_of_a_commit(protocol, sides, tmp_path):
@@ -157,7 +158,11 @@ def test_either_copy_of_a_twin_completes_the_quorum_of_a_commit(protocol, sides,
             "duration": "5 s",
             "validators": {"count": 4, "placement": ["aws:us-east-1"]},
             "protocol": {"kind": protocol},
-            "consensus": {"timer_base": "200 ms", "timer_backoff": 1},
+            "consensus": {
+                "timer_base": "200 ms",
+                "timer_backoff": 1,
+                "min_block_interval": "50 ms",
+            },
         }
     )
     split = scenario.with_attack("twins", nodes={"ids": [0]}, sides=[{"ids": ids} for ids in sides])

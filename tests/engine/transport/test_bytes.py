@@ -12,6 +12,7 @@ from sim.engine import build
 from sim.record.folder.compare import check_digests
 from sim.record.metrics.histogram import bucket_edges
 from tests.engine.worlds import AGENTS, EAST, EUROPE, SECOND, WEST, crash, ran
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -50,7 +51,6 @@ def median_ns(run, region):
     return bucket_edges(below["bucket"][0])[1]
 
 
-@pytest.mark.slow
 def test_an_overloaded_gateway_delays_only_its_own_transactions(tmp_path):
     """The one gateway of the west is asked for 1.5 times the rate of its uplink's lane."""
 
@@ -123,8 +123,7 @@ def random_sections(seed):
     }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", slow_after(1, range(5)))
 def test_bytes_add_up_in_random_scenarios(tmp_path, seed):
     run = ran(tmp_path, **random_sections(seed))
     assert "byte_conservation" not in [row["monitor"] for row in run.rows("violations")]
@@ -208,7 +207,6 @@ def test_overloaded_uplinks_record_no_more_batches_of_clients_than_they_carry(tm
     assert 0.98 * 16e6 < total(run, "bytes", lane="batches", outcome="offered") <= 16e6
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "kind"),
     [("clouds/lose_a_region", "replication"), ("compliance/revocation_race", "compliance")],

@@ -14,6 +14,7 @@ from scipy.stats import hypergeom
 from sim.engine.transport.relays import deal_chunks, draw_relays, plan_group
 from sim.settings.errors import ScenarioErrors
 from tests.engine.worlds import MS, Ran, crash, ran, scenario
+from tests.tiers import slow_after
 
 SIGNATURE_BYTES, HEADER_BYTES = 4_627, 64
 SIGN_NS, VERIFY_NS, HASH_NS, SPLIT_NS = 482_400, 159_000, 684 / 1024, 307 / 1024
@@ -126,8 +127,10 @@ def second_block(path: Path, count: int, code: dict[str, Any], **more: Any) -> t
     return run.rows("blocks", view=2)[0], run.frame("messages").filter(view=2)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("count", "signed"), [(30, "block"), (100, "block"), (100, "slice")])
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("count", "signed"), slow_after(1, [(30, "block"), (100, "block"), (100, "slice")])
+)
 def test_the_bytes_and_messages_of_slices(count: int, signed: str, tmp_path: Path) -> None:
     block, sent = second_block(tmp_path, count, {"signed": signed})
     slices = -(-block["size_bytes"] // 32_768)

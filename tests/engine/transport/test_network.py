@@ -46,7 +46,7 @@ def test_a_delay_rule_delays_while_it_lasts(tmp_path: Path) -> None:
     assert after == pytest.approx(before, abs=2 * MS)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_drop_rule_loses_its_share(tmp_path: Path) -> None:
     """Lossy links cost views, not safety; what is lost has its reason (5 sigma about 8 %)."""
     done = ruled(tmp_path, {"kind": "drop", "from": EVERYONE, "probability": "8 %"})
@@ -116,7 +116,7 @@ SPREADS: dict[str, dict[str, Any]] = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", list(SPREADS))
 def test_every_way_of_spreading_reaches_everyone(kind: str, tmp_path: Path) -> None:
     """Everyone enters every view by its certificate, and commits every block."""

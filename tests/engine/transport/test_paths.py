@@ -210,7 +210,7 @@ def test_promoted_standbys_are_no_longer_behind_the_partition_of_their_region(lo
     assert late["transactions"].sum() == pytest.approx(1_000, rel=0.2)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "load",
     [

@@ -14,6 +14,7 @@ from sim.scenario.rules.protocol import ON_WORDS
 from tests.engine.worlds import AGENTS, SECOND, Ran, crash, on_disk, ran
 from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
+from tests.tiers import slow_after
 
 FOLDER = ROOT / "scenarios" / "baselines"
 FILES = sorted(FOLDER.glob("*.yaml"))
@@ -36,7 +37,7 @@ def sections(kind: str, **more: Any) -> dict[str, Any]:
     }
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_the_scenario_meets_what_it_expects(path: Path) -> None:
     outcome = shared_run(path)
@@ -60,8 +61,8 @@ def test_the_same_seed_gives_the_same_datasets(kind: str, tmp_path: Path) -> Non
     assert other.digests() != first.digests()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(1, KINDS))
 def test_signatures_real_or_modelled_give_the_same_run(kind: str, tmp_path: Path) -> None:
     """Whole view changes included: the first leader is down from the start."""
     short = sections(kind, duration="1200 ms", validators={"count": 4})
@@ -88,8 +89,8 @@ def test_f_silent_of_n_are_stood_and_one_more_is_not(kind: str, tmp_path: Path) 
     assert late_commits(3) == 0
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(1, KINDS))
 def test_trees_and_gossip_carry_proposals_too(kind: str, tmp_path: Path) -> None:
     for way in ({"kind": "tree", "fanout": 2}, {"kind": "gossip", "fanout": 3}):
         asked = sections(kind)
@@ -112,16 +113,16 @@ def test_commits_come_back_after_partitions_with_one_of_four_down(kind, tmp_path
     assert found.verdict == "met", found.evidence
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(1, KINDS))
 def test_agents_submit_to_every_protocol(kind, tmp_path) -> None:
     found = ran(tmp_path, **sections(kind, agents=AGENTS, validators={"count": 4}))
     assert found.verdict == "met", found.evidence
     assert 800_000 < found.metric("commit_share_ppm") <= 1_000_000
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", [*KINDS, "creto"])
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(1, [*KINDS, "creto"]))
 def test_clients_submit_to_every_protocol(kind, tmp_path) -> None:
     found = ran(tmp_path, **sections(kind, duration="3 s", clients={"rate": "2500 /s"}))
     assert found.verdict == "met", found.evidence
@@ -132,7 +133,7 @@ def test_clients_submit_to_every_protocol(kind, tmp_path) -> None:
     assert all(row["size_bytes"] > 512 * row["transactions"] for row in found.rows("blocks"))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_blocks_of_clients_fill_the_primarys_link(tmp_path) -> None:
     """Half of 100 Mbit/s, six copies of 1,000 bytes: 1,041 transactions a second at most."""
     asked = sections("pbft", duration="10 s", network={"bandwidth": "100 Mbit/s"})
@@ -143,7 +144,7 @@ def test_blocks_of_clients_fill_the_primarys_link(tmp_path) -> None:
     assert found.metric("overloaded_since_ns") <= 2 * SECOND
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["creto", "hotstuff"])
 def test_a_scheme_decides_size_and_cost_of_certificates(kind, tmp_path) -> None:
     slow = {"kind": "custom", "size": "10 B", "sign": "0 s", "verify": "5 ms"}
@@ -159,8 +160,8 @@ def test_a_scheme_decides_size_and_cost_of_certificates(kind, tmp_path) -> None:
     assert (2.2 if kind == "hotstuff" else 1.5) < busy[3] / busy[4] < 2.5
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("attack", ON_WORDS)
+@pytest.mark.integration
+@pytest.mark.parametrize("attack", slow_after(1, ON_WORDS))
 def test_attacks_act_on_the_messages_of_baselines(attack, tmp_path) -> None:
     needs = {
         "any_message": {"every": "20 ms"},

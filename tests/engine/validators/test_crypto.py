@@ -60,7 +60,7 @@ def both_ways(folder: Path, **sections: Any) -> tuple[Ran, Ran]:
     return ran(folder / "modelled", **sections, crypto=FAST), real
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("count", [4, 7])
 def test_real_signatures_change_nothing(count: int, tmp_path: Path) -> None:
     modelled, real = both_ways(tmp_path, duration="2 s", validators={"count": count})

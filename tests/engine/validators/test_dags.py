@@ -89,7 +89,6 @@ def test_a_byzantine_validator_stops_nothing(tmp_path: Path, kind: str, attack: 
     assert committed(done) > 220
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*KINDS, "tusk"])
 def test_batches_that_travel_ahead_of_the_blocks_are_committed(tmp_path: Path, kind: str) -> None:
     batches = {"size": "1 kB", "age": "10 ms", "acknowledged": True}

@@ -93,7 +93,7 @@ def test_a_small_segment_waits_for_more_or_for_an_acknowledgement() -> None:
     assert left == [0, 80, 100]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_batches_cost_their_filling_and_their_way(tmp_path: Path) -> None:
     def client(**batches: Any) -> float:
         clients = {"batches": {"size": "10 KiB"} | batches}
@@ -108,7 +108,7 @@ def test_batches_cost_their_filling_and_their_way(tmp_path: Path) -> None:
     assert client(tcp={"initial_window": 1, "nagle": False}) > full + 150
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["creto", "hotstuff"])
 def test_batches_stay_out_of_blocks_and_outlast_a_crash(tmp_path: Path, kind: str) -> None:
     clients = {"size": "100 kB", "batches": {"size": "200 kB"}}

@@ -37,13 +37,11 @@ def test_transactions_are_committed_under_an_attack(tmp_path: Path, kind: str, a
     assert committed(rival(tmp_path, kind, adversaries=[adversary])) > 200
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["autobahn", "alpenglow"])
 def test_agents_supply_the_transactions(tmp_path: Path, kind: str) -> None:
     assert committed(rival(tmp_path, kind, clients=None, agents=AGENTS)) > 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "reputation"),
     [

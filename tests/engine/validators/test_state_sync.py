@@ -18,6 +18,7 @@ from sim.protocol.state_sync.encoding import decode
 from sim.settings.quantities import AtLeast
 from tests.engine.worlds import AGENTS, MS, SECOND, Ran, crash, on_disk, ran, scenario
 from tests.support.paths import ROOT
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -118,8 +119,9 @@ def test_the_snapshot_carries_the_state_of_leader_reputation(tmp_path: Path) -> 
     assert any(row["proposed_ns"] > back_ns for row in done.rows("blocks", proposer=0))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("megabytes", "megabits"), [(30, 600), (50, 1000), (20, 400)])
+@pytest.mark.parametrize(
+    ("megabytes", "megabits"), slow_after(1, [(30, 600), (50, 1000), (20, 400)])
+)
 def test_the_time_to_rejoin_is_the_size_over_the_consensus_lanes_rate(
     tmp_path: Path, megabytes: int, megabits: int
 ) -> None:
@@ -186,7 +188,6 @@ def test_a_download_adapts_to_a_link_that_is_far_slower_than_stated(tmp_path: Pa
     assert rejoin(done)["ended_ns"] > 1300 * MS + 1024 * MS
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("state", ["0 B", "5 MB"])
 @pytest.mark.parametrize("lie", ["chunks", "offers", "silence"])
 def test_lying_peers_delay_a_validator_but_do_not_mislead_it(
@@ -218,9 +219,9 @@ def _richer(value: Any) -> Any:
     return replace(value, transactions=1) if isinstance(value, LedgerState) else value
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    "kind", ["hotstuff", "pbft", "simplex", "streamlet", "tendermint", "waves.py:Waves"]
+    "kind",
+    slow_after(1, ["hotstuff", "pbft", "simplex", "streamlet", "tendermint", "waves.py:Waves"]),
 )
 def test_protocols_written_as_rules_rejoin_in_the_same_way(tmp_path: Path, kind: str) -> None:
     shutil.copy(ROOT / "scenarios" / "own" / "waves.py", tmp_path)

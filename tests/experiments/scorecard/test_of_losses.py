@@ -106,7 +106,7 @@ def test_a_protocol_that_cannot_have_a_standby_is_not_told_to_add_one():
     assert (rpo.verdict, rpo.reason) == ("open", "only the main protocol can have standbys")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_many_harmless_regions_do_not_hide_one_whose_loss_halts_the_chain():
     others = {f"site{degrees}@{degrees},10": 1 for degrees in range(30, 54)}
     placement = {"aws:us-east-1": 16} | others

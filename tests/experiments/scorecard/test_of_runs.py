@@ -74,7 +74,6 @@ def test_quick_answers_do_not_meet_the_target_where_many_lookups_fail(smoke, tmp
     assert main_rows(smoke, limits)["agent_query"].verdict == "met"
 
 
-@pytest.mark.slow
 def test_light_forbids_ten_milliseconds_only_beyond_three_thousand_kilometres(tmp_path):
     def routing(*regions):
         places = {"validators.placement": regions, "agents.placement": regions}

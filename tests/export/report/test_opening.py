@@ -34,7 +34,7 @@ def _without_matplotlib(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "matplotlib", None)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_halt_stands_beside_its_fault(tmp_path: Path) -> None:
     (tmp_path / "halting.yaml").write_text(HALTING)
     halted = open_run(run(load_scenario(tmp_path / "halting.yaml"), tmp_path).path)

@@ -148,7 +148,7 @@ def test_a_damaged_table_is_named_and_the_rest_is_shown(
     assert "<h2>Damaged tables</h2>" not in page
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_page_needs_nothing_from_outside(page: str) -> None:
     assert "<script" not in page
     assert not re.search(r"(?:src|href)=\"(?!#|data:)", page)

@@ -101,7 +101,7 @@ def test_means_stand_at_their_places(grid: Run) -> None:
     assert fast.estimate > 2 * slowest.estimate
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_differences_are_of_replicates_with_the_same_chance(grid: Run) -> None:
     found = Study(grid)
     rows = against_first(found, found.metrics[0])
@@ -112,7 +112,7 @@ def test_differences_are_of_replicates_with_the_same_chance(grid: Run) -> None:
     assert rows[3].clear
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_every_figure_says_seed_and_replicates(grid: Run) -> None:
     found = Study(grid)
     blocks = found.metrics[0]

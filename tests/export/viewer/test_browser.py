@@ -7,6 +7,8 @@ import shutil
 import pytest
 from playwright.sync_api import expect, sync_playwright
 
+from tests.tiers import slow_after
+
 PATIENCE_MS = 120_000
 expect.set_options(timeout=PATIENCE_MS)
 SHOWN = "section:not([hidden]) .frame .plot"
@@ -45,7 +47,7 @@ def place(page, chart: str, time_s: float, down: float = 0.5) -> tuple[float, fl
     return box["x"] + box["width"] * time_s / 4, box["y"] + box["height"] * down
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_one_cursor_follows_the_mouse_in_all_charts(page) -> None:
     x, y = place(page, "weight", 3)
     page.mouse.move(x, y)
@@ -55,7 +57,7 @@ def test_one_cursor_follows_the_mouse_in_all_charts(page) -> None:
     assert lefts == pytest.approx([x] * 6, abs=1.5)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_charts_come_first_and_the_explanation_on_request(page) -> None:
     assert page.locator("#events").bounding_box()["y"] < 250
     expect(page.locator("#happened")).to_be_hidden()
@@ -64,7 +66,7 @@ def test_the_charts_come_first_and_the_explanation_on_request(page) -> None:
     page.click("summary")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_drag_zooms_all_charts(page) -> None:
     page.mouse.move(*place(page, "views", 1))
     page.mouse.down()
@@ -75,7 +77,7 @@ def test_a_drag_zooms_all_charts(page) -> None:
     assert page.is_hidden("#detail")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_click_shows_messages_or_how_to_record_them(page) -> None:
     page.mouse.click(*place(page, "views", 0.2))
     expect(page.locator("#detail .rows")).to_contain_text("proposal")
@@ -89,7 +91,7 @@ def test_a_click_shows_messages_or_how_to_record_them(page) -> None:
     expect(page.locator("#detail")).to_be_hidden()
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_users_text_stays_text(page, markup: str) -> None:
     page.mouse.click(*place(page, "views", 0.2))
     expect(page.locator("#detail .rows")).to_contain_text(markup)
@@ -112,13 +114,16 @@ def test_a_notebook_displays_the_page_in_a_frame(page, run_of) -> None:
     notebook.close()
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("scheme", "paper", "ink"),
-    [
-        ("dark", "rgb(20, 23, 28)", "rgb(160, 169, 180)"),
-        ("light", "rgb(255, 255, 255)", "rgb(89, 99, 110)"),
-    ],
+    slow_after(
+        1,
+        [
+            ("dark", "rgb(20, 23, 28)", "rgb(160, 169, 180)"),
+            ("light", "rgb(255, 255, 255)", "rgb(89, 99, 110)"),
+        ],
+    ),
 )
 def test_page_and_charts_follow_the_colour_scheme(page, scheme: str, paper: str, ink: str) -> None:
     page.emulate_media(color_scheme=scheme)

@@ -22,6 +22,7 @@ from sim.protocol.pacemaker import vrf_output
 from sim.study.replay import replay
 from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
+from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -36,7 +37,6 @@ def read(viewer) -> tuple[str, dict]:
     return " ".join(unescape(header).split()), json.loads(data)
 
 
-@pytest.mark.slow
 def test_an_outage_beyond_the_quorum_is_explained(run_of) -> None:
     text, data = read(run_of("outage").view())
     assert "halted since" in text
@@ -80,7 +80,6 @@ def test_a_raised_quorum_with_silent_attackers_is_explained(run_of) -> None:
     assert data["weight"]["voting"][-1] == pytest.approx(measured, abs=1e-3)
 
 
-@pytest.mark.slow
 def test_newcomers_have_weight_once_they_are_members(run_of) -> None:
     text, data = read(run_of("newcomers").view())
     assert "8 validators with" in text
@@ -132,7 +131,6 @@ def test_conflicting_certificates_without_a_fork_are_explained(run_of) -> None:
     assert "violated Expected: safety held. Found: certificate uniqueness broken" in text
 
 
-@pytest.mark.slow
 def test_a_fault_that_adds_to_a_halt_is_drawn_but_not_blamed(run_of) -> None:
     text, data = read(run_of("both").view(start="3.5 s"))
     assert "were down due to the fault “region outage” (faults.0)" in text
@@ -219,7 +217,6 @@ def test_every_branch_is_joined_to_its_parent(run_of, name: str, start: str | No
         assert first["parent"] < 0.25 <= first["proposed"]
 
 
-@pytest.mark.slow
 def test_only_validators_that_are_corrupted_at_the_time_count_as_attacking(run_of) -> None:
     run = run_of("corruption")
     text, data = read(run.view())
@@ -229,8 +226,7 @@ def test_only_validators_that_are_corrupted_at_the_time_count_as_attacking(run_o
     assert weight_ppm == pytest.approx(1e6 / 7, rel=0.02)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["crash", "vrf"])
+@pytest.mark.parametrize("name", slow_after(1, ["crash", "vrf"]))
 def test_views_without_a_proposal_name_their_scheduled_leader(run_of, name: str) -> None:
     run = run_of(name)
     views = pl.DataFrame(read(run.view())[1]["views"])
@@ -257,8 +253,7 @@ def test_a_run_of_an_earlier_release_keeps_the_vrf_of_its_last_proposer(
     assert set(failed["leader"]) == {2}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", ["pbft", "tendermint", "hotstuff"])
+@pytest.mark.parametrize("kind", slow_after(1, ["pbft", "tendermint", "hotstuff"]))
 def test_protocols_written_as_rules(run_of, kind: str) -> None:
     run = run_of("outage", f"protocol: {{kind: {kind}}}")
     text, data = read(run.view())

@@ -15,6 +15,7 @@ from tests.protocol.baselines.cluster import KINDS, Cluster, Twins, troubled
 from tests.protocol.baselines.schedules import play
 from tests.protocol.harness import MS
 from tests.search.explore.wrong import NoLock
+from tests.tiers import slow_after
 
 SECOND = 1_000 * MS
 TROUBLE_NS = 6 * SECOND
@@ -112,7 +113,7 @@ def test_hotstuff_in_turn_bears_one_of_four_down_only_by_repeating_votes() -> No
         assert min(cluster.heights([0, 2, 3])) >= 5 if repeat_votes else not any(cluster.heights())
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", NAMES)
 def test_random_schedules_end_without_conflict_or_hang(kind: str) -> None:
     seen: Counter[str] = Counter()
@@ -149,9 +150,9 @@ def test_a_flood_of_words_and_blocks_crowds_out_nobody() -> None:
     assert cluster.run(4 * SECOND).heights()[0] > before + 5
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.interpreted
-@pytest.mark.parametrize("kind", NAMES)
+@pytest.mark.parametrize("kind", slow_after(1, NAMES))
 def test_memory_does_not_grow_with_the_chain(kind: str) -> None:
     cluster = Cluster(kind, 4).start()
     core = cluster.validators[0]

@@ -130,7 +130,7 @@ def test_a_profile_repeats_and_can_be_inverted() -> None:
     assert [profile.time_ns(n * NS_NHZ) / S for n in (1, 2, 3, 6, 7)] == [0.5, 1, 2.25, 3, 3.5]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("batches", [None, {"size": "100 kB", "age": "50 ms"}])
 def test_clients_follow_the_table(batches: Any) -> None:
     run = sim.run(scenario(STEPS, {"clients.batches": batches}))

@@ -102,7 +102,7 @@ def test_merged_text_labels_each_row_but_a_merged_number_is_not_counted_twice() 
     assert read.remarks == ["merged cells count for each of their rows", "1 hidden row read too"]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_far_cell_costs_no_memory() -> None:
     assert grid(workbook(lambda sheet, _: sheet.write("C1048576", 1))).lines == [1, 1_048_576]
     with pytest.raises(TextError, match="1048576:16384: more than 2,048 columns"):

@@ -162,7 +162,7 @@ def test_groups_weigh_by_their_requests() -> None:
     assert in_time_ppm([Timeliness(300, 300, 300), Timeliness(100, 0, 0)]) == 750_000
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("duration", ["2200 ms", "6 s"], ids=["amid the failover", "after it"])
 @pytest.mark.parametrize("kind", ["transactions", "registrations"])
 def test_the_registrations_of_a_failover_are_no_requests_of_users(kind: str, duration: str) -> None:

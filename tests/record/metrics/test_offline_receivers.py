@@ -4,6 +4,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
+from tests.tiers import slow_after
 
 AGENTS = {
     "count": 1000,
@@ -27,7 +28,7 @@ def test_a_loss_counts_only_for_the_messages_that_could_be_delivered():
     assert found["agent_availability_ppm"] == pytest.approx(640_000, abs=40_000)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("until", ["6 s", "7990 ms", "8 s"])
+@pytest.mark.integration
+@pytest.mark.parametrize("until", slow_after(1, ["6 s", "7990 ms", "8 s"]))
 def test_a_healthy_network_is_in_time_whenever_the_receivers_return(until):
     assert metrics(AGENTS, until)["served_in_time_ppm"] == 1_000_000

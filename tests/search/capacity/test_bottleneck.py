@@ -264,7 +264,7 @@ def test_two_limits_that_bind_together_are_both_named(egress_ms: int, tmp_path: 
     assert open_capacity(found.path).facts() == found.facts()
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_full_mempool_is_named_and_its_refusals_are_no_backlog(tmp_path: Path) -> None:
     """Four mempools of 50 are emptied within about 1.5 s, so they carry about 130 per second."""
     net = {

@@ -483,7 +483,7 @@ def test_a_search_is_read_back_from_its_tables(found: Capacity) -> None:
         open_capacity(found.path / "trials")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_stored_tables_describe_the_search(found: Capacity) -> None:
     trials = pl.read_parquet(found.path / "trials.parquet")
     assert trials.height == len(found.trials)

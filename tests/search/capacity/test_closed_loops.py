@@ -66,7 +66,7 @@ def test_open_messages_beside_a_closed_loop_still_pile_up(tmp_path: Path) -> Non
     assert "of message traffic stays behind" in trial.missed[0]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_load_just_above_a_full_lane_does_not_hold(tmp_path: Path) -> None:
     """Each validator sends its quarter to three peers, so 4 Mbit/s carry 667 per second."""
     network = {"bandwidth": "10 Mbit/s", "consensus_share": "60 %"}

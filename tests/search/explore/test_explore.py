@@ -23,6 +23,7 @@ from sim.world.chance import Chance
 from tests.protocol.schedule_plants import PLANTS
 from tests.search.fuzz.plants import forgetful_penalty
 from tests.support.commits import Commits
+from tests.tiers import slow_after
 
 KINDS = ("creto", "hotstuff", "pbft", "simplex", "streamlet", "tendermint")
 WRONG = Path(__file__).with_name("wrong.py")
@@ -32,8 +33,8 @@ def network(kind, views=3, **settings):
     return SmallNetwork(parts_of(kind)["protocol"] | settings, 4, views)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(1, KINDS))
 def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
     small = network(kind)
     rng = Rng(Chance(1, 0).stream(kind))
@@ -79,8 +80,8 @@ def test_copies_go_on_as_their_originals_and_apart_from_them(kind):
     assert copied == straight
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(1, KINDS))
 def test_no_single_fault_breaks_a_shipped_protocol(kind):
     found = Explorer(network(kind, views=2)).exhaust(1)
     assert (found.complete, found.broke) == (1, "")
@@ -206,7 +207,7 @@ def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
     assert Explorer(longer).exhaust(0).broke == STANDSTILL
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("plant", "monitor"),
     [("missing equivocation check", "conviction"), ("unbonded go free", "penalty")],

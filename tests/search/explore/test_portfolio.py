@@ -224,7 +224,7 @@ def test_a_worker_plays_the_same_schedules_every_time_and_other_lanes_others():
     assert first == again != other
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_an_error_that_a_false_field_causes_is_reported_with_its_line():
     found = explore(f"{OWN}:Credulous", 10, nodes=4, strategies=["timed"], workers=0)
     assert (found.finding, found.faults) == (ERROR, 1)

@@ -48,7 +48,7 @@ def test_the_new_set_decides_from_its_height_and_the_chain_outlives_those_who_le
     assert {*quorums.rows()} == {(False, 3), (True, 5)}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_loss_of_a_heavy_newcomer_halts_the_chain(tmp_path):
     alive = [{"liveness": {"commit_within": "1 s"}}]
     scenario = sim.load_scenario(plain(faults=crash(6), expect=alive))

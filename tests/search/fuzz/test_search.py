@@ -242,7 +242,7 @@ def test_a_search_without_a_run_within_fault_tolerance_bounds_nothing(tmp_path: 
     assert (found.tally.below, found.bound_ppm) == (0, 1_000_000)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_search_ends_by_time(tmp_path: Path) -> None:
     found = fuzz(seed=4, minutes=0.01, workers=0, out=tmp_path)
     # How many scenarios fit into the time depends on the machine.

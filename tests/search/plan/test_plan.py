@@ -36,6 +36,7 @@ from sim.search.plan.variants import (
 )
 from sim.world.cloud.machines import machine_types
 from tests.search.plan.small import ASKED, busy_cores
+from tests.tiers import slow_after
 
 REGIONS = "aws:us-east-1, aws:us-east-2, aws:us-west-1, aws:us-west-2"
 SMALL = f"""\
@@ -130,15 +131,18 @@ def test_the_heaviest_region_comes_first_and_allows_for_the_deal_of_stakes(job):
     assert len(tolerance.places(job, "zone")) == 14
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("regions", "quorum", "words"),
-    [
-        (6, {}, ""),
-        (4, {}, "the adaptive quorum rises to 82 %; a run stopped"),
-        (4, {"adaptive": False}, ""),
-        (3, {}, "66.7 % of the voting weight is left, and the quorum is 67 %"),
-    ],
+    slow_after(
+        1,
+        [
+            (6, {}, ""),
+            (4, {}, "the adaptive quorum rises to 82 %; a run stopped"),
+            (4, {"adaptive": False}, ""),
+            (3, {}, "66.7 % of the voting weight is left, and the quorum is 67 %"),
+        ],
+    ),
 )
 def test_a_loss_halts_the_chain_if_the_quorum_rises_too_far(job, regions, quorum, words):
     placement = list(job.validators.placement.regions[:regions])

@@ -68,7 +68,7 @@ def test_a_short_run_leaves_open_what_is_busy_but_has_no_clear_trend(bench):
     assert bench.test_briefly(gateways(poisson(1.7)), "rehearsal", "", {INGRESS}) is None
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_an_overload_of_the_start_is_not_taken_for_a_lasting_one(bench):
     """Until the caches have filled, every message asks the slow directory."""
     directory = {"servers": 1, "service": "200 ms", "cache_ttl": "1 h"}

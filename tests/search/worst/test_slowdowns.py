@@ -39,7 +39,7 @@ def slow_primary(tmp_path_factory: pytest.TempPathFactory) -> sim.Worst:
     return by_rules(PBFT, tmp_path_factory.mktemp("pbft"), rules=20)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_slow_primary_is_found_and_repeats_under_other_seeds(slow_primary: sim.Worst) -> None:
     worst = slow_primary.slowdowns[0]
     assert published.is_slow_in_time(worst)
@@ -51,7 +51,7 @@ def test_a_slow_primary_is_found_and_repeats_under_other_seeds(slow_primary: sim
     assert calm.verdict.outcome == "missed"
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_scenario_of_the_answer_expects_half_of_the_calm_blocks(slow_primary):
     file = slow_primary.scenario_file
     calm = Probe(sim.load_scenario(file, {"adversaries.0.rules": [{"action": "pass"}]})).run()
@@ -73,7 +73,7 @@ def test_the_answer_is_printed_stored_and_drawn(slow_primary: sim.Worst) -> None
     assert repr(by_rules(PBFT, out, rules=20, budget="0 s")) == repr(slow_primary)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_nothing_found_states_the_budget(tmp_path: Path) -> None:
     scenario = {**PBFT, "protocol": {"kind": "tendermint"}}
     found = by_rules(scenario, tmp_path, stake="0.01 %", rules=4)
@@ -94,7 +94,7 @@ BATCHED = {
 
 @pytest.mark.integration
 def test_rules_deny_the_service_of_clients(tmp_path: Path) -> None:
-    found = by_rules(BATCHED, tmp_path, "deny", rules=8)
+    found = by_rules(BATCHED, tmp_path, "deny", rules=4)
     assert found.stake == 0.25
     row = sim.run(found.scenario_file, tmp_path, progress=False).frame().row(0, named=True)
     assert row["transactions_served_in_time_percent"] < 50
@@ -161,7 +161,7 @@ def seldom_leading(stake: int, seed: int) -> Any:
     return attacked_networks(sim.load_scenario(scenario), stake * 10_000)[0]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_run_does_not_end_as_harmless_before_the_attacker_has_led(tmp_path: Path) -> None:
     network = seldom_leading(3, seed=1)
     duration_ns = 6 * 10**9

@@ -140,7 +140,7 @@ def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -
             assert network.attacked(space, plan, 100_000, 1) is not None, plan
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_known_attacks")
 def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> None:
     kinds = list(space_for(full_network(sim.load_scenario(TEXTBOOK)), "halt").moves)
@@ -152,7 +152,7 @@ def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> 
     assert not found.errors
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_known_attacks")
 def test_the_search_starts_from_the_attack_that_the_scenario_lists(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -315,7 +315,7 @@ def test_a_given_stake_gets_the_most_damage(tmp_path: Path) -> None:
     assert found.best.mean("damage") == max(each.mean("damage") for each in found.tried) > 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_attacks_and_protocols_of_users_take_part(tmp_path: Path) -> None:
     found = search("own/disorder", tmp_path, "slow", stake="30 %", trials=16, seeds=1)
     assert any("disorder.py:LateFinalize" in kinds for kinds in found.frame("tried")["kinds"])
@@ -411,7 +411,7 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(
     ).reached
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.usefixtures("without_halts")
 def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: Path) -> None:
     load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.3 /s"}}}

@@ -19,6 +19,7 @@ from sim.search.protocols import parts_of
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import to_plain
 from tests.support.paths import ROOT
+from tests.tiers import slow_after
 
 SHORT = ["duration=3 s", "faults=[]", "validators.count=4"]
 SETS = [word for each in SHORT for word in ("--set", each)]
@@ -47,15 +48,15 @@ def lab(tmp_path, monkeypatch):
     assert cli("new", "--protocol", CODE).exit_code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_start_runs_as_it_is_and_is_never_overwritten():
     assert "the code of mine.py was run" in cli("check", SCENARIO).output
     assert cli("run", SCENARIO).exit_code == 0
     assert cli("new", "--protocol", CODE).exit_code == 2
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["disorder", "minimmit", "monadbft", "waves"])
+@pytest.mark.integration
+@pytest.mark.parametrize("name", slow_after(1, ["disorder", "minimmit", "monadbft", "waves"]))
 def test_shipped_examples_are_met(name):
     assert sim.run(ROOT / f"scenarios/own/{name}.yaml").verdict.outcome == "met"
 
@@ -75,7 +76,7 @@ def test_a_copy_of_a_shipped_protocol_and_its_module_run_like_it():
     assert len({sim.run(load(f"protocol={{kind: '{kind}'}}")).digest for kind in kinds}) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_files_as_windows_saves_them(encoding):
     before = sim.run(load()).digest

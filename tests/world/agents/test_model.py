@@ -285,7 +285,7 @@ def test_another_seed_is_another_run() -> None:
     assert found[0] == found[1] != found[2]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "how",
     [
@@ -346,7 +346,7 @@ def test_impossible_parameters_are_refused(changed: dict[str, Any], words: str) 
         basic(**changed)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_thread_that_is_seconds_ahead_hands_out_each_second_as_it_ended() -> None:
     def seconds(ahead_ns: int) -> list[Any]:
         source, told = AgentModel(bench_parameters(10_000), bench_network(), Chance(1, 0)), []

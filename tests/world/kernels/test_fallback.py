@@ -37,7 +37,7 @@ def python(*arguments: str, **environment: str) -> subprocess.CompletedProcess[s
     return ended
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_an_unknown_numba_compiles_and_caches_kernels_and_says_so_once(tmp_path):
     first, second = (python("-c", PROGRAM, NUMBA_CACHE_DIR=str(tmp_path)) for _ in range(2))
     assert first.stdout.split() == ["False", "4", "15"]

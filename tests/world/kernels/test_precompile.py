@@ -131,7 +131,7 @@ def test_the_kernel_of_a_process_that_dies_is_compiled_here(tmp_path: Path) -> N
     assert len(list(script.cache.rglob("*.code"))) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("ending", ["SIGINT", "SIGKILL"])
 def test_no_process_outlives_the_script(tmp_path: Path, ending: str) -> None:
     script = Script(tmp_path)

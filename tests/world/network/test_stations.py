@@ -36,7 +36,7 @@ def _assert_mean_wait(waits: list[int], expected_ns: float) -> None:
     assert 4.5 * error < 0.15 * expected_ns
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(("workers", "utilisation"), [(1, 0.7), (3, 0.8), (8, 0.85)])
 def test_cpu_waits_as_m_m_c_says(workers: int, utilisation: float) -> None:
     rng = Chance(11, workers).stream("test/mmc")

@@ -94,7 +94,6 @@ def implicit(n: int, k: int, alpha: int, lookups: int, dead: float = 0.0) -> np.
     return np.concatenate(rows)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("n", "k", "alpha"), [(300, 8, 3), (200, 4, 1)])
 def test_implicit_tables_behave_like_stored_ones(n: int, k: int, alpha: int) -> None:
     slow, fast = stored(n, k, alpha, 1_500), implicit(n, k, alpha, 3_000)

@@ -74,7 +74,7 @@ def compare_with_many_at_once(case: Case) -> None:
     assert together.tally.tolist() == alone.tally.tolist()
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(("kind", "k"), [(KADEMLIA, 64), (HIERARCHICAL, 20)])
 def test_a_large_dht_equals_its_twin(kind: int, k: int) -> None:
     """Only here is memory prefetched, and do two positions of a bucket share a bit of `seen`."""

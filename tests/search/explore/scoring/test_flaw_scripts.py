@@ -36,7 +36,7 @@ def test_the_script_breaks_the_flawed_protocol(flaw):
         assert heals_in_time(to_plain(scenario) | {"faults": []})
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @EACH_FLAW
 def test_the_mended_twin_withstands_the_script(flaw):
     ran = Probe(attacked(flaw["name"], "Mended")).run()

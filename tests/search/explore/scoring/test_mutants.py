@@ -98,7 +98,7 @@ def test_every_mutant_loads_and_keeps_the_lines_of_the_original(protocol):
         assert changed[:1] in ([], [mutant.line])
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("change", "outcome", "finding"),
     [

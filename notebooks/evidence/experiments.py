@@ -13,16 +13,20 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
+import pytest
+
 import sim
-from notebooks.evidence import far_regions
+from notebooks.evidence import far_regions, slowdown_searches
 from sim.search.worst.networks import full_network, small_network
 from tests.analysis import test_splitting_groups
 from tests.analysis.load import test_agreement
 from tests.engine.clouds import test_any_region, test_recovery
 from tests.experiments import test_phase
 from tests.paper import test_bamboo_attacks
+from tests.protocol import test_pacemaker
 from tests.search.explore.scoring import test_false_alarms
-from tests.search.worst import test_drawn_networks, test_worst
+from tests.search.worst import test_drawn_networks, test_slowdowns, test_worst
+from tests.search.worst.conftest import stop_after_known_attacks
 from tests.study import test_stops
 
 
@@ -47,6 +51,21 @@ def _cheap_halt(validators: int, out: Path) -> None:
     assert 0.025 < found.stake < 0.08, found.stake
 
 
+def _first_step(number: int, out: Path) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        stop_after_known_attacks(patch)
+        test_drawn_networks.test_the_first_step_alone_is_never_dearer(number, out)
+
+
+def _changed_design(_: None, out: Path) -> None:
+    found = sim.targets(
+        "designs/on_target", limits={"fork_detection": "off"}, out=out, progress=False
+    )
+    rows = found.frame("scorecard").filter("counts")
+    assert rows["key"].to_list() == ["agents", "agent_query", "recovery_time", "recovery_point"]
+    assert rows["verdict"].to_list() == ["met"] * 4
+
+
 EXPERIMENTS = {
     "cheap_fork": Experiment(
         "`worst` forks million_agents with at most 10 % of the stake", 120, range(1, 6), _cheap_fork
@@ -59,6 +78,33 @@ EXPERIMENTS = {
         3,
         [(0, "halt"), (1, "fork"), (2, "deny")],
         lambda case, out: test_drawn_networks.compare(*case, out, rules=None),
+    ),
+    "first_steps": Experiment(
+        "the first step of `worst` needs no more stake than known attacks",
+        3,
+        range(test_drawn_networks.NETWORKS),
+        _first_step,
+    ),
+    "published_attacks": Experiment(
+        "the search for rules finds the published performance attacks",
+        2,
+        ["mysticeti", "loaded", "flooded"],
+        test_slowdowns.test_published_attacks_are_found,
+    ),
+    "batch_attacks": Experiment(
+        "the search for rules finds the late-batch attack, but none against Narwhal",
+        3,
+        ["check_late_batches_are_found", "check_narwhal_is_unharmed"],
+        lambda name, out: getattr(slowdown_searches, name)(out),
+    ),
+    "healing_bound": Experiment(
+        "the bound on the wait after a partition is tight within a factor of two",
+        3,
+        test_pacemaker.SIZES,
+        lambda size, _: test_pacemaker.test_the_bound_is_tight_within_a_factor_of_two(*size),
+    ),
+    "changed_design": Experiment(
+        "designs/on_target meets every simulated target", 2, [None], _changed_design
     ),
     "long_searches": Experiment(
         "five minutes of `explore` find nothing in a correct protocol",

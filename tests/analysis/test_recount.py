@@ -133,7 +133,7 @@ LOADS = {rate: load_of(rate) for rate in ("0.5 /s", "5 /s", "15 /s")}
 MESSAGES = {rate: load_of(rate, "messages") for rate in ("1 /s", "20 /s", "60 /s")}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "steps",
     [

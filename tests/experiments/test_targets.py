@@ -164,14 +164,6 @@ def test_the_code_in_a_stored_run_needs_consent_before_its_regions_are_lost(monk
     assert "refused by --no-code, because this would execute" in capsys.readouterr().err
 
 
-@pytest.mark.slow
-def test_the_changed_design_meets_every_simulated_target():
-    found = sim.targets("designs/on_target", limits={"fork_detection": "off"}, progress=False)
-    rows = found.frame("scorecard").filter("counts")
-    assert rows["key"].to_list() == ["agents", "agent_query", "recovery_time", "recovery_point"]
-    assert rows["verdict"].to_list() == ["met"] * 4
-
-
 @pytest.mark.integration
 def test_a_daily_cycle_is_judged_at_its_peak_and_billed_at_its_mean():
     """Each gateway serves 100 messages per second, and gets 14 at midnight and 126 at noon."""

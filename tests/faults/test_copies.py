@@ -108,7 +108,7 @@ def test_a_copy_is_refused_where_the_original_is(tmp_path: Path) -> None:
     assert "`agents` cannot be paused" in told(tmp_path, copy, agents=AGENTS)[0]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "kind",
     [each if each in WORDS else pytest.param(each, marks=pytest.mark.slow) for each in KINDS],

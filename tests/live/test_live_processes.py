@@ -86,7 +86,7 @@ def test_ed25519_signatures_hold_for_their_message_only():
 OTHERS = ("hotstuff", "simplex", "streamlet", "tendermint")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     "kind", ["creto", "pbft", *(pytest.param(each, marks=pytest.mark.slow) for each in OTHERS)]
 )
@@ -189,7 +189,7 @@ KILLS = [
 QUICK = (("spinning", "command", "SIGKILL"), ("spinning", "host", "SIGKILL"), KILLS[1])
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("state", "whom", "how"),
     [pytest.param(*each, marks=[pytest.mark.slow] * (each not in QUICK)) for each in KILLS],

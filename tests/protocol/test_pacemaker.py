@@ -135,7 +135,7 @@ def test_no_moment_of_a_cut_breaks_the_bound(n: int, down: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("n", "down"), SIZES)
+@pytest.mark.parametrize(("n", "down"), [(4, 0), (4, 1), (7, 2)])
 def test_the_bound_is_tight_within_a_factor_of_two(n: int, down: int) -> None:
     worst, bound = worst_of(n, down, range(150))
     assert bound / 2 < worst <= bound

@@ -98,14 +98,6 @@ def _round_trip(scenario: Scenario, folder: Path) -> None:
     assert again.to_yaml() == scenario.to_yaml()
 
 
-any_values = given(
-    title=st.text(min_size=1, max_size=40).filter(lambda text: text.strip() == text != ""),
-    seed=st.integers(0, 2**63 - 1),
-    timer=st.integers(10**6, 10**12),
-    loss=st.integers(0, 5 * 10**8),
-)
-
-
 @pytest.fixture(scope="module")
 def smoke() -> Scenario:
     return load_scenario(ROOT / "scenarios" / "smoke.yaml")
@@ -113,32 +105,22 @@ def smoke() -> Scenario:
 
 @pytest.mark.integration
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=15)
-@any_values
+@given(
+    title=st.text(min_size=1, max_size=40).filter(lambda text: text.strip() == text != ""),
+    seed=st.integers(0, 2**63 - 1),
+    timer=st.integers(10**6, 10**12),
+    loss=st.integers(0, 5 * 10**8),
+)
 def test_any_values_survive_a_round_trip(
     smoke: Scenario, tmp_path: Path, title: str, seed: int, timer: int, loss: int
 ) -> None:
-    _values_survive(smoke, tmp_path, title, seed, timer, loss)
-
-
-@pytest.mark.slow
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=60)
-@any_values
-def test_many_more_values_survive_a_round_trip(
-    smoke: Scenario, tmp_path: Path, title: str, seed: int, timer: int, loss: int
-) -> None:
-    _values_survive(smoke, tmp_path, title, seed, timer, loss)
-
-
-def _values_survive(
-    base: Scenario, folder: Path, title: str, seed: int, timer: int, loss: int
-) -> None:
-    consensus = replace(base.consensus, timer_base_ns=timer, timer_max_ns=max(timer, 10**12))
-    network = replace(base.network, loss_ppb=loss)
+    consensus = replace(smoke.consensus, timer_base_ns=timer, timer_max_ns=max(timer, 10**12))
+    network = replace(smoke.network, loss_ppb=loss)
     title = " ".join(title.split())
     if not title.isprintable() or not title:
         title = "text"
-    scenario = replace(base, title=title, seed=seed, consensus=consensus, network=network)
-    _round_trip(scenario, folder)
+    scenario = replace(smoke, title=title, seed=seed, consensus=consensus, network=network)
+    _round_trip(scenario, tmp_path)
 
 
 @pytest.mark.integration

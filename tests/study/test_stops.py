@@ -232,7 +232,7 @@ def killed(tmp_path, out, workers, number=None, delay_s=0.0):
     return ran_s
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("kills", [2, pytest.param(6, marks=pytest.mark.slow)])
 def test_a_study_killed_at_random_moments_resumes_to_the_right_digests(kills, tmp_path):
     scenario = study(tmp_path, duration="1 s", replicates=3)

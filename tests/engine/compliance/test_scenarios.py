@@ -13,16 +13,10 @@ from tests.support.paths import ROOT
 FOLDER = ROOT / "scenarios" / "compliance"
 FILES = sorted(FOLDER.glob("*.yaml"))
 COMMENT = "# yaml-language-server: $schema=../../sim/scenario/schema.json"
-LONG = ("breach_with_late_awareness", "export_of_ten_thousand_subjects")
-"""Three days of simulated time; ten thousand exports: 20 and 7 s of CPU."""
-CASES = [
-    pytest.param(path, id=path.stem, marks=[pytest.mark.slow] if path.stem in LONG else [])
-    for path in FILES
-]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("path", CASES)
+@pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_the_scenario_has_the_expected_answer(path: Path) -> None:
     outcome = shared_run(path)
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence

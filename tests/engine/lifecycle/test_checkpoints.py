@@ -49,7 +49,6 @@ def interrupted(scenario, out, at_ns):
     return run(scenario, out, progress=progress)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [pytest.param(n, marks=[pytest.mark.slow] * bool(i % 4)) for i, n in enumerate(WORLDS)]
 )

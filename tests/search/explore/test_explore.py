@@ -88,7 +88,7 @@ def test_no_single_fault_breaks_a_shipped_protocol(kind):
     assert found.healed > 100
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("schedules", [40, pytest.param(200, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("kind", KINDS[1:])
 def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedules):

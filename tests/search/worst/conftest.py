@@ -21,8 +21,7 @@ def without_halts(without_known_attacks: None, monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr(SearchSteps, "_search_plans", lambda *_: True)
 
 
-@pytest.fixture
-def short_budget(monkeypatch: pytest.MonkeyPatch) -> None:
+def stop_after_known_attacks(monkeypatch: pytest.MonkeyPatch) -> None:
     """End the budget when the second step begins, however fast the machine is."""
 
     def spend(given: GivenAttacks) -> None:
@@ -30,6 +29,11 @@ def short_budget(monkeypatch: pytest.MonkeyPatch) -> None:
         raise OutOfTime
 
     monkeypatch.setattr(GivenAttacks, "run", spend)
+
+
+@pytest.fixture
+def short_budget(monkeypatch: pytest.MonkeyPatch) -> None:
+    stop_after_known_attacks(monkeypatch)
 
 
 @pytest.fixture

@@ -75,7 +75,7 @@ def compare(number: int, goal: str, out: Path, **more: Any) -> None:
 
 
 @pytest.mark.usefixtures("short_budget")
-@pytest.mark.parametrize("number", range(NETWORKS))
+@pytest.mark.parametrize("number", range(6))
 def test_the_first_step_alone_is_never_dearer(number: int, tmp_path: Path) -> None:
     """Every budget begins with this step, and the later ones can only lower the price."""
     for goal in ("halt", "fork", "deny"):

@@ -285,33 +285,12 @@ def test_a_protocol_of_ones_own_is_a_row_of_the_picture(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("network", ["pbft", "hotstuff", "mysticeti", "loaded", "flooded"])
+@pytest.mark.parametrize("network", ["pbft", "hotstuff"])
 def test_published_attacks_are_found(network: str, tmp_path: Path) -> None:
     found = published.searched(network, 1, tmp_path)
     wanted = [each for each in published.FOUND if each.network == network]
     assert [each.name for each in wanted if not any(map(each.is_shown_by, found.slowdowns))] == []
     assert not published.false_alarms(found)
-
-
-@pytest.mark.slow
-def test_withheld_batches_do_narwhal_no_harm(tmp_path: Path) -> None:
-    found = published.searched("narwhal", 1, tmp_path)
-    assert not any(map(published.CONTROL.is_shown_by, found.slowdowns))
-
-
-@pytest.mark.slow
-def test_late_batches_are_found_where_leaders_propose_what_voters_lack(tmp_path: Path) -> None:
-    # Thirty validators cost a tenth as much as 150, and still need a small copy and tuning.
-    stake = {"kind": "listed", "amounts": [1_000_000] * 3 + [20_500_000] * 27}
-    regions = sorted(set(sim.load_scenario(LATE_BATCHES).validators.regions()))
-    fewer = {"validators.count": 30, "validators.placement": regions, "validators.stake": stake}
-    scenario = sim.load_scenario(LATE_BATCHES, {**fewer, "agents.count": 50_000})
-    found = by_rules(scenario, tmp_path, stake="0.54 %", rules=40)
-    worst = found.slowdowns[0]
-    assert published.does(worst, "delay", "batch")
-    assert worst.rules[0]["to"]["distinct"]
-    assert worst.blocks < 0.85 * worst.calm_blocks
-    assert worst.slowdown > worst.crash_slowdown
 
 
 @pytest.mark.slow

@@ -243,7 +243,7 @@ def test_blocks_that_nothing_commits_are_explained(caplog):
     assert "by weight 2" in caplog.text
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "monitor"),
     [

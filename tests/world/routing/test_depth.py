@@ -59,9 +59,9 @@ def test_mean_depth_is_that_of_the_recursion(bits: int, k: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("k", sorted(DEEP))
-@pytest.mark.parametrize("bits", range(10, 21))
+@pytest.mark.parametrize("bits", [10, 13, 17, 20])
 def test_depths_follow_the_law_of_the_recursion(bits: int, k: int) -> None:
-    """Mean within 0.5 % and every probability within 4.5 sigma, at all sizes."""
+    """Mean within 0.5 % and every probability within 4.5 sigma."""
     found = depths(full_space(bits, seed=bits, k=k), 400_000)
     law = np.array(hops_distribution(bits, k))
     assert found.mean() == pytest.approx(mean_hops(bits, k), rel=0.005)

@@ -126,7 +126,7 @@ def bridged(side: int, bridges: int) -> Hosted:
     return Hosted([16] * 2 * side + [4] * bridges, hosters, graph)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_small_hoster_with_the_only_bridge_is_shown_and_run(tmp_path):
     scenario = bridged(3, 1)._replace(hosters=[*"ABCABD", "Tiny"]).scenario(tmp_path)
     found = sim.resilience(scenario, by="hoster", largest=1, out=tmp_path, workers=0)

@@ -26,7 +26,7 @@ ECLIPSE = Eclipse(kind="eclipse", nodes=RandomAgents(random=3), victims=AgentIds
 CENSOR = Censor(kind="censor", nodes=Ids(ids=(0,)), agents=AgentIds(ids=(7,)))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_course_of_double_voting() -> None:
     outcome = shared_run(THREATS / "double_voting.yaml")
     seen = course(open_run(outcome.path))
@@ -180,7 +180,7 @@ def test_recovery_is_the_end_of_the_last_stall(
     assert (usual, *_recovery(waits, 100, end + 1, STALL * usual if usual else 50)) == expected
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_fault_does_not_get_the_recovery_time_of_a_later_one(tmp_path: Path) -> None:
     half = {"ids": [0, 1]}
     network = {

@@ -90,7 +90,7 @@ def place(tmp_path, monkeypatch):
     return tmp_path
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, monkeypatch):
     ran = invoke(*CASES[name].split(), "--json")
@@ -168,7 +168,7 @@ def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name,
     assert read_search(resumed.path)["state"] == "complete"
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_campaign_that_is_cut_short_says_how_many_scenarios_were_asked_for(place):
     card = sim.fuzz(runs=100_000, budget="1 ms", workers=0, progress=False).card()
     assert re.fullmatch(r"fuzz, only [01] of 100,000 scenarios of seed 1", card.title)
@@ -195,7 +195,7 @@ def test_paused_runs_count_in_the_cpu_time_of_a_search(place):
     assert read_search(cut.path)["cpu_s"] > 0
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
     words = "resilience lab.yaml --by validator --largest 1 --workers 0 --json"
     folder = json.loads(invoke(*words.split()).stdout)["path"]
@@ -206,7 +206,7 @@ def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
     assert len(shares) == sim.open(folder).frame().height
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_killed_search_resumes_without_repeating_its_runs(place):
     words = [sys.executable, "-m", "sim", *CASES["curve"].split(), "--points", "8"]
     with subprocess.Popen(words, stdout=subprocess.DEVNULL) as search:

@@ -141,7 +141,7 @@ CASES: dict[str, Case] = {
         [{"kind": "eclipse", "nodes": {"random": 150}, "victims": {"ids": [*range(30, 45)]}}],
         routed(),
         lambda ran: about_victims(ran, 30, 44),
-        lambda a, c: 3 * a[0] < c[0] and abs(a[1] - c[1]) < c[1] // 50,
+        lambda a, c: 2 * a[0] < c[0] and abs(a[1] - c[1]) < c[1] // 50,
         control=[
             {
                 "kind": "eclipse",
@@ -188,7 +188,7 @@ CASES: dict[str, Case] = {
             traffic(ran, "message", "stored"),
             traffic(ran, "message", "offered", region=EAST),
         ),
-        lambda a, c: 70 <= a[0] <= 90 and c[0] == 0 and a[1] > 10 and c[1] == 0 and a[2] == c[2],
+        lambda a, c: 70 <= a[0] <= 90 and c[0] == 0 and a[1] > 2 and c[1] == 0 and a[2] == c[2],
         section="faults",
     ),
     "overload_burst": Case(

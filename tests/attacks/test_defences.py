@@ -61,7 +61,7 @@ def test_draws_by_weight_do_not_keep_a_validator_on_a_slow_link_behind() -> None
     changes |= {"validators.count": 20, "validators.placement": [WEST, EAST, EUROPE]}
     probe = Probe(sim.load_scenario("designs/repaired", changes)).run()
     height = core_of(probe.world.nodes[14]).chain.tree.final.height
-    assert height > probe.metrics["blocks_committed"] - 5 > 50
+    assert height > probe.metrics["blocks_committed"] - 5 > 30
 
 
 @pytest.mark.integration

@@ -132,12 +132,15 @@ def test_strangers_get_no_batches(tmp_path):
 
 @pytest.mark.integration
 @pytest.mark.parametrize(
-    ("spammers", "least_ppm"), [({"share": "10 %"}, 850_000), ({"ids": list(range(16))}, 950_000)]
+    ("spammers", "least_ppm"), [({"share": "10 %"}, 800_000), ({"ids": list(range(16))}, 870_000)]
 )
 def test_spam_within_the_quota_makes_transactions_late_only_without_a_budget(
     spammers, least_ppm, tmp_path
 ):
-    """The listed agents all have the first gateway as their home."""
+    """The listed agents all have the first gateway as their home.
+
+    The limits are three to four standard errors below the share of agents that do not spam.
+    """
     spam = {"kind": "agent_spam", "agents": spammers, "what": "transactions"}
 
     def in_time_ppm(budget):

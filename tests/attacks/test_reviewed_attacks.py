@@ -84,7 +84,7 @@ def test_withheld_blocks_and_false_claims_get_no_validator_jailed():
     assert blocks_behind(done, 0) < 28
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_views_end_in_time_when_attackers_keep_a_validator_behind_and_then_fall_silent():
     timers = {"consensus.timer_max": "2 s", "consensus.stable_from": "0 s"}
     assert keeping_behind({"duration": "13 s"} | timers, silent="6 s").violations == ()
@@ -147,7 +147,7 @@ def test_an_operation_without_effect_does_not_block_the_return_from_jail():
     assert is_member[-1]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_validator_catches_up_on_a_slow_link_if_an_answer_fits_into_a_timer():
     """The link has 6 Mbit/s. The default of 64 blocks would take it two timers."""
     throttle = {"kind": "throttle", "nodes": {"ids": [0]}, "bandwidth_left": "0.1 %", "at": "1 s"}

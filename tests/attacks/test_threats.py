@@ -23,6 +23,7 @@ def threats() -> tuple[Scenario, ...]:
     return tuple(map(load_scenario, FILES))
 
 
+@pytest.mark.replay
 @pytest.mark.slow
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_the_threat_has_the_expected_answer(path: Path) -> None:

@@ -262,7 +262,7 @@ def test_run_prints_the_path_first_and_last(call: Callable[..., Result], here: P
     assert "\x1b" not in result.stdout
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_options_of_run_take_effect(call: Callable[..., Result], here: Path) -> None:
     result = call(
         *("run", "scenarios/small.yaml", "--seed", 8, "--replicates", 2, "--detail", "rounds"),
@@ -335,7 +335,7 @@ def test_what_does_not_fit_into_memory_is_refused(
     assert not (here / "results").exists()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_ctrl_c_leaves_a_run_that_says_so(here: Path) -> None:
     command = [sys.executable, "-m", "sim", "run", "small", "--set", "duration=10 h"]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -420,7 +420,7 @@ def test_calibrate_writes_a_table_that_scenarios_take(
     assert [path.name for path in here.glob(".mine*")] == []
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_verify_runs_it_again(call: Callable[..., Result], here: Path) -> None:
     path = call("run", "small", "-q", "--set", "duration=500 ms").stdout.strip()
     result = call("verify", path)
@@ -451,7 +451,7 @@ def test_verify_finds_what_was_changed(call: Callable[..., Result], here: Path) 
     assert "file and manifest differ: point 0, replicate 0, table 'blocks'" in result.stdout
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_python_m_sim_is_the_command(here: Path) -> None:
     assert "Usage" in _process("--help").stdout
     assert _process("check", "small").returncode == 0

@@ -187,6 +187,7 @@ def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     assert sum(bool(re.match("(met|missed): blocks committed at least", e)) for e in shown) == 4
 
 
+@pytest.mark.slow
 def test_a_met_expectation_is_printed_if_it_says_what_was_not_tested() -> None:
     lines = ran({**FORK, "adversaries": [TWINS]})
     assert "verdict: met" in lines

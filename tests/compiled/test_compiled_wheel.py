@@ -17,7 +17,7 @@ from sim.cli.main import app
 from sim.compiled import cache, wheel
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_machine_code_is_added_to_the_wheel_and_listed_in_its_record(tmp_path):
     command = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path / "pure"]
     subprocess.run(command, cwd=cache.PACKAGE.parent, check=True, capture_output=True)

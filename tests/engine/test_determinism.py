@@ -43,7 +43,7 @@ def busy(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return on_disk(tmp_path_factory.mktemp("busy"), **BUSY)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_fresh_process_agrees_under_another_hash_seed(busy: Ran, tmp_path: Path) -> None:
     path = written(tmp_path, scenario_text(**BUSY))
     other = "0" if os.environ.get("PYTHONHASHSEED") == "4242" else "4242"
@@ -94,7 +94,7 @@ def test_results_say_nothing_of_where_and_when(busy: Ran, tmp_path: Path) -> Non
     assert second.digest != first.digest
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_replicate_depends_on_its_number_and_seed_only(tmp_path: Path) -> None:
     """Points of a sweep share each replicate's chance: the same replicate of the same world."""
     plain = on_disk(tmp_path / "plain", **BUSY | {"replicates": 3})

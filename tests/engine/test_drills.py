@@ -63,7 +63,8 @@ NEVER = {"messages_unaccounted"}
 """It tells that the simulator has lost a message: no scenario can ask for that."""
 
 
-@pytest.mark.integration
+@pytest.mark.slow
+@pytest.mark.replay
 @pytest.mark.parametrize("name", DRILLS)
 def test_a_drill_fires_its_alerts(name: str) -> None:
     outcome = shared_run(THREATS.parent / "drills" / f"{name}.yaml")
@@ -74,7 +75,7 @@ def test_a_drill_fires_its_alerts(name: str) -> None:
     assert set(DRILLS[name]) <= rules, sorted(rules)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ELSEWHERE)
 def test_other_scenarios_fire_their_alerts(name: str) -> None:
     outcome = shared_run(THREATS.parent / f"{name}.yaml")

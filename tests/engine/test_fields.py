@@ -558,6 +558,7 @@ PROTOCOL = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.interpreted
 def test_every_parameter_of_the_protocol_is_read(tmp_path: Path) -> None:
     kinds: list[type[Any]] = list(PROTOCOL)

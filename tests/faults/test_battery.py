@@ -84,7 +84,7 @@ def test_it_is_documented(kind: str, tmp_path: Path) -> None:
     assert "Shows in" in " ".join(words)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_scenario_uses_each() -> None:
     used = {fault.kind for path in FILES for fault in load_scenario(path).faults}
     assert not set(KINDS) - used, "not used under scenarios/faults or scenarios/threats"

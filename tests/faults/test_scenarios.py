@@ -16,7 +16,8 @@ FILES = [*FAULTS, *sorted((SCENARIOS / "threats").glob("*.yaml"))]
 COMMENT = "# yaml-language-server: $schema=../../sim/scenario/schema.json"
 
 
-@pytest.mark.integration
+@pytest.mark.slow
+@pytest.mark.replay
 @pytest.mark.parametrize("path", FAULTS, ids=lambda path: path.stem)
 def test_the_question_has_the_expected_answer(path: Path) -> None:
     outcome = shared_run(path)

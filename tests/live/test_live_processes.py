@@ -104,7 +104,7 @@ def test_who_crashes_is_silent_and_then_catches_up(kind):
     assert all(len(each.stored_ns) == each.counts["sign"] > 0 for each in reports)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_an_own_protocol_runs_on_two_addresses_once_they_are_no_longer_cut(tmp_path):
     hosts = tmp_path / "hosts"
     shell = f"""sh -c 'echo Welcome; exec "$0" "$@"' {sys.executable}"""

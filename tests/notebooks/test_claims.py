@@ -74,6 +74,7 @@ def test_the_price_of_a_halt():
     assert 5 < book["estimates"].filter(pl.col("weight_percent") > 33)["stake_percent"][0] < 10
 
 
+@pytest.mark.replay
 def test_the_fork():
     book = run_cells("forks")
     assert len(book["leaves"]) == 2

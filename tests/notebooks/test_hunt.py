@@ -102,6 +102,7 @@ def test_a_validator_that_misses_proposals_is_no_selective_sender(trouble, tmp_p
     assert book["lapses"].filter(validator=20)["most_lapses"].item() == 0
 
 
+@pytest.mark.replay
 @pytest.mark.parametrize(("seed", "at"), [(6, "5548 ms"), (10, "6096 ms")])
 def test_connections_that_return_late_after_a_partition_accuse_nobody(seed, at, tmp_path):
     network = {"seed": seed, "duration": "30 s", "validators": {"count": 36, "placement": REGIONS}}

@@ -115,6 +115,7 @@ def test_each_point_of_a_storm_is_judged_by_its_own_duration(tmp_path):
     assert run_cells("retry_storm", study)["service"]["point"].to_list() == [0, 1, 1, 1, 1]
 
 
+@pytest.mark.slow
 def test_a_study_is_read_with_the_settings_of_its_first_point(tmp_path):
     swept = {"request_deadline": ["2 s", "3 s"], "ledger.min_stake": [500_000, 1_000]}
     study = sim.sweep(
@@ -319,6 +320,7 @@ def test_replicas_go_only_to_the_regions_with_gateways(tmp_path, monkeypatch):
     assert book["work"]["crossings_per_lookup"][-1] == 0
 
 
+@pytest.mark.fixed_leaders
 def test_the_hunt_names_a_large_group_of_selective_senders(tmp_path):
     network = sim.load_scenario(CALM | {"validators": {"count": 20}, "duration": "20 s"})
     attacked = network.with_attack("selective_send", nodes={"ids": [0, 1, 2, 3]}, reach="50 %")

@@ -103,7 +103,7 @@ def smoke() -> Scenario:
     return load_scenario(ROOT / "scenarios" / "smoke.yaml")
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=15)
 @given(
     title=st.text(min_size=1, max_size=40).filter(lambda text: text.strip() == text != ""),
@@ -154,7 +154,7 @@ def test_the_digest_does_not_know_how_it_was_written(
     )
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_digests_agree_between_processes() -> None:
     code = (
         "from sim.scenario.loading.load import load_scenario;"

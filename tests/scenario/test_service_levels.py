@@ -89,7 +89,7 @@ def test_regions_add_up_to_the_whole(ran):
     assert metrics[f"commit_share_in_{EUROPE}_ppm"] == europe * 10**6 // total
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_frames_and_the_report_show_what_was_asked_for(ran, tmp_path):
     run = sim.open_run(ran[1].path)
     assert run.frame()["commit_latency_p10_s"][0] > 0

@@ -52,7 +52,7 @@ def test_a_cluster_gives_the_digests_of_one_process(cluster: Any, tmp_path: Path
     assert open_run(there.path).summary["supervision"]["workers"] == 2
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_cluster_runs_a_file_of_ones_own(cluster: Any, tmp_path: Path) -> None:
     scenario = ROOT / "scenarios/own/disorder.yaml"
     there = run_study(scenario, tmp_path, workers=WorkerPool(scheduler=cluster.scheduler_address))

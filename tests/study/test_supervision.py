@@ -158,7 +158,7 @@ def die_at_birth() -> None:
     os._exit(3)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_workers_that_never_begin_are_given_up_soon() -> None:
     slot = ProcessSlot(die_at_birth)
     try:

@@ -62,7 +62,7 @@ def test_the_quorum_is_followed_until_it_has_settled(regions, sections, chain):
     assert (found.down, found.cut_off, found.basis) == (chain, chain, "run")
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_loss_within_an_epoch_slips_past_the_liveness_guard():
     placement = dict(zip(REGIONS, (3, 3, 2, 2), strict=False))
     found = without_first_region(network(10, placement, quorum={"liveness_guard": True}))
@@ -260,7 +260,7 @@ def test_a_note_says_why_the_agents_time_exceeds_their_failover(served_s, ttl_s,
     assert all(("37 s" in each, "cache_ttl" in each) == (True, ttl_s > 0) for each in said)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_load_is_carried_once_a_zone_that_is_cut_off_has_left_the_dht():
     routing = {"kind": "hierarchical", "refresh": "2 s"}
     changes = {"schema": "creto-sim/2", "agents.count": 200, "agents.directory.routing": routing}

@@ -74,6 +74,7 @@ def _paused_unit(outcome: RunOutcome, reason: str) -> None:
     assert opened.table("blocks", point=0).collect().height > 0
 
 
+@pytest.mark.slow
 def test_a_unit_over_its_time_is_paused_alone(tmp_path: Path) -> None:
     sweep = {"grid": {"duration": ["500 ms", "2 h"]}}
     scenario = study(tmp_path, sweep=sweep)

@@ -266,7 +266,7 @@ def test_several_tunnels_to_a_region_are_exported_and_billed_with_a_transit_gate
     assert "- aws:us-east-2: 4 tunnels" in (tmp_path / "README.md").read_text()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_plans_from_a_run_have_the_tunnels_of_its_bill(tmp_path: Path) -> None:
     """Half of 2.6 Gbit/s of transactions go to each of two validators in the other cloud."""
     sections = {"duration": "2 s", "validators": {"count": 4, "placement": [OHIO, EAST]}}

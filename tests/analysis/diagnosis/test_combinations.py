@@ -89,6 +89,7 @@ def test_a_crash_that_prevents_an_expected_punishment_is_the_cause() -> None:
     assert not impossible.causes
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_a_halt_after_a_fork_names_the_crash_that_it_took_as_well() -> None:
     sections = {
@@ -104,7 +105,7 @@ def test_a_halt_after_a_fork_names_the_crash_that_it_took_as_well() -> None:
     )
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_what_follows_a_fault_is_not_dated_to_the_fault() -> None:
     """The validator downloads a snapshot after its crash, and its downlink delays its views."""
     consensus = {"timer_base": "20 ms", "min_block_interval": "10 ms", "epoch_blocks": 20}
@@ -138,7 +139,8 @@ def test_a_long_pause_by_failed_leaders_does_not_pass_for_a_halt() -> None:
     assert sets_of(halt) == [["faults.0", "adversaries.0"]]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
+@pytest.mark.fixed_leaders
 def test_a_branch_that_stalls_after_a_fork_is_no_stall_of_the_whole_network() -> None:
     stakes = [100_000 * share for share in (28, 20, 15, 12, 9, 7, 4, 3, 2)]
     placement = {"aws:us-east-1": 4, "aws:eu-central-1": 3, "aws:ap-northeast-1": 2}

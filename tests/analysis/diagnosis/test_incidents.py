@@ -99,6 +99,7 @@ def test_an_attack_is_blamed_and_not_the_fault_beside_it(name: str, tmp_path: Pa
     assert words in found.incidents[0].summary
 
 
+@pytest.mark.fixed_leaders
 def test_a_flood_is_blamed_for_the_queues_of_its_victims(tmp_path: Path) -> None:
     """Two attackers send twice as much as the downlink of their victim can take."""
     flood = attack("invalid_signature_flood", every="2 ms", signatures=8, nodes={"ids": [5, 6]})
@@ -165,8 +166,8 @@ def test_a_backlog_that_outlasts_its_throttle_is_not_told_as_a_wait(tmp_path: Pa
     throttle = fault("throttle", nodes=THREE, bandwidth_left="0.01 %", until="1500 ms")
     found = diagnosed(tmp_path, faults=[throttle], network={"bandwidth": "100 Mbit/s"})
     (pause,) = found.incidents
-    queued = found.run.table("pauses").filter(event="waited", what="uplink").collect()
-    backlog_ns = queued["value"].max()
+    queued = found.run.table("pauses").filter(event="waited").collect()
+    backlog_ns = queued.filter(queued["what"].is_in(["uplink", "downlink"]))["value"].max()
     assert pause.kind == "pause"
     assert backlog_ns > 2 * (pause.to_ns - pause.from_ns)
     assert f"{time_text(backlog_ns)} of work, at the throttled rate, queued" in pause.summary
@@ -235,6 +236,7 @@ def test_a_crash_within_a_stall_that_happens_anyway_is_no_cause(tmp_path: Path) 
     assert stop.unexplained_ns == ((stop.from_ns, 5 * 10**9),)
 
 
+@pytest.mark.replay
 @pytest.mark.parametrize(
     ("number", "kinds"),
     [
@@ -296,6 +298,7 @@ def test_a_slow_relay_is_blamed_for_late_transactions_and_not_the_timer(tmp_path
     assert any("waited for batches" in each.summary for each in found.incidents)
 
 
+@pytest.mark.slow
 def test_a_throttle_is_not_blamed_if_the_other_links_are_full_too(tmp_path: Path) -> None:
     """Each validator must send 6 x 857 x 512 B, or 21 Mbit, per second."""
     found = diagnosed(

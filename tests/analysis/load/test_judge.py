@@ -61,7 +61,7 @@ def test_requests_that_keep_failing_are_not_carried_although_no_backlog_grows(tm
     assert lines["load"].startswith("not carried, because of failed requests")
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_messages_to_the_offline_agents_of_a_lost_region_are_no_failures():
     """With so few agents, the share that is offline there differs much from its expectation."""
     changes = {"duration": "45 s", "agents.count": 200, "agents.sessions": {"kind": "weibull"}}
@@ -151,6 +151,7 @@ def chain_after_loss(changes, most_latency):
     return after_loss(account, SECOND, account.scenario.expect), timeouts["time_ns"] / SECOND
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_the_disturbance_lasts_until_each_lost_leader_has_failed_its_first_turn():
     after, timeouts_s = chain_after_loss({"duration": "20 s", "validators.count": 12}, "1200 ms")

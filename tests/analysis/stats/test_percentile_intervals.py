@@ -63,7 +63,7 @@ def _without_fine(probe: Probe, name: str) -> pl.LazyFrame:
     return probe.tables(name).filter(name != "fine_latency")
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_difference_within_one_bucket_is_measured(tmp_path: Path) -> None:
     studies = _two_studies(tmp_path)
     medians = [each.results[0].metrics[f"{MEDIAN}_ns"] or 0 for each in studies]

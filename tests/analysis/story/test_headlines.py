@@ -49,13 +49,14 @@ def test_a_halted_chain_is_reported_with_its_cause(tmp_path: Path) -> None:
     )
     assert next(iter(found)) == "halted"
     # Half of all were submitted between the halt and second 13.
-    assert "latency p50 > 7.11 s, p99 > 17 s" in found["transactions"]
+    median_s = float(re.search(r"latency p50 > ([\d.]+) s, p99 > 1[67]", found["transactions"])[1])
+    assert median_s == pytest.approx(7, abs=1.2)  # Four standard errors of the median of 1,100
     assert "overloaded" not in found
     assert found["blocks"].endswith("longest time without a commit: > 17 s")
     assert re.match(r"\d+ rules fired; critical: .*commits_stalled", found["alerts"])
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_stall_behind_a_saturated_link_is_also_an_overload(tmp_path: Path) -> None:
     clients = {"rate": "1000 /s", "size": "5 kB", "batches": {"size": "200 kB"}}
     # The lane has 5 Mbit/s for 30, while the link has room for the 10 that clients submit.

@@ -136,7 +136,7 @@ def imported_by(*arguments: object, cache: Path, code: int = 0) -> list[str]:
     return done.stdout.rpartition("imported:")[2].split()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_run_without_agents_loads_no_compiler(tmp_path: Path) -> None:
     """It would cost each process a third of what its start takes."""
     path = written(tmp_path, scenario_text(duration="200 ms"))

@@ -109,7 +109,7 @@ def test_faults_of_key_services_act_on_it(tmp_path: Path) -> None:
     assert refused(keyless, "not_signed") > 0
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["kms_throttled_at_peak", "kms_local_at_peak"])
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")
@@ -293,7 +293,7 @@ def test_a_service_without_such_keys_is_simulated_but_not_planned() -> None:
         deployment(asked)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_more_keys_than_a_stack_holds_are_refused() -> None:
     path = ROOT / "scenarios" / "clouds" / "kms_throttled_at_peak.yaml"
     many = "validators={count: 300, placement: {aws:us-gov-west-1: 298, az:usgovvirginia: 2}}"

@@ -97,6 +97,7 @@ def test_a_step_of_simpy_completes_each_time_step_of_the_agents(tmp_path, monkey
     assert None not in steps.calls["advance"]
 
 
+@pytest.mark.replay
 @pytest.mark.integration
 @pytest.mark.parametrize("name", ["clients", "coded_blocks", "compliance", "protocols"])
 def test_the_queue_of_compiled_runs_gives_the_released_digests(name, tmp_path, monkeypatch):

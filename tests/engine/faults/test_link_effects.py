@@ -166,7 +166,7 @@ _CUTS = st.tuples(
 _FAULTS = (_ON_LINKS | _CUTS).map(lambda parts: {k: v for part in parts for k, v in part.items()})
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(faults=st.lists(_FAULTS, min_size=2, max_size=5), data=st.data())
 def test_the_order_of_faults_changes_no_outcome_of_a_link(

@@ -206,7 +206,7 @@ def test_a_rollout_that_the_run_cuts_short_is_unfinished(tmp_path: Path) -> None
 # The same whoever looks
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_aborts_depend_on_the_run_alone(tmp_path: Path) -> None:
     """Twice the same digest; and the same abort where no table is kept."""
     abort_on = {"alerts": ["offence_proved"]}
@@ -318,7 +318,8 @@ def test_metrics_of_rollouts_need_one(tmp_path: Path) -> None:
 # The scenarios
 
 
-@pytest.mark.integration
+@pytest.mark.slow
+@pytest.mark.replay
 @pytest.mark.parametrize("name", ["canary_with_safety_bug", "blue_green_under_load"])
 def test_the_scenario_meets_what_it_expects(name: str) -> None:
     outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")

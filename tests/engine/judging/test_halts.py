@@ -271,7 +271,7 @@ def test_a_study_says_in_how_many_runs_limits_refused_requests(tmp_path: Path) -
     assert leads(lines, "overloaded    in 1 of 2 runs, at 1 of 2 points, first at point 0")
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_study_says_in_how_many_runs_the_chain_halted(tmp_path: Path) -> None:
     sweep = {"grid": {"faults.0.nodes.ids": [[3], [2, 3]]}}
     sections = {"duration": "2 s", "faults": [crash([3], "1 s", None)], "sweep": sweep}

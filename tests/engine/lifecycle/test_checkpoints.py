@@ -49,6 +49,7 @@ def interrupted(scenario, out, at_ns):
     return run(scenario, out, progress=progress)
 
 
+@pytest.mark.replay
 @pytest.mark.parametrize(
     "name", [pytest.param(n, marks=[pytest.mark.slow] * bool(i % 4)) for i, n in enumerate(WORLDS)]
 )
@@ -128,6 +129,7 @@ def test_a_chain_longer_than_the_stack_is_saved(tmp_path):
     assert part_of(scenario, tmp_path / "b", saved, 0)[0] == first.simulated_ns
 
 
+@pytest.mark.slow
 def test_a_killed_run_goes_on_from_its_last_checkpoint(tmp_path):
     script = f"""
 import os, sim, sim.engine.lifecycle.checkpoints as checkpoints

@@ -87,7 +87,7 @@ def ended(process: subprocess.Popen[str]) -> tuple[int, str]:
     return process.returncode, output
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_ctrl_c_finishes_the_slice_and_flushes(tmp_path: Path) -> None:
     with running(tmp_path) as (process, path):
         assert open_run(path).state == "running"
@@ -149,7 +149,7 @@ def test_a_killed_run_is_readable_and_said_to_be_dead(tmp_path: Path) -> None:
             done.table(name).collect()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_earlier_runs_stay_untouched(tmp_path: Path) -> None:
     first = on_disk(tmp_path, duration="1 s")
     before = _content(first.outcome.path)

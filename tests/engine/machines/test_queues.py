@@ -114,13 +114,16 @@ def test_agents_get_what_the_validators_leave_of_the_uplink() -> None:
 
 @pytest.mark.parametrize(("ingress_us", "egress_us"), [(1_500, 500), (500, 1_500)])
 def test_a_spike_waits_for_the_cores(ingress_us: int, egress_us: int) -> None:
-    """500 x 2 ms per second are one of two cores. 2 s at 150 % leave 1 s of work for both."""
+    """500 x 2 ms per second are one of two cores. 2 s at 150 % leave 1 s of work for both.
+
+    The 3,000 Poisson arrivals of the spike make that wait vary by about 0.06 s.
+    """
     changes = [f"validators.{key}={value}" for key, value in TWO_CORES.items()]
     changes.append(f"agents.ingress={{servers: 8, service: {ingress_us} us}}")
     changes.append(f"agents.egress={{servers: 8, service: {egress_us} us}}")
     probe = Probe(gateway({"messages": poisson(500, "100 B")}, 3, *changes)).run()
-    assert longest_waits_s(probe) == {"cpu": pytest.approx(1.05, abs=0.15)}
-    assert p99_s(probe) == pytest.approx(1.1, abs=0.2)
+    assert longest_waits_s(probe) == {"cpu": pytest.approx(1.05, abs=0.25)}
+    assert p99_s(probe) == pytest.approx(1.1, abs=0.25)
     assert caught_up_s(probe) in (6, 7)
     assert probe.verdict.outcome == "met"
 
@@ -208,6 +211,7 @@ def test_the_transactions_of_clients_wait_for_the_downlink(tmp_path: Path, kind:
     assert probe.metrics["machine_overloaded_since_ns"] is None
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.parametrize("kind", ["clients.costs={verify: 0 s}", "clients.size=12500 B"])
 def test_a_transaction_is_not_proposed_before_it_has_arrived(tmp_path: Path, kind: str) -> None:
     """Each validator gets 10 per second. From 2 s on, the link of one carries at most 2.5."""

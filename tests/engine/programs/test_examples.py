@@ -131,6 +131,7 @@ def test_a_twin_that_fails_is_no_finding(starter: Starter, monkeypatch: pytest.M
     assert "exited with code 3\n  the twin of validator" in error
 
 
+@pytest.mark.slow
 def test_the_scenario_of_a_run_repeats_every_reply(starter: Starter) -> None:
     """The search injects faults while it runs, which must equal stating them beforehand."""
     tested = under_test(sim.load_scenario(starter("python")), 4)

@@ -161,6 +161,7 @@ def test_a_bug_that_is_planted_in_etcd_is_found(bug, starter, tmp_path, monkeypa
     assert sim.explore(scenario, shorten=False, **QUIETLY).finding == "a fork"
 
 
+@pytest.mark.slow
 def test_a_fault_of_links_survives_shrinking_and_is_reported(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr("sim.search.explore.programs.shrinking.MOST_RUNS", 25)
     limit_runs(monkeypatch, 60)

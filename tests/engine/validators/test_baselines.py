@@ -37,7 +37,7 @@ def sections(kind: str, **more: Any) -> dict[str, Any]:
     }
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_the_scenario_meets_what_it_expects(path: Path) -> None:
     outcome = shared_run(path)

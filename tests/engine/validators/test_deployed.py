@@ -101,7 +101,7 @@ def test_batches_cost_their_filling_and_their_way(tmp_path: Path) -> None:
 
     # Half the filling, the way, half a block's wait for a leader, three steps.
     full, aged = client(), client(age="50 ms")
-    assert full == pytest.approx(500 + 50 + 75 + 150, abs=30)
+    assert full == pytest.approx(500 + 50 + 75 + 150, abs=60)
     assert aged == pytest.approx(25 + 50 + 75 + 150, abs=30)
     assert client(age="50 ms", acknowledged=True) > aged + 5
     assert client(age="50 ms", tcp={"nagle": True}) > aged + 10

@@ -302,7 +302,7 @@ def test_aws_plan_carried_out_is_the_simulated_topology(
             assert found["backups"] == [main.backup_keep_days]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_what_the_double_gets_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
     """The double is not AWS: each of these would be otherwise there. One that fails is mended."""
     boto3, moto = (pytest.importorskip(name, reason="extra: cloud") for name in ("boto3", "moto"))

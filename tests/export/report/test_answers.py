@@ -87,6 +87,7 @@ def test_a_gap_that_is_still_open_at_the_end_does_not_meet_its_bound(tmp_path):
     assert (line.outcome, line.found.endswith("when the run ended")) == ("not tested", True)
 
 
+@pytest.mark.slow
 def test_a_capacity_search_is_shown_and_reported(tmp_path):
     found = sim.open_capacity(CAPACITY)
     limit, failure, cause = found.answer()

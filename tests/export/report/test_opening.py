@@ -77,7 +77,7 @@ def test_the_runs_of_earlier_releases_have_a_picture(name: str) -> None:
     assert blocks.scale == f"{committed:,} at the end"
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_an_interval_is_given_only_if_its_ends_differ() -> None:
     for name in ("smoke", "stall_4149a9c1"):
         tiles = content(open_run(STORED / name))["tiles"]

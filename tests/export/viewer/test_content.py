@@ -113,6 +113,7 @@ def test_events_are_not_named_like_validators_or_forks(run_of) -> None:
     assert {"crash (item 0)", "crash (item 1)"} <= names("late")
 
 
+@pytest.mark.slow
 def test_a_quorum_that_is_lost_after_the_last_commit_is_dated(run_of) -> None:
     assert "a quorum could sign until 2 s" in read(run_of("late").view())[0]
     assert "could sign until" not in read(run_of("outage").view())[0]
@@ -217,6 +218,7 @@ def test_every_branch_is_joined_to_its_parent(run_of, name: str, start: str | No
         assert first["parent"] < 0.25 <= first["proposed"]
 
 
+@pytest.mark.slow
 def test_only_validators_that_are_corrupted_at_the_time_count_as_attacking(run_of) -> None:
     run = run_of("corruption")
     text, data = read(run.view())

@@ -224,7 +224,7 @@ def test_stakes_with_decimals_keep_their_proportions() -> None:
     assert asked.validators.stake.amounts == (40, 25, 20, 15)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_run_keeps_its_graphs(tmp_path: Path) -> None:
     delays = {"kind": "graph", "file": saved(tmp_path, SHADOW)}
     more = {"network": {"delays": delays}, "validators": {"count": 4}, "duration": "1 s"}

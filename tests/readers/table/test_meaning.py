@@ -397,7 +397,7 @@ def laid_out(draw: random.Random, header: list[str], rows: list[list[str]]) -> s
     return draw.choice(["", "An export\n\n"]) + "\n".join(lines) + "\n"
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_restated_table_gives_the_same_values_or_a_refusal() -> None:
     draw, read = random.Random(54), {stakes: 0, rtt_ms: 0, hourly: 0}
     coins = {"ATOM": Decimal(1), "k ATOM": Decimal(1000), "million ATOM": Decimal(10**6)}

@@ -66,7 +66,7 @@ def test_without_ages_the_quantile_is_that_of_what_ended() -> None:
     assert LatencyHistogram.of_values({}).quantile_ns(500_000, {}) is None
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_quantiles_are_those_of_the_product_limit_estimate() -> None:
     random = np.random.default_rng(2)
     for _ in range(50):

@@ -67,7 +67,7 @@ def test_a_piece_that_fails_is_not_hashed_twice(tmp_path: Path, monkeypatch) -> 
     assert_whole(writer, tmp_path, frames)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(
     lags=st.lists(st.lists(st.integers(0, 5), min_size=1, max_size=5), min_size=1, max_size=12),

@@ -264,7 +264,7 @@ def test_two_limits_that_bind_together_are_both_named(egress_ms: int, tmp_path: 
     assert open_capacity(found.path).facts() == found.facts()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_full_mempool_is_named_and_its_refusals_are_no_backlog(tmp_path: Path) -> None:
     """Four mempools of 50 are emptied within about 1.5 s, so they carry about 130 per second."""
     net = {
@@ -290,7 +290,7 @@ def with_budget(link_share: str) -> dict[str, Any]:
     return sections
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_savings_do_not_hide_the_limit_of_a_budget_for_transactions(tmp_path: Path) -> None:
     found = searched(tmp_path, with_budget("25 %"))
     sustained_per_s = 0.25 * LANE_BITS_PER_S / 4 / TRANSACTION_BITS

@@ -67,6 +67,7 @@ def test_a_cut_carries_what_is_submitted_on_one_side():
     assert limits.summary.startswith("single edges of the graph of peers count only if overloaded")
 
 
+@pytest.mark.fixed_leaders
 def test_a_full_cut_is_the_limit():
     assert limits_of(bridged(500)).summary.startswith("the limit is the narrowest cut")
 

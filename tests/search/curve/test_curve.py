@@ -239,7 +239,7 @@ def test_a_solution_that_goes_too_far_is_moved_back(
     assert all(each.within for each in fit.checks)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.usefixtures("formula")
 def test_unseen_points_do_not_change_the_fit_and_show_a_wrong_cost(tmp_path: Path) -> None:
     points = table_of(400, 0, 30)

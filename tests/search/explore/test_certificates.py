@@ -96,7 +96,7 @@ def test_the_rounds_show_a_vote_that_its_byzantine_signer_only_counted():
     assert (2, False, "0: Vote for B1 in view 1, signed but not sent") in told.lines
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_diagram_draws_a_delayed_message_from_the_round_of_its_making(fork, monkeypatch):
     scenes = []
     draw = diagram.draw

@@ -63,13 +63,14 @@ def test_hotstuff_needs_more_honest_leaders_than_a_rotation_of_four_has(tmp_path
     assert is_real(small, ONGOING_BY_1, LIVELOCK) == counts
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_engine_shows_that_livelock_and_a_reign_of_four_views_ends_it():
     small = network("hotstuff")
     assert probe(small.scenario(ONGOING_BY_1)).monitors == ("liveness",)
     assert not network("hotstuff", reign=4).play(ONGOING_BY_1)[0]
 
 
+@pytest.mark.replay
 @pytest.mark.integration
 def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path):
     behaviours = (SPOILS_TWO_VIEWS[0], Behaviour("Vote", "silent", 0, 1), SPOILS_TWO_VIEWS[2])

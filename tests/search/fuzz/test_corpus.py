@@ -20,7 +20,7 @@ def test_there_is_a_corpus() -> None:
     assert CORPUS
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)
 def test_a_scenario_that_once_failed_now_passes(
     path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -218,7 +218,7 @@ def test_a_stall_with_a_validator_that_stays_down_is_shrunk() -> None:
 # Searches
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_search_is_the_same_on_any_workers(tmp_path: Path) -> None:
     found = [fuzz(seed=2, runs=3, workers=n, out=tmp_path / str(n)).tally for n in (0, 2)]
     for tally in found:
@@ -228,7 +228,8 @@ def test_a_search_is_the_same_on_any_workers(tmp_path: Path) -> None:
     assert found[0].failed == 0
 
 
-@pytest.mark.integration
+@pytest.mark.slow
+@pytest.mark.replay
 def test_a_search_states_its_bound(tmp_path: Path) -> None:
     found = fuzz(seed=4, runs=6, workers=0, out=tmp_path)
     assert 0 < found.tally.below < 6
@@ -242,7 +243,7 @@ def test_a_search_without_a_run_within_fault_tolerance_bounds_nothing(tmp_path: 
     assert (found.tally.below, found.bound_ppm) == (0, 1_000_000)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_search_ends_by_time(tmp_path: Path) -> None:
     found = fuzz(seed=4, minutes=0.01, workers=0, out=tmp_path)
     # How many scenarios fit into the time depends on the machine.
@@ -251,7 +252,7 @@ def test_a_search_ends_by_time(tmp_path: Path) -> None:
         fuzz(seed=4)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_command_prints_a_scenario_and_the_bound(tmp_path: Path) -> None:
     runner = CliRunner()
     shown = runner.invoke(app, ["fuzz", "--seed", "5", "--show", "3"])

@@ -308,14 +308,14 @@ def test_the_answer_does_not_depend_on_the_workers(tmp_path: Path) -> None:
     assert found[0].frame().equals(found[1].frame())
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_given_stake_gets_the_most_damage(tmp_path: Path) -> None:
     found = search(TEXTBOOK, tmp_path, "slow", stake="20 %", trials=8, seeds=1)
     assert found.best.stake == 0.2
     assert found.best.mean("damage") == max(each.mean("damage") for each in found.tried) > 0
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_attacks_and_protocols_of_users_take_part(tmp_path: Path) -> None:
     found = search("own/disorder", tmp_path, "slow", stake="30 %", trials=16, seeds=1)
     assert any("disorder.py:LateFinalize" in kinds for kinds in found.frame("tried")["kinds"])

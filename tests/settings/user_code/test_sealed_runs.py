@@ -413,7 +413,7 @@ def test_a_file_that_the_manifest_does_not_list_never_runs():
     assert not Path("ran").exists()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_code_is_announced_and_can_be_refused(caplog):
     run = simulate(load(OWN)).path
     assert "nothing to resume" in cli("resume", run).output

@@ -61,6 +61,7 @@ class Watched:
         return getattr(self._dispatcher, name)
 
 
+@pytest.mark.slow
 def test_no_fault_or_attack_calls_a_kernel_that_was_not_precompiled(monkeypatch) -> None:
     log = KernelLog(monkeypatch)
     for case in (*fixed_cases(), *failing_over()):

@@ -167,7 +167,7 @@ ENTRY = st.tuples(
 )
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @settings(max_examples=150, derandomize=True, deadline=None, database=None)
 @given(st.lists(ENTRY, max_size=300), st.integers(0, 200))
 def test_what_is_due_comes_by_station_time_ident_and_attempt(

@@ -102,7 +102,7 @@ def test_scripts_that_start_at_once_compile_each_kernel_once(tmp_path: Path) -> 
     assert not any(map(is_running, script.compilers()))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_kernels_arrive_although_no_folder_takes_them(tmp_path: Path) -> None:
     script = Script(tmp_path)
     script.cache.write_text("a file where the folder should be", encoding="utf-8")
@@ -120,7 +120,7 @@ def test_plain_numba_compiles_ahead_in_the_script_and_only_once(tmp_path: Path) 
     assert script.compilers() == []
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_kernel_of_a_process_that_dies_is_compiled_here(tmp_path: Path) -> None:
     script = Script(tmp_path)
     process = script.start(HANG_S="100")

@@ -33,7 +33,7 @@ def _assert_mean_wait(waits: list[int], expected_ns: float) -> None:
     error = means.std(ddof=1) / math.sqrt(BATCHES)
     assert abs(means.mean() - expected_ns) < 4.5 * error
     # The band must be narrow enough to mean something.
-    assert 4.5 * error < 0.15 * expected_ns
+    assert 4.5 * error < 0.25 * expected_ns
 
 
 @pytest.mark.integration

@@ -139,6 +139,7 @@ def act(one: Pair, rng: random.Random, faults: bool = True) -> None:
         one.recover_all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("writes", ["one", "quorum"])
 @pytest.mark.parametrize("reads", ["nearest", "quorum"])
 def test_long_histories(reads: str, writes: str) -> None:

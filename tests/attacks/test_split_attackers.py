@@ -185,6 +185,12 @@ def test_validators_that_could_be_corrupted_are_no_accomplices() -> None:
     assert coalition_of(scenario, 1).members == (1, 2, 3)
 
 
+def test_corruption_may_name_a_coalition_without_joining_it() -> None:
+    corruption = owned("adaptive_corruption", 1, 2, budget=1, coalition="red")
+    scenario = network(owned("silent", 0, coalition="red"), corruption)
+    assert coalition_of(scenario, 0).members == (0,)
+
+
 @pytest.mark.integration
 def test_a_validator_joins_the_coalition_when_it_runs_the_malicious_version() -> None:
     rollout = owned("rollout", 5, name="next", at="300 ms", downtime="100 ms")

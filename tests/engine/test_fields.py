@@ -534,6 +534,10 @@ def test_every_field_of_a_scenario_is_read(tmp_path: Path) -> None:
     # A standby reads most of its settings only once a region is lost, and back.
     recovered = sections(standby="backup", state="10 MB", fail_back=fixed("1 s"))
     worlds.append({**recovered, "duration": "30 s", "faults": [lost(at="2 s", until="16 s")]})
+    # The settings of lock-outs are read only after failed log-ons.
+    clumsy = {"name": "ada", "roles": ["operator"], "rate": "100 /s", "mistakes": "100 %"}
+    auditor = {"name": "uma", "roles": ["auditor"]}
+    worlds.append({"duration": "1 s", "compliance": {"people": [clumsy, auditor]}})
     # These attacks read their settings only when a member leads with something in its block,
     # or is asked for a snapshot.
     leading = CASES["equivocate"], CASES["stake_grinding"], CASES["false_snapshot"]

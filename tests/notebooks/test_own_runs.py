@@ -125,6 +125,7 @@ def test_a_study_is_read_with_the_settings_of_its_first_point(tmp_path):
     assert run_cells("price_of_a_halt", study)["min_stake"] == 500_000
 
 
+@pytest.mark.replay
 def test_a_fork_of_later_attackers_is_shown_apart_from_the_verdict(tmp_path):
     fork = sim.load_scenario("threats/fork_undone")
     later = fork.with_attack("silent", nodes={"ids": [6, 7, 8]}, start="15 s")
@@ -170,6 +171,7 @@ def test_agents_that_wait_for_a_halted_chain_have_not_recovered(tmp_path):
     assert summary["is_bad_at_the_end"].item()
 
 
+@pytest.mark.replay
 def test_a_fork_that_outlasts_an_epoch_stays(tmp_path):
     fork = sim.load_scenario("threats/fork_undone", {"consensus.epoch_blocks": 14})
     run = sim.run(fork, tmp_path)

@@ -80,7 +80,7 @@ def test_a_guess_is_taken_or_dropped(tmp_path):
         assert run.digest == sim.run(scenario, tmp_path / "alone", progress=False).digest
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("ending", [OutOfTime, SearchInterrupted])
 def test_a_search_that_is_stopped_continues_without_workers(ending, tmp_path):
     (file := tmp_path / "waiting.py").write_text(WAITING.format(search=str(tmp_path)), "utf-8")

@@ -31,7 +31,7 @@ def second_worst(folder, **sections):
     return sim.run(NETWORK | sections, folder).diagnosis().incidents[1]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_harmless_fault_is_no_tested_cause_of_an_aftermath(tmp_path):
     harmless = {"kind": "slow_disk", "nodes": {"ids": [2]}, "write": "5 ms", "at": "2 s"}
     cut = {"kind": "provider_outage", "providers": ["az"], "cut_off": True}

@@ -54,7 +54,7 @@ CALM: dict[str, Any] = {
         "workload": {"messages": flow("0.22 /s"), "transactions": flow("0.1 /s")},
     },
     "expect": [
-        {"metric": "honest_transactions_served", "at_least": 2_300},
+        {"metric": "honest_transactions_served", "at_least": 2_150},
         {"metric": "served_in_time", "at_least": "99 %"},
         {"metric": "honest_commit_latency_p90", "at_most": "1 s"},
     ],

@@ -9,6 +9,16 @@ from tests.engine.worlds import EAST, Ran, crash
 
 
 @pytest.fixture(scope="session")
+def lock_outs(tmp_path_factory: pytest.TempPathFactory) -> Ran:
+    """An operator who fails about 40 log-ons, so that every seed has lock-outs that end."""
+    compliance = {
+        "access": {"lock_out": "100 ms", "failures": 2, "session": "50 ms"},
+        "people": [PEOPLE[0] | {"rate": "100 /s", "mistakes": "50 %"}, *PEOPLE[1:]],
+    }
+    return world(tmp_path_factory.mktemp("lock_outs"), duration="2 s", compliance=compliance)
+
+
+@pytest.fixture(scope="session")
 def life(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     """Twelve seconds of work, requests, a hold, an outage, a breach and two insiders."""
     events = [

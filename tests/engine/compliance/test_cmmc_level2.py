@@ -55,13 +55,13 @@ def test_ac_3_1_7_a_climber_is_denied_recorded_and_contained(life: Ran) -> None:
     assert tries[-1]["time_ns"] <= contained["time_ns"]
 
 
-def test_ac_3_1_8_failed_log_ons_lock_out(life: Ran) -> None:
+def test_ac_3_1_8_failed_log_ons_lock_out(lock_outs: Ran) -> None:
     """AC.L2-3.1.8: after two failures the next one is told that it is locked out."""
-    failed = life.rows("audit", actor="ada", action="log_on", outcome="failed")
+    failed = lock_outs.rows("audit", actor="ada", action="log_on", outcome="failed")
     reasons = [row["detail"] for row in failed]
     assert "locked_out" in reasons
     assert reasons[:2] == ["not_proven", "not_proven"]
-    assert life.rows("incidents", cause="lock_out", step="detect")
+    assert lock_outs.rows("incidents", cause="lock_out", step="detect")
 
 
 def test_au_3_3_1_the_log_says_who_did_what_when(life: Ran) -> None:

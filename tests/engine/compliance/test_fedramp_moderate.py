@@ -33,9 +33,9 @@ def test_ac_4_services_process_where_they_are(life: Ran) -> None:
     assert set(life.frame("processing")["replica_region"]) == {"aws:us-gov-east-1"}
 
 
-def test_ac_7_lock_outs_end(life: Ran) -> None:
+def test_ac_7_lock_outs_end(lock_outs: Ran) -> None:
     """ac-7: who was locked out comes back after the time of the lock-out."""
-    log_ons = life.rows("audit", actor="ada", action="log_on")
+    log_ons = lock_outs.rows("audit", actor="ada", action="log_on")
     locked = [row["time_ns"] for row in log_ons if row["detail"] == "locked_out"]
     back = [row["time_ns"] for row in log_ons if row["outcome"] == "done"]
     assert locked

@@ -91,7 +91,7 @@ def test_the_same_traffic_fits_a_larger_machine() -> None:
     assert probe.metrics["utilisation_ppm"] == pytest.approx(1_344_000 / 4, rel=0.1)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Path) -> None:
     assert sim.cost(overloaded).warnings[0].startswith("This deployment is overloaded: from the")
     scenario = str(overloaded.path / "scenario.yaml")

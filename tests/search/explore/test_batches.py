@@ -34,7 +34,7 @@ def test_the_first_schedule_shows_a_protocol_that_orders_no_transaction(tmp_path
     assert told.store(tmp_path).outcome == "missed"
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_final_block_with_a_withheld_batch_is_a_violation(tmp_path):
     small = network(f"{WRONG}:CommitsUnseen", has_batches=True)
     told = Counterexample(small, withholding(small))

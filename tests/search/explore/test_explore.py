@@ -176,7 +176,7 @@ def test_random_schedules_are_shortened():
     assert 1 <= found.faults <= 3
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     runner, code = CliRunner(), Path("mine.py")

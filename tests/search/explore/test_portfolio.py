@@ -280,7 +280,7 @@ def test_a_worker_reports_to_the_search(monkeypatch):
     assert (found.finding, [bool(each.finding) for each in found.lanes]) == (CONFLICT, [0, 1])
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_minutes_alone_selects_all_strategies_and_released_options_one(tmp_path):
     def told(*options):
         return CliRunner().invoke(app, ["explore", *options, "--out", str(tmp_path)])

@@ -252,7 +252,7 @@ def test_a_search_ends_by_time(tmp_path: Path) -> None:
         fuzz(seed=4)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_command_prints_a_scenario_and_the_bound(tmp_path: Path) -> None:
     runner = CliRunner()
     shown = runner.invoke(app, ["fuzz", "--seed", "5", "--show", "3"])

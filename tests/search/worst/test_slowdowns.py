@@ -73,7 +73,7 @@ def test_the_answer_is_printed_stored_and_drawn(slow_primary: sim.Worst) -> None
     assert repr(by_rules(PBFT, out, rules=20, budget="0 s")) == repr(slow_primary)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_nothing_found_states_the_budget(tmp_path: Path) -> None:
     scenario = {**PBFT, "protocol": {"kind": "tendermint"}}
     found = by_rules(scenario, tmp_path, stake="0.01 %", rules=4)

@@ -61,9 +61,10 @@ def _changed_design(_: None, out: Path) -> None:
     found = sim.targets(
         "designs/on_target", limits={"fork_detection": "off"}, out=out, progress=False
     )
-    rows = found.frame("scorecard").filter("counts")
-    assert rows["key"].to_list() == ["agents", "agent_query", "recovery_time", "recovery_point"]
-    assert rows["verdict"].to_list() == ["met"] * 4
+    verdicts = dict(found.frame("scorecard").select("key", "verdict").rows())
+    # The other targets are CPU times, which depend on the machine.
+    simulated = ("agents", "agent_query", "recovery_time", "recovery_point")
+    assert [verdicts[key] for key in simulated] == ["met"] * 4, verdicts
 
 
 EXPERIMENTS = {

@@ -95,8 +95,8 @@ EXPERIMENTS = {
     "batch_attacks": Experiment(
         "the search for rules finds the late-batch attack, but none against Narwhal",
         3,
-        ["check_late_batches_are_found", "check_narwhal_is_unharmed"],
-        lambda name, out: getattr(slowdown_searches, name)(out),
+        list(slowdown_searches.CHECKS),
+        lambda name, out: slowdown_searches.CHECKS[name](out),
     ),
     "healing_bound": Experiment(
         "the bound on the wait after a partition is tight within a factor of two",

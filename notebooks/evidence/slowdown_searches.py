@@ -24,3 +24,6 @@ def check_late_batches_are_found(out: Path) -> None:
     assert worst.rules[0]["to"]["distinct"]
     assert worst.blocks < 0.85 * worst.calm_blocks
     assert worst.slowdown > worst.crash_slowdown
+
+
+CHECKS = {"late_batches": check_late_batches_are_found, "narwhal": check_narwhal_is_unharmed}

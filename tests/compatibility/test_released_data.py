@@ -37,6 +37,7 @@ def assert_files_are_read(run: Run) -> None:
             stored = pl.read_parquet(file, hive_partitioning=False)
             table = run.table(file.stem, point=point, replicate=replicate)
             read_now = table.select(stored.columns).collect()
+            # Comparing rows is slow, but also accepts a column whose type has changed.
             assert read_now.equals(stored) or read_now.rows() == stored.rows(), file
 
 

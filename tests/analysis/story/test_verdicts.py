@@ -30,7 +30,6 @@ from tests.engine.worlds import (
     written,
 )
 from tests.support.paths import ROOT
-from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
 
@@ -133,42 +132,23 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
 
 @pytest.mark.parametrize(
     ("faults", "bounds", "found"),
-    slow_after(
-        1,
-        [
-            ([crash([0, 1], "1 s", "5 s"), crash([2], "1 s", "3 s")], [live("3 s")], ["missed"]),
-            (
-                [crash([0, 1], "1 s", "4 s")],
-                [live("3 s", after="4 s"), live("2 s")],
-                ["met", "missed"],
-            ),
-            ([crash([0, 1], "1 s", None)], [live("3 s")], ["violated"]),
-            ([crash([0, 1], "6 s", None)], [live("3 s")], ["violated"]),
-            # A pause that ends is no worse while its fault lasts than after it.
-            ([crash([0], "1 s", None)], [live("400 ms")], ["missed"]),
-            # A pause that has ended does not hide a final stall, whichever is longer.
-            (
-                [crash([0, 1], "1 s", "3 s"), crash([0, 1], "4 s", "1 h")],
-                [live("1 s")],
-                ["violated"],
-            ),
-            (
-                [crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")],
-                [live("1 s")],
-                ["violated"],
-            ),
-            (
-                [crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")],
-                [live("5 s")],
-                ["not tested"],
-            ),
-            ([crash([0, 1], "1 s", "1 h")], [live("3 s", after="5 s")], ["not tested"]),
-            ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
-            ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
-            # A fault that ends with the run leaves the bound untested once a commit is overdue.
-            ([crash([0, 1], "7800 ms", "7999 ms")], [live("3 s")], ["not tested"]),
-        ],
-    ),
+    [
+        ([crash([0, 1], "1 s", "5 s"), crash([2], "1 s", "3 s")], [live("3 s")], ["missed"]),
+        ([crash([0, 1], "1 s", "4 s")], [live("3 s", after="4 s"), live("2 s")], ["met", "missed"]),
+        ([crash([0, 1], "1 s", None)], [live("3 s")], ["violated"]),
+        ([crash([0, 1], "6 s", None)], [live("3 s")], ["violated"]),
+        # A pause that ends is no worse while its fault lasts than after it.
+        ([crash([0], "1 s", None)], [live("400 ms")], ["missed"]),
+        # A pause that has ended does not hide a final stall, whichever is longer.
+        ([crash([0, 1], "1 s", "3 s"), crash([0, 1], "4 s", "1 h")], [live("1 s")], ["violated"]),
+        ([crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")], [live("1 s")], ["violated"]),
+        ([crash([0, 1], "1 s", "4 s"), crash([0, 1], "6 s", "1 h")], [live("5 s")], ["not tested"]),
+        ([crash([0, 1], "1 s", "1 h")], [live("3 s", after="5 s")], ["not tested"]),
+        ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
+        ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
+        # A fault that ends with the run leaves the bound untested once a commit is overdue.
+        ([crash([0, 1], "7800 ms", "7999 ms")], [live("3 s")], ["not tested"]),
+    ],
 )
 def test_a_bound_holds_through_heals_and_needs_time(
     faults: list[Any], bounds: list[Any], found: list[str], tmp_path: Path

@@ -23,7 +23,7 @@ from tests.analysis.load import test_agreement
 from tests.engine.clouds import test_any_region, test_recovery
 from tests.experiments import test_phase
 from tests.paper import test_bamboo_attacks
-from tests.protocol import test_pacemaker
+from tests.protocol import test_pacemaker, test_schedules
 from tests.search.explore.scoring import test_false_alarms
 from tests.search.worst import test_drawn_networks, test_slowdowns, test_worst
 from tests.search.worst.conftest import stop_after_known_attacks
@@ -73,6 +73,12 @@ EXPERIMENTS = {
     ),
     "cheap_halt": Experiment(
         "`worst` halts the design as coded with under 8 % of the stake", 15, [8], _cheap_halt
+    ),
+    "random_schedules": Experiment(
+        "20,000 random schedules break no invariant of the main protocol",
+        10,
+        [20_000],
+        lambda runs, _: test_schedules.test_a_long_search_finds_nothing(runs),
     ),
     "known_attacks": Experiment(
         "a full `worst` search needs no more stake than known attacks",
@@ -177,7 +183,7 @@ def main(names: Sequence[str]) -> int:
         return 2
     if not names:
         for name, each in EXPERIMENTS.items():
-            print(f"{name:<15} {each.cpu_minutes:>3} CPU-min  {each.claim}")
+            print(f"{name:<17} {each.cpu_minutes:>3} CPU-min  {each.claim}")
     outcomes = [_run_case(name, case) for name in names for case in EXPERIMENTS[name].cases]
     return 0 if all(outcomes) else 1
 

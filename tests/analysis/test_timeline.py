@@ -73,33 +73,35 @@ def test_a_silence_that_ends_is_recovered_from(tmp_path: Path) -> None:
     assert row["detected_ns"] is row["punished_ns"] is row["excluded_ns"] is None
 
 
+@pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_an_attack_is_not_punished_for_the_offences_of_others(tmp_path: Path) -> None:
     stakes = [100_000 * each for each in (14, 12, 11, 10, 9, 9, 8, 7, 6, 6, 5, 3)]
     regions = ["aws:us-east-1", "aws:us-west-2", "aws:eu-central-1"]
     settings = {
-        "duration": "8 s",
-        "seed": 2,
+        "duration": "2 s",
         "validators": {"count": 12, "placement": regions},
         "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
         "quorum": {"adaptive": False},
+        "clients": {"rate": "2000 /s"},
         "consensus": {"timer_base": "500 ms", "min_block_interval": "50 ms", "epoch_blocks": 200},
-        "adversaries": [owned("stake_grinding", 5, start="1 s")],
-        "faults": [crash([0, 1, 2], "4 s", "4001 ms") | {"kind": "amnesia_crash"}],
+        "adversaries": [owned("stake_grinding", 5, start="10 ms")],
+        # The first leader forgets its proposal during the view, and proposes other transactions.
+        "faults": [crash([0, 1, 2], "60 ms", "61 ms") | {"kind": "amnesia_crash"}],
     }
     scenario = sim.load_scenario(
         settings, {"validators.stake": {"kind": "listed", "amounts": stakes}}
     )
     frame = sim.run(scenario, tmp_path, progress=False).timeline()
     attack, fault = frame.to_dicts()
-    assert (attack["attack_s"], attack["kind"], attack["validators"]) == (1, "stake_grinding", "5")
+    assert (attack["kind"], attack["validators"]) == ("stake_grinding", "5")
     assert attack["detected_s"] is attack["punished_s"] is attack["excluded_s"] is None
-    assert (fault["attack_s"], fault["validators"]) == (4, "0, 1, 2")
+    assert (fault["attack_s"], fault["validators"]) == (pytest.approx(0.06), "0, 1, 2")
     assert 0 < fault["detected_s"] < fault["punished_s"] < 1
     card = Timeline(frame, [], has_alerts=False).card()
     assert card.title == "timeline of 2 attacks and faults"
     # The first alert after the attack is that of the crash, and does not count for the attack.
-    assert list(card.table.rows[0][1:4]) == ["1.00", "-", "-"]
+    assert list(card.table.rows[0][1:4]) == ["0.01", "-", "-"]
     assert card.table.rows[1][0].endswith(": amnesia crash (0, 1, 2)")
 
 

@@ -85,8 +85,9 @@ def test_what_fails_is_shrunk_and_can_be_repeated(monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
-def test_a_long_search_finds_nothing() -> None:
-    assert main(["--runs", "20000", "--seed", "2"]) == 0
+@pytest.mark.parametrize("runs", [1_000])
+def test_a_long_search_finds_nothing(runs: int) -> None:
+    assert main(["--runs", str(runs), "--seed", "2"]) == 0
 
 
 @pytest.mark.slow

@@ -31,6 +31,7 @@ def second_worst(folder, **sections):
     return sim.run(NETWORK | sections, folder).diagnosis().incidents[1]
 
 
+@pytest.mark.replay
 @pytest.mark.integration
 def test_a_harmless_fault_is_no_tested_cause_of_an_aftermath(tmp_path):
     harmless = {"kind": "slow_disk", "nodes": {"ids": [2]}, "write": "5 ms", "at": "2 s"}
@@ -43,6 +44,7 @@ def test_a_harmless_fault_is_no_tested_cause_of_an_aftermath(tmp_path):
     assert pause.reason.endswith("--causes` tests them")
 
 
+@pytest.mark.replay
 @pytest.mark.slow
 def test_connections_that_back_off_are_named_and_a_jailing_is_not(tmp_path):
     sides = [{"ids": list(range(4, 9))}, {"ids": list(range(9, 15))}]

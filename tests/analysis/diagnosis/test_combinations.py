@@ -54,9 +54,11 @@ def test_the_evidence_accounts_for_a_lost_quorum_where_one_fault_stops_the_chain
     period = {"at": "2 s", "until": "3 s"}
     faults = [on("crash", 0, **period), on("kms_outage", 3, **period)]
     (pause,) = diagnosis_of(4, "5 s", faults=faults).incidents
-    assert sets_of(pause) == [["faults.0"]]
+    # Either fault is enough. The diagnosis names one, and explains what the other added.
+    ((cause,),) = sets_of(pause)
+    other = {"faults.0": "“kms outage” (`faults.1`)", "faults.1": "“crash” (`faults.0`)"}[cause]
     (lost,) = (each for each in pause.sentences if each.startswith("The quorum was lost only"))
-    assert "could not sign due to the fault “kms outage” (`faults.1`). Even without" in lost
+    assert f"due to the fault {other}. Even without" in lost
 
 
 @pytest.mark.integration

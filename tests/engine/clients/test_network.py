@@ -146,8 +146,9 @@ def test_acknowledgements_cross_the_network_and_count_by_weight(tmp_path: Path) 
 
 
 def test_a_crash_puts_off_the_copies_that_had_not_left(tmp_path: Path) -> None:
-    # A batch of 100 kB takes 80 ms on a lane of 10 Mbit/s, and the lane is 240 % loaded.
-    clients = {"rate": "8000 /s", "batches": {"size": "100 kB"}}
+    # The lane of 10 Mbit/s is 240 % loaded. Three copies of 5 kB take 12 ms on it, and each
+    # then travels for 20 ms, so one is always on its way to validator 3.
+    clients = {"rate": "8000 /s", "batches": {"size": "5 kB"}}
     sections = batched(network={"bandwidth": "20 Mbit/s"}, clients=clients)
     run = ran(tmp_path, **sections, faults=[crash([3], "500 ms", "1 s")])
     lost = {"lane": "batches", "outcome": "dropped"}

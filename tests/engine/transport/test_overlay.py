@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import combinations
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -95,24 +96,26 @@ def test_a_route_avoids_a_validator_only_while_it_is_down(tmp_path: Path) -> Non
     assert next_hops == [4, 6, 4]
 
 
-@pytest.mark.fixed_leaders
 @pytest.mark.integration
 @pytest.mark.parametrize("kind", ["tree", "gossip", "mesh"])
 def test_a_silent_validator_forwards_nothing(kind: str, tmp_path: Path) -> None:
-    silent = [0, 2, 6]
     sections = {"duration": "100 ms", "validators": {"count": 10}, "signatures": FREE}
     sections |= {"consensus": {"dissemination": {"kind": kind, "fanout": 2}}}
     sections |= {"record": {"detail": "messages"}}
-    attack = [{"kind": "silent", "nodes": {"ids": silent}}]
-    calm, attacked = (
-        ran(tmp_path, **sections, adversaries=each).rows("messages", kind="proposal", view=1)
-        for each in ([], attack)
-    )
+
+    def proposals(**more: Any) -> list[dict[str, Any]]:
+        rows = ran(tmp_path, **sections, **more).rows("messages", kind="proposal", view=1)
+        return sorted(rows, key=lambda row: row["ended_ns"])
+
+    honest = proposals()
+    silent = {row["destination"] for row in honest[:2]}
+    attacked = proposals(adversaries=[{"kind": "silent", "nodes": {"ids": sorted(silent)}}])
     if kind == "mesh":  # Its rows are whole paths, which now go around the silent validators.
-        assert max(row["ended_ns"] for row in attacked) > 1.2 * max(r["ended_ns"] for r in calm)
+        arrived_ns = {row["destination"]: row["ended_ns"] for row in attacked}
+        assert any(arrived_ns.get(r["destination"], inf) > 1.2 * r["ended_ns"] for r in honest)
     else:
-        assert {row["source"] for row in calm} & {*silent}
-        assert not {row["source"] for row in attacked} & {*silent}
+        assert {row["source"] for row in honest} & silent
+        assert not {row["source"] for row in attacked} & silent
 
 
 @pytest.mark.fixed_leaders

@@ -228,7 +228,8 @@ def test_a_worker_plays_the_same_schedules_every_time_and_other_lanes_others():
 def test_an_error_that_a_false_field_causes_is_reported_with_its_line():
     found = explore(f"{OWN}:Credulous", 10, nodes=4, strategies=["timed"], workers=0)
     assert (found.finding, found.faults) == (ERROR, 1)
-    assert "falsifies its Claim" in str(found) or "an extra Claim" in str(found)
+    assert "IndexError" in str(found)
+    assert "upon Claim" in str(found)
     assert "protocols.py:" in str(found)
 
 

@@ -296,6 +296,7 @@ def test_published_attacks_are_found(network: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.replay
 def test_a_halt_is_found_where_validators_can_be_kept_a_view_behind(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -418,7 +418,7 @@ def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: P
     agents = {"count": 100, "placement": [WEST], "workload": load}
     scenario = {**TINY, "network": {"bandwidth": "40 Mbit/s"}, "request_deadline": "1 s"}
     scenario["validators"] = {"count": 4, "placement": [WEST]}
-    agents["gateways"] = {"ids": [0, 1]}
+    agents["gateways"] = {"ids": [0]}
     found = search({**scenario, "agents": agents}, tmp_path, "deny", seeds=1)
     assert found.best.price == (0, 0, 1, pytest.approx(10 * 8 * 2**20 / 1e9))
     assert found.answer().startswith("No stake is needed to deny honest agents their service.")

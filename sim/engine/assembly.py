@@ -230,11 +230,9 @@ def is_foreseen(resolved: ResolvedScenario, standby: Standby | None) -> bool:
     """Return True if the times at which the agent model is changed are known in advance.
 
     They are not known for a failover, a triggered attack, rules for batches, the backlog of a
-    tunnel, the paths of a graph of peers, or connections that back off.
+    tunnel, or the paths of a graph of peers. Connections that back off give enough notice; see
+    `ConnectionOutages.earliest_end_ns`.
     """
-    connections = resolved.scenario.network.connections
-    if connections is not None and connections.backs_off:
-        return False
     if peer_source(resolved.scenario.consensus.dissemination) is not None:
         return False
     if resolved.scenario.clouds is not None and resolved.scenario.clouds.tunnels is not None:

@@ -23,6 +23,10 @@ if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
 
 
+def _next_boundary_ns(time_ns: int) -> int:
+    return (time_ns // GRID_NS + 1) * GRID_NS
+
+
 class AgentModelFaults:
     """Applies faults to the agent model. `now_ns` is always the event loop's current time."""
 
@@ -46,10 +50,14 @@ class AgentModelFaults:
         self._network.listeners.append(partial(self._plan_review, env))
 
     def _plan_review(self, env: Loop) -> None:
-        boundary_ns = (env.now // GRID_NS + 1) * GRID_NS
+        boundary_ns = _next_boundary_ns(env.now)
         if boundary_ns != self._review_ns:
             self._review_ns = boundary_ns
             env.at(boundary_ns, self._review_rules, boundary_ns, URGENT)
+
+    def next_review_ns(self, now_ns: int, change_ns: int) -> int:
+        """Return the earliest time of the next review, if no link changes before `change_ns`."""
+        return self._review_ns if self._review_ns > now_ns else _next_boundary_ns(change_ns)
 
     def _review_rules(self, now_ns: int) -> None:
         if self._rules(now_ns) != self._applied:

@@ -578,12 +578,13 @@ class AgentModel:
         region = links.region
         base = self._network.loss_ppb[region[pairs[0]], region[pairs[1]]]
         loss = base + (PPB - base) * change.extra_loss_ppb // PPB
+        reopens = not change.blocked and (links.loss_ppb[pairs] > PPB).any()
         links.loss_ppb[pairs] = 2 * PPB if change.blocked else loss
         links.extra_ns[pairs] = change.extra_delay_ns + self._waits_ns[pairs]
         links.special[pairs] = change != LinkChange(sources=change.sources, targets=change.targets)
         self._mark_waits()
         self._outages.links_changed(self._world)
-        if len(self._world.registry.records):
+        if reopens and len(self._world.registry.records):
             send_missed(self._world)
         if self._dht is not None:
             self._dht.cut(change, self._now_ns)

@@ -85,6 +85,22 @@ class ConnectionOutages:
         """Call `act` with an item when a connection that stalls tries again, or is closed."""
         self._outage(source, to).calls.append((act, item))
 
+    def earliest_end_ns(self) -> int:
+        """Return a time before which no link rule changes, and no outage ends except by a crash."""
+        now = self._queue.now_ns
+        if self._ended:  # The listeners have yet to hear of these.
+            return now
+        earliest_ns = self._paths.next_change_ns(now)
+        for outage in self._outages.values():
+            # Further messages can bring a probe forward.
+            due_ns = now if outage.state == _PROBING else outage.due_ns
+            if due_ns < earliest_ns and (
+                outage.state == _RESUMING
+                or not self._paths.is_blocked(outage.ends[0], outage.ends[1], now)
+            ):
+                earliest_ns = due_ns
+        return earliest_ns
+
     def links_changed(self) -> None:
         """Begin the outages of the busy connections whose links are blocked now."""
         self._ended = []

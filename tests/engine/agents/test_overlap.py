@@ -1,0 +1,54 @@
+"""With the `creto-sim/2` defaults, the agents run in their own thread, with the same results."""
+
+import threading
+
+import pytest
+
+import sim
+from sim.engine.build import Replicate
+from sim.engine.probe import Probe
+from sim.scenario import kernel_choice
+from sim.world.agents.model import AgentModel
+
+pytestmark = pytest.mark.integration
+
+REGIONS = ["aws:us-east-1", "aws:us-west-2", "aws:eu-west-2"]
+WORKLOAD = {
+    "messages": {"arrivals": {"kind": "poisson", "rate": "1 /s"}},
+    "transactions": {"arrivals": {"kind": "poisson", "rate": "0.1 /s"}},
+    "renewals": {"arrivals": {"kind": "poisson", "rate": "0.1 /s"}},
+}
+NETWORK = {
+    "schema": "creto-sim/2",
+    "duration": "10 s",
+    "validators": {"count": 7, "placement": REGIONS},
+    "consensus": {"min_block_interval": "200 ms"},
+    "agents": {"count": 500, "workload": WORKLOAD},
+}
+CUT = {"kind": "partition", "groups": [{"regions": REGIONS[2:]}], "at": "2 s", "until": "4 s"}
+CRASH = {"kind": "crash", "nodes": {"ids": [6]}, "at": "3 s", "until": "3500 ms"}
+FAULTS = {
+    "healthy": [],
+    "partition": [CUT],
+    "partition between steps": [CUT | {"at": "2030 ms", "until": "4270 ms"}],
+    "crash in a partition": [CUT, CRASH],
+}
+
+
+@pytest.mark.parametrize("faults", FAULTS.values(), ids=FAULTS)
+def test_the_agents_steps_overlap_with_the_validators(faults, monkeypatch):
+    monkeypatch.setattr(kernel_choice, "takes_sources", lambda _: False)
+    scenario = sim.load_scenario(NETWORK | {"faults": faults})
+    in_thread = []
+    deliver = AgentModel._deliver
+
+    def noted(*arguments):
+        in_thread.append(threading.current_thread() is not threading.main_thread())
+        deliver(*arguments)
+
+    monkeypatch.setattr(AgentModel, "_deliver", noted)
+    overlapped = Probe(scenario).run().table_digests
+    assert sum(in_thread) >= 95, "of 100 steps"
+
+    monkeypatch.setattr(Replicate, "_solve_ahead", lambda *times: None)
+    assert Probe(scenario).run().table_digests == overlapped

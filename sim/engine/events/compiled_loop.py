@@ -14,7 +14,7 @@ import simpy
 from simpy.core import EmptySchedule
 from simpy.events import NORMAL, URGENT, Event, EventPriority
 
-from sim.engine.events.compiled_queue import CompiledQueue, SimPyEvent
+from sim.engine.events.compiled_queue import CompiledQueue, NativeEvent, SimPyEvent
 
 _FIRST = -1
 """An event between two nanoseconds waits in the queue at the later one, with this priority."""
@@ -72,6 +72,8 @@ class CompiledLoop(simpy.Environment):
 
     def peek(self) -> float:
         """Return the time of the next event of either kind, or infinity if there is none."""
+        if self._queue:
+            return self.now
         next_ns = self.queue.next_ns()
         if next_ns is None:
             return inf
@@ -79,14 +81,12 @@ class CompiledLoop(simpy.Environment):
 
     def step(self) -> None:
         """Process the next event of either kind. Raises EmptySchedule if there is none."""
-        if self.queue.next_ns() is None:
-            raise EmptySchedule
-        self._fraction = 0
-        queued = self.queue.pop()
-        if isinstance(queued, SimPyEvent):
-            self._process(queued.event)
+        if not self._queue:
+            self._take_next()
+        if isinstance(self._queue[0][-1], Event):
+            super().step()
         else:
-            queued.run()
+            self._queue.pop()[-1].run()
 
     def run_before(self, when_ns: int) -> None:
         """Process all events before `when_ns`. It equals `run(until=when_ns)`, but is faster."""
@@ -97,13 +97,23 @@ class CompiledLoop(simpy.Environment):
         end._value = None
         self.queue.schedule(when_ns, SimPyEvent(end), URGENT)
         while not end.processed:
-            self._fraction = 0
-            self.queue.run_until_simpy_event()
-            self._process(self._queue.pop()[-1])
+            if "step" in vars(self):  # A tracer has wrapped it, and wants to see every event.
+                self._take_next()
+            else:
+                self._fraction = 0
+                self.queue.run_until_simpy_event()
+                self._make_next(self._queue.pop()[-1])
+            self.step()
 
-    def _process(self, event: Event | None) -> None:
-        """Process one SimPy event. If it is None, process the next one in `_between`."""
+    def _take_next(self) -> None:
+        if self.queue.next_ns() is None:
+            raise EmptySchedule
+        self._fraction = 0
+        queued = self.queue.pop()
+        self._make_next(queued.event if isinstance(queued, SimPyEvent) else queued)
+
+    def _make_next(self, event: Event | NativeEvent | None) -> None:
+        """Put an event into SimPy's own heap. None stands for the next one in `_between`."""
         if event is None:
             self._fraction, _, _, event = heappop(self._between)
-        self._queue.append((self.now, NORMAL, 0, event))
-        super().step()
+        self._queue.append((self.now, NORMAL, 0, event))  # type: ignore[arg-type]

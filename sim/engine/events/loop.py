@@ -34,15 +34,12 @@ class SimPyLoop(simpy.Environment):
         super().__init__(initial_time=0)
         self.queue = SimPyQueue(self)
         self.at = self.queue.at
+        self.step = self.queue.step  # type: ignore[method-assign]
 
     def schedule(self, event: Event, priority: EventPriority = NORMAL, delay: float = 0) -> None:
         """Schedule an event of a process. A delay such as `1e9` leaves the time an integer."""
         is_whole = delay != inf and delay == int(delay)
         super().schedule(event, priority, int(delay) if is_whole else delay)
-
-    def step(self) -> None:
-        """Process the next event. Raises EmptySchedule if there is none."""
-        self.queue.step()
 
     def run_before(self, when_ns: int) -> None:
         """Process all events before `when_ns`. It equals `run(until=when_ns)`, but is faster."""
@@ -50,9 +47,8 @@ class SimPyLoop(simpy.Environment):
             raise ValueError(f"{when_ns} ns is not after the present, {self.now} ns")
         ended: list[None] = []
         self.at(when_ns, ended.append, priority=URGENT)
-        step = self.queue.step
         while not ended:
-            step()
+            self.step()  # A process may wrap it at any time, as SimPy's recipe for tracing does.
 
 
 if TYPE_CHECKING or IS_PACKED:

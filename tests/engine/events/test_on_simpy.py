@@ -8,6 +8,7 @@ import simpy
 from sim.compiled.arrays import IS_PACKED
 from sim.engine import resolved
 from sim.engine.events.compiled_loop import CompiledLoop
+from sim.engine.events.loop import SimPyLoop
 from sim.engine.faults.injector import FaultInjector
 from sim.engine.probe import Probe
 from sim.engine.validators.driver import Driver
@@ -107,3 +108,28 @@ def test_the_queue_of_compiled_runs_gives_the_released_digests(name, tmp_path, m
     found, _ = facts_of(WORLDS[name], tmp_path)
     assert set(steps.calls["deliver"]) == {None}
     assert not differences(read(STORED / f"{name}.json"), found)
+
+
+@pytest.mark.parametrize("loop", [SimPyLoop, CompiledLoop])
+def test_a_wrapper_of_step_sees_every_event(loop):
+    """The recipe for tracing events in SimPy's manual, installed by a process during the run."""
+    env, seen, calls = loop(), [], []
+
+    def trace():
+        step = env.step
+
+        def traced():
+            assert env.peek() == env._queue[0][0]
+            seen.append((env.peek(), isinstance(env._queue[0][-1], simpy.Timeout)))
+            step()
+
+        env.step = traced
+        for delay in (10, 0.5):
+            yield env.timeout(delay)
+        yield env.event()
+
+    env.process(trace())
+    env.at(5, calls.append)
+    env.run_before(20)
+    assert seen == [(5, False), (10, True), (10.5, True), (20, False)]
+    assert calls == [None]

@@ -277,13 +277,13 @@ def cut_loads(account: MachineAccount, first: int | None = None) -> list[ClassLo
     Every validator needs every batch, so all that is submitted on one side must cross the cut.
     Validators that have received nothing are down or cut off, and are left out.
     """
-    import networkx as nx
-
     scenario = account.scenario
     if scenario.clients is None or scenario.clients.batches is None:
         return []
     if (graph := limited_graph(scenario)) is None:
         return []
+    import networkx as nx
+
     uses = account.machines(first)
     reached = {node for node, use in uses.items() if use.received_bits_per_s > use.users_bits_per_s}
     usual = scenario.network.flow_limit_bits_per_s

@@ -175,9 +175,9 @@ class ReceivedParts:
         if kind is tuple:
             for item in value:
                 self.add(item, name)
-        elif kind in _FIELDS:
+        elif kind in _FORGEABLE:
             self._keep(kind, value)
-            for field in _FIELDS[kind]:
+            for field in _fields(kind):
                 self.add(getattr(value, field), field)
         elif kind is int:
             self._keep(name, value)
@@ -263,7 +263,7 @@ class Forger:
 
     def _swollen(self, value: Any) -> Any:
         """Return a message, or a part of one, in which one list is very long."""
-        fields = _FIELDS[type(value)]
+        fields = _fields(type(value))
         lists = [name for name, hint in fields.items() if get_origin(hint) is tuple]
         if not lists:
             name = next(iter(fields))
@@ -313,7 +313,7 @@ class Forger:
     def _new(self, kind: type) -> Any:
         if kind in _MAKERS:
             return _MAKERS[kind](self)
-        fields = {name: self._any(hint, name) for name, hint in _FIELDS[kind].items()}
+        fields = {name: self._any(hint, name) for name, hint in _fields(kind).items()}
         return self._signed(kind(**fields), None)
 
     def changed(self, value: Any) -> Any:
@@ -322,13 +322,13 @@ class Forger:
         If the signer is an attacker, the mutated value is signed again.
         """
         kind = type(value)
-        names = tuple(_FIELDS[kind])
+        names = tuple(_fields(kind))
         name = names[self.below(len(names))]
         if kind is TC:
             return self._ended(value.epoch, value.view)
         if kind in _CORRUPTION_ODDS and not self.below(_CORRUPTION_ODDS[kind]):
             return _corrupted(value)
-        other = self._other(getattr(value, name), _FIELDS[kind][name], name)
+        other = self._other(getattr(value, name), _fields(kind)[name], name)
         if kind is Chunk and name == "filler_bytes":
             other = min(other, LARGEST_CHUNK_BYTES)  # The wire cannot carry more.
         if kind is QC:
@@ -340,7 +340,7 @@ class Forger:
 
     def _other(self, value: Any, hint: Any, name: str) -> Any:
         """Return a replacement for a field: a mutation of its value, or any value of its type."""
-        if type(value) in _FIELDS:
+        if type(value) in _FORGEABLE:
             return self.changed(value) if self.below(3) else self._any(hint, name)
         if not isinstance(value, tuple) or not value:
             return self._any(hint, name)
@@ -431,7 +431,7 @@ class Forger:
         tc = None if justify.view == view - 1 else self._ended(core.epoch, max(0, view - 1))
         block = Block(core.epoch, view, parent.height + 1, self._me, parent.id, justify, tc)
         if self.below(2):
-            hints = _FIELDS[Block]
+            hints = _fields(Block)
             names = ("payload", "operations", "attendance", "evidence")
             block = replace(block, **{name: self._any(hints[name], name) for name in names})
         return Proposal(self._signed(block, None))
@@ -463,7 +463,7 @@ class Forger:
 
     def _chunk(self) -> Chunk:
         """Return a chunk of random fields, whose filler is small enough for the wire to express."""
-        fields = {name: self._any(hint, name) for name, hint in _FIELDS[Chunk].items()}
+        fields = {name: self._any(hint, name) for name, hint in _fields(Chunk).items()}
         return Chunk(**fields)._replace(filler_bytes=self._pick((0, 0, 1_000, 64_000)))
 
     def _operation(self) -> Operation:
@@ -572,7 +572,7 @@ def _classes(module: str) -> dict[str, list[ast.stmt]]:
     return {each.name: each.body for each in tree.body if isinstance(each, ast.ClassDef)}
 
 
-def _fields(kind: type) -> dict[str, Any]:
+def _read_fields(kind: type) -> dict[str, Any]:
     """Return the names and types of the fields of `kind` that can be mutated.
 
     They are read from the source, because compiled classes lose the element types of tuples.
@@ -584,7 +584,8 @@ def _fields(kind: type) -> dict[str, Any]:
     return {name: hints[name] for name in signature(kind).parameters if name not in fixed}
 
 
-_FIELDS: dict[type, dict[str, Any]] = {kind: _fields(kind) for kind in (*_MESSAGES, *_PARTS)}
+_fields: Callable[[type], dict[str, Any]] = cache(_read_fields)
+_FORGEABLE = frozenset((*_MESSAGES, *_PARTS))
 _MAKERS: dict[type, Callable[[Forger], Any]] = {
     BlocksResponse: Forger._response,
     Chunk: Forger._chunk,

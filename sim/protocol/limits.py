@@ -7,7 +7,6 @@ validators, the size of a signature and the limits on a block's content.
 
 from __future__ import annotations
 
-from functools import lru_cache
 from typing import Any, Final
 
 from sim.protocol.messages import (
@@ -87,12 +86,10 @@ _ENCODED_ITEM_BYTES = 96
 """Upper bounds on the canonical encoding of a payload reference, and of a block's other items."""
 
 
-@lru_cache(maxsize=16)
 def _largest_offer_bytes(sizes: Sizes) -> int:
-    """Cached, because an offer has thousands of parts and a search builds many short runs."""
-    checkpoint = Checkpoint(0, 0, b"", (b"",) * LEDGER_CHUNKS)
-    offer = SnapshotOffer(0, 0, (b"",) * OFFERED_EPOCHS, (checkpoint,) * OFFERED_CHECKPOINTS)
-    return part_size_bytes(offer, sizes)
+    checkpoint = part_size_bytes(Checkpoint(0, 0, b"", ()), sizes) + LEDGER_CHUNKS * ID_BYTES
+    empty = part_size_bytes(SnapshotOffer(0, 0, (), ()), sizes)
+    return empty + OFFERED_EPOCHS * ID_BYTES + OFFERED_CHECKPOINTS * checkpoint
 
 
 def _payload_bytes(parameters: ConsensusParameters, transaction_bytes: int) -> int:
@@ -133,6 +130,7 @@ class Limits:
         self.burst_ns = parameters.timer_base_ns
         self._parameters = parameters
         self._identities = identities
+        self._last_fitting: Block | None = None
         self._others = 0 if chained else _PARENTS_PER_VALIDATOR * identities
         nothing = bytes(ID_BYTES)
         vote = Vote(0, 0, nothing, 0)
@@ -266,7 +264,11 @@ class Limits:
 
     def _body_fits(self, block: Block) -> bool:
         """Return whether evidence can quote a block, whose fields an attacker may have inflated."""
-        return bool(self.word) or len(canonical(*block.body())) <= self._body
+        if self.word or block is self._last_fitting:  # All validators check the same block in turn.
+            return True
+        if fits := len(canonical(*block.body())) <= self._body:
+            self._last_fitting = block
+        return fits
 
     def _response_fits(self, response: BlocksResponse) -> bool:
         return (

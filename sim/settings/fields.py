@@ -10,9 +10,10 @@ from __future__ import annotations
 import re
 import typing
 from collections.abc import Callable, Iterable, Mapping
+from contextvars import ContextVar
 from dataclasses import dataclass, fields
 from decimal import Decimal
-from functools import cache, reduce
+from functools import cache, partial, reduce
 from operator import getitem
 from typing import Any, TypeVar, dataclass_transform
 
@@ -429,6 +430,34 @@ TAG = "?"
 """Marks the steps of an error's location that name a union's member, not a key of the file."""
 
 
+_WHOLE_SCHEMA = ContextVar("whole_schema", default=False)
+
+
+def whole_adapter(kind: Any) -> Any:
+    """Return pydantic's adapter of a class with all members of its unions, as JSON Schema needs.
+
+    Other adapters build a member when a file uses it, since a file uses few of the hundreds.
+    """
+    from pydantic import TypeAdapter
+
+    before = _WHOLE_SCHEMA.set(True)
+    try:
+        return TypeAdapter(kind)
+    finally:
+        _WHOLE_SCHEMA.reset(before)
+
+
+@cache
+def _member_adapter(kind: Any) -> Any:
+    from pydantic import TypeAdapter
+
+    return TypeAdapter(kind)
+
+
+def _read_member(kind: Any, value: object) -> Any:
+    return _member_adapter(kind).validate_python(value)
+
+
 class Choice:
     """Base class of the markers that decide which class of a union a map of settings becomes."""
 
@@ -443,9 +472,14 @@ class Choice:
     def _schema(self, source: Any, handler: Any, error: str, message: str, names: str = "") -> Any:
         from pydantic_core import core_schema
 
+        def member(kind: Any) -> Any:
+            if _WHOLE_SCHEMA.get():
+                return handler.generate_schema(kind)
+            return core_schema.no_info_plain_validator_function(partial(_read_member, kind))
+
         kinds = self.kinds_of(source)
         return core_schema.tagged_union_schema(
-            {TAG + tag: handler.generate_schema(kind) for tag, kind in kinds.items()},
+            {TAG + tag: member(kind) for tag, kind in kinds.items()},
             lambda value: f"{TAG}{self.tag(value, kinds) if isinstance(value, dict) else None}",
             custom_error_type=error,
             custom_error_message=message,
@@ -496,7 +530,7 @@ class ByKind(Choice):
         return {
             name: member
             for member in typing.get_args(union)
-            for name in _names(members_of(member)["kind"])
+            for name in _names(_kind_annotation(member))
         }
 
     def tag(self, value: Mapping[str, Any], kinds: Iterable[str]) -> Any:
@@ -509,6 +543,14 @@ class ByKind(Choice):
 
 OWN = "file.py:Class"
 """The tag of every `kind` that names a user-defined class."""
+
+
+@cache
+def _kind_annotation(member: Any) -> Any:
+    """Return the annotation of the field `kind`, without evaluating those of all other fields."""
+    hint = member.__dataclass_fields__["kind"].type
+    is_literal = isinstance(hint, str) and hint.startswith("Literal[")
+    return eval(hint, {"Literal": typing.Literal}) if is_literal else members_of(member)["kind"]
 
 
 def _names(kind: Any) -> tuple[str, ...]:

@@ -62,8 +62,18 @@ def name_of(kernel: Callable[..., Any]) -> str:
 
 
 def packed(compiled: Any) -> bytes:
-    """Return a compilation as the cache stores it."""
-    return bytes(import_module("numba.core.serialize").dumps(compiled._reduce()))
+    """Return a compilation as the cache stores it.
+
+    Numba adds the bitcode, for other functions to link with, and parses it on every load. Nothing
+    links with a cached kernel, so a module with only the names of its symbols replaces it.
+    """
+    llvm = import_module("llvmlite.binding")
+    (name, kind, (machine_code, bitcode)), *rest = compiled._reduce()
+    module = llvm.parse_bitcode(bitcode)
+    symbols = (each for each in module.functions if not each.is_declaration)
+    names = llvm.parse_assembly("\n".join(f'@"{each.name}" = global i8 0' for each in symbols))
+    library = name, kind, (machine_code, names.as_bitcode())
+    return bytes(import_module("numba.core.serialize").dumps((library, *rest)))
 
 
 def sources_digest() -> str:

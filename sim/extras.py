@@ -1,4 +1,4 @@
-"""The optional libraries, and the advice for a user who lacks one.
+"""The libraries that are imported lazily, and the advice for a user who lacks one.
 
 The advice names the library, never an extra of this package: the package is not on PyPI, so pip
 could fetch somebody else's under its name.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import shlex
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 REQUIREMENTS = {
@@ -25,7 +26,7 @@ REQUIREMENTS = {
     "wheel": "wheel>=0.45",
     "zensical": "zensical>=0.1.6,<0.2",
 }
-"""The requirement that provides each optional module, as the extras in pyproject.toml state it."""
+"""The requirement that provides each such module, as pyproject.toml states it."""
 
 
 class MissingLibrary(ModuleNotFoundError):
@@ -53,6 +54,17 @@ def _is_made_by_uv(environment: Path) -> bool:
     except OSError:
         return False
     return any(line.partition(b"=")[0].strip() == b"uv" for line in lines)
+
+
+def is_installed(module: str) -> bool:
+    """Return whether a top-level module can be imported, without importing it."""
+    return find_spec(module) is not None
+
+
+def require(purpose: str, *modules: str) -> None:
+    """Raise MissingLibrary unless these top-level modules are installed."""
+    if missing := [module for module in modules if not is_installed(module)]:
+        raise missing_library(purpose, *missing)
 
 
 def missing_library(purpose: str, *modules: str) -> MissingLibrary:

@@ -58,7 +58,9 @@ class Spent(NamedTuple):
     cpu_ns: int = 0
 
 
-def print_glance(screen: Console, run: sim.Result, scenario: Scenario | None) -> Spent:
+def print_glance(
+    screen: Console, run: sim.Result, scenario: Scenario | None, *, no_causes: bool = False
+) -> Spent:
     """Print the answer of a run or study that has just ended, its troubles and its main figures.
 
     If the run is repeated to test causes, its verdict is printed before that. Return the time that
@@ -76,12 +78,13 @@ def print_glance(screen: Console, run: sim.Result, scenario: Scenario | None) ->
     def announce() -> None:
         screen.out(f"{_verdict_text(run)}; now repeating the run to test the causes", style="bold")
 
+    test = False if no_causes else None
     if is_single(run) and (stored := shown_replicate(run)) is not None:
-        lines = Headlines(run, scenario.points()[0].scenario, stored.result, announce)
+        lines = Headlines(run, scenario.points()[0].scenario, stored.result, announce, test)
         print_sentences(screen, run, answer_of(lines, stored))
         print_labelled(screen, lines.at_a_glance())
     else:
-        print_sentences(screen, run, answer(run, announce))
+        print_sentences(screen, run, answer(run, announce, test))
         print_study_troubles(screen, run, scenario)
     return Spent(time.monotonic_ns() - wall_ns, cpu_time_ns() - cpu_ns)
 

@@ -39,6 +39,11 @@ if TYPE_CHECKING:
 
 app = typer.Typer()
 
+_NoCauses = Annotated[
+    bool,
+    typer.Option("--no-causes", help="Do not repeat the run to test why it stalled or failed."),
+]
+
 
 @app.command(epilog="Example: creto-sim run million_agents --set duration='30 s' --seed 7")
 @with_exit_code
@@ -62,6 +67,7 @@ def run(
             "--ignore-memory", help="Run even if the estimate is far above this machine's memory."
         ),
     ] = False,
+    no_causes: _NoCauses = False,
     quiet: options.Quiet = False,
     csv: options.Csv = False,
     json: options.Json = False,
@@ -85,7 +91,7 @@ def run(
     if detail not in (None, *get_args(Detail)):
         raise UsageError(f"--detail {detail}: expected one of {', '.join(get_args(Detail))}")
     recorded: dict[str, Any] = {"detail": detail, "command": invocation()}
-    output = _Output(screen := screen_for(csv, json), quiet, csv, json)
+    output = _Output(screen := screen_for(csv, json), quiet, csv, json, no_causes)
 
     def introduce(path: Path) -> None:
         screen.out(path)
@@ -108,7 +114,7 @@ def run(
     with run_progress(screen, sparse=True) as status:
         recorded |= {"progress": status, "phase": status.phase, "started": introduce}
         result, code = _until_stopped(lambda: sim.run(loaded, out, **recorded))
-    answering = print_glance(screen, result, loaded)
+    answering = print_glance(screen, result, loaded, no_causes=no_causes)
     print_verdict(screen, result, answering)
     output.end(result)
     return code
@@ -121,6 +127,7 @@ class _Output(NamedTuple):
     quiet: bool
     csv: bool
     json: bool
+    no_causes: bool
 
     def end(self, result: sim.Result, words: Sequence[str] = ()) -> None:
         """Print how to continue a run that ended early, its folder, and its data if asked for."""
@@ -165,6 +172,7 @@ def resume(
     scheduler: options.Scheduler = None,
     time_limit: options.TimeLimit = None,
     attempts: options.Attempts = options.ATTEMPTS,
+    no_causes: _NoCauses = False,
     quiet: options.Quiet = False,
     no_code: NoCode = False,
     budget: Annotated[
@@ -184,7 +192,7 @@ def resume(
     from sim.record.folder.runs import check_resumable
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
-    output = _Output(screen_for(csv, json), quiet, csv, json)
+    output = _Output(screen_for(csv, json), quiet, csv, json, no_causes)
     opened = sim.open(run)
     if not isinstance(opened, sim.Result):
         if isinstance(opened, sim.StoredAnswer) and has_work_left(opened, budget):
@@ -238,7 +246,7 @@ def _supervise(
         print_error(own.partition("AuthorError: ")[2])
         screen.out(run.path)
         return USAGE
-    answering = print_glance(screen, run, readable_scenario(run))
+    answering = print_glance(screen, run, readable_scenario(run), no_causes=output.no_causes)
     print_verdict(screen, run, answering)
     if not is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")

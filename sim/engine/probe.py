@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cached_property
 
-from sim.engine.agents import kernel_choice
 from sim.engine.build import Replicate, build
 from sim.engine.lifecycle.garbage import rare_collections
 from sim.engine.run import TICK_NS, is_large, judged, recording_of
@@ -22,6 +21,7 @@ from sim.record.tables.closed import ClosedTables
 from sim.record.tables.digests import TableDigest, replicate_digest, run_digest
 from sim.record.tables.recorder import MemoryRecorder, Sink
 from sim.record.tables.steps import end_step, stepped
+from sim.scenario import kernel_choice
 from sim.scenario.model import Scenario
 from sim.world.kernels.compiler import interpreted, is_interpreted
 

@@ -16,7 +16,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from sim.engine.agents.kernel_choice import lacks_kernels, takes_sources
 from sim.engine.lifecycle.checkpoints import folder_of, remove_checkpoint, stamp_of
 from sim.engine.lifecycle.stopping import honour_sigterm
 from sim.engine.run import (
@@ -41,6 +40,8 @@ from sim.record.folder.stored_scenario import scenario_to_simulate
 from sim.record.folder.writer import RunWriter
 from sim.record.forked_process import refuse_broken_fork
 from sim.record.machine import cpu_time_ns
+from sim.scenario.kernel_choice import lacks_kernels, takes_sources
+from sim.scenario.libraries import require_libraries
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import compile_advice
@@ -328,9 +329,10 @@ def _intact(run: Run, point: int, number: int, expected: str) -> StoredResult | 
 
 
 def _slots(workers: WorkerPool, scenario: Scenario) -> Slots:
-    """Return a context that opens the slots that `workers` asks for."""
+    """Return a context that opens the slots that `workers` asks for. Raises MissingLibrary."""
     if workers.scheduler is not None:
         return dask_slots(workers.scheduler)
+    require_libraries(scenario)
     if workers.count == 0:
         return local_slots(0)
     scenarios = [point.scenario for point in scenario.points()]

@@ -6,11 +6,13 @@ import re
 from pathlib import Path
 
 import pytest
+from typer.testing import CliRunner
 
 import sim
 from sim.analysis.diagnosis.repetitions import Repetitions
 from sim.analysis.story.answer import answer
 from sim.analysis.story.poor_service import reservation
+from sim.cli.main import app
 from sim.export.report.page import render
 from sim.record import machine
 from sim.settings.quantities import Between
@@ -92,3 +94,15 @@ def test_service_is_called_poor_only_if_that_is_certain(share_ppm, is_poor: bool
     assert bool(reservation("met", [metrics])) == is_poor
     assert ("1 of 2 runs" in reservation("met", [metrics, {}])) == is_poor
     assert reservation("missed", [metrics]) == ""
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("more", [[], ["--workers", "0"]])
+def test_no_causes_repeats_nothing_and_says_how_to_test_the_suspects(more, monkeypatch) -> None:
+    monkeypatch.delattr(Repetitions, "shows")
+    Path("halting.yaml").write_text(sim.load_scenario(HALTING).to_yaml(), "utf-8")
+    ended = CliRunner().invoke(app, ["run", "halting.yaml", "--no-causes", *more])
+    assert ended.exit_code == 1
+    assert "now repeating" not in ended.output
+    assert "--causes tests it" in " ".join(ended.output.split())
+    assert not list(Path("results").rglob("causes.json"))

@@ -29,6 +29,7 @@ from sim.record.folder.store import write_json
 from sim.record.folder.stored_scenario import code_of, recorded_scenario, scenario_to_simulate
 from sim.record.machine import changed_versions
 from sim.record.metrics.outcomes import GROUPS, few
+from sim.scenario.notes.cpu_time import FEWEST_RERUNS, RERUNS_S
 from sim.scenario.sections.protocols import ProgramSettings
 from sim.settings.errors import ScenarioErrors
 
@@ -41,11 +42,9 @@ FILE = "causes.json"
 Obstacle: TypeAlias = Literal["cost", "code", "collected", "damaged", "unrepeatable", "declined"]
 """Why suspects were not tested."""
 _FORMAT = 1
-_AUTOMATIC_S = 8.0
-"""The nominal CPU time that the repetitions for one effect may take without being asked for."""
+_AUTOMATIC_S = RERUNS_S
 _SEEDS_S = 120.0
 """On request, other seeds are tried if all repetitions for an effect then stay within this time."""
-_FEWEST_RUNS = 4
 _RUNS_WITH_SEEDS = 12
 """About how many repetitions it takes to find one cause among several, and to try other seeds."""
 _MOST_RUNS = 80
@@ -85,12 +84,19 @@ class Question(NamedTuple):
         return is_late and set(finding.entries).isdisjoint(self.late_causes)
 
 
+class _Stored(NamedTuple):
+    """The findings by effect, and how much of the run's budget each has used."""
+
+    findings: dict[str, Any]
+    costs_s: dict[str, float]
+
+
 class Experiments:
     """The experiments on one replicate.
 
-    With `test` None, those that cost a few seconds are made, unless they would execute somebody
-    else's code. True makes all of them, and False none. `announce` is called once, before the
-    first repetition, and `progress` is told the outcome of each.
+    With `test` None, all effects share one budget of a few seconds, and nothing runs that would
+    execute somebody else's code. True makes all experiments, and False none. `announce` is called
+    once, before the first repetition, and `progress` is told the outcome of each.
     """
 
     def __init__(
@@ -108,6 +114,9 @@ class Experiments:
         self._test = test
         self._progress = progress
         self._file = self._run.folder(result.point, result.replicate) / FILE
+        self._costs_s: dict[str, float] = {}
+        """The nominal CPU time of the automatic repetitions by effect, also of earlier readers."""
+        self._spent_s = 0.0
 
     def answer(self, question: Question) -> Finding | Obstacle:
         """Return the stored or a new finding, or the reason why there is none."""
@@ -116,9 +125,13 @@ class Experiments:
         finding = self._known(question)
         is_open = finding is None or (self._test and not _is_settled(finding))
         if is_open:
+            name = repr(question.effect)
+            self._costs_s = self._stored().costs_s | self._costs_s | {name: 0.0}
+            self._spent_s = others_s = sum(self._costs_s.values())
             if obstacle := self._obstacle(question.effect):
                 return finding or obstacle
             finding = self._search(question)
+            self._costs_s[name] = round(self._spent_s - others_s, 3)
             self._keep(question.effect, finding)
         assert finding is not None
         if finding.state == "unfinished":
@@ -161,7 +174,7 @@ class Experiments:
             return "collected"
         if self._test is False:
             return "declined"
-        if not self._test and self._cost_s(effect) * _FEWEST_RUNS > _AUTOMATIC_S:
+        if not self._test and self._cost_s(effect) * FEWEST_RERUNS > _AUTOMATIC_S - self._spent_s:
             return "cost"
         return self._refusal
 
@@ -246,7 +259,7 @@ class Experiments:
         if not isinstance(gap, Gap) or gap.to_ns < gap.end_ns or len(question.suspects) < 2:
             return question
         halt = Halt.of(gap.from_ns, gap.end_ns, gap.timer_ns, int(self._recorded.usual_gap_ns))
-        is_affordable = self._affordable_runs(gap) * gap.end_ns >= _FEWEST_RUNS * halt.horizon_ns
+        is_affordable = self._affordable_runs(gap) * gap.end_ns >= FEWEST_RERUNS * halt.horizon_ns
         if is_affordable and self._shows(halt, frozenset(question.suspects)):
             return question._replace(effect=halt, late_ns=0, without_quorum=None)
         return question
@@ -293,7 +306,7 @@ class Experiments:
         """Look further if an expectation also fails without any entry, since it may need one."""
         if effect.unserved or len(suspects) < 2:
             return inherent
-        runs = self._affordable_runs(effect) - inherent.runs
+        runs = self._affordable_runs(effect) - (inherent.runs if self._test else 0)
         shows = partial(self._shows, effect)
         found = RemovalSearch(suspects, shows, most_runs=runs, most_with_seeds=runs).find_spoilers()
         better = found if found.state == "found" else inherent
@@ -335,7 +348,7 @@ class Experiments:
         return replace(whole, runs=late.runs + whole.runs)
 
     def _affordable_runs(self, effect: Effect) -> int:
-        budget_s = _SEEDS_S if self._test else _AUTOMATIC_S
+        budget_s = _SEEDS_S if self._test else max(0, _AUTOMATIC_S - self._spent_s)
         return min(_MOST_RUNS, int(budget_s / self._cost_s(effect)))
 
     def _removal(self, question: Question, from_ns: int) -> Finding:
@@ -389,7 +402,10 @@ class Experiments:
         from_ns: int = 0,
         changed: tuple[Cause, ...] = (),
     ) -> bool:
+        before = self._repetitions.count
         shows = self._repetitions.shows(effect, kept, luck, from_ns, changed)
+        if not self._test and self._repetitions.count > before:
+            self._spent_s += self._cost_s(effect)
         if self._progress is not None:
             names = listed((each.key for each in in_order(kept)), most=_MOST_RUNS)
             text = f"with only {names}" if kept else "without any fault or attack"
@@ -402,18 +418,19 @@ class Experiments:
 
     # -- storage ------------------------------------------------------------------------------
 
-    def _stored(self) -> dict[str, Any]:
-        """Return the stored findings by effect; none if the file is damaged or of another run."""
+    def _stored(self) -> _Stored:
+        """Return what the file holds, or nothing if it is damaged or of another run."""
         with suppress(OSError, ValueError, KeyError, TypeError):
             content = json.loads(self._file.read_text("utf-8"))
             if (content["format"], content["digest"]) == (_FORMAT, self._result.digest):
-                return dict(content["findings"])
-        return {}
+                costs = dict(content.get("costs_s", {})).items()
+                return _Stored(dict(content["findings"]), {k: abs(float(s)) for k, s in costs})
+        return _Stored({}, {})
 
     def _known(self, question: Question) -> Finding | None:
         if remembered := _REMEMBERED.get(self._key(question.effect)):
             return remembered
-        stored = self._stored().get(repr(question.effect))
+        stored = self._stored().findings.get(repr(question.effect))
         if stored is None:
             return None
         try:
@@ -442,8 +459,9 @@ class Experiments:
         """Store a finding. Merely reading a run of another version writes nothing into it."""
         _REMEMBERED[self._key(effect)] = finding
         if self._test or self._is_of_this_version:
-            findings = self._stored() | {repr(effect): asdict(finding)}
+            findings = self._stored().findings | {repr(effect): asdict(finding)}
             content = {"format": _FORMAT, "digest": self._result.digest, "findings": findings}
+            content["costs_s"] = self._costs_s
             with suppress(OSError):
                 write_json(self._file, content)
                 del _REMEMBERED[self._key(effect)]

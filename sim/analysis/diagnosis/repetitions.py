@@ -25,7 +25,6 @@ from sim.analysis.diagnosis.wording import (
     entries_of,
 )
 from sim.attacks.base import ValidatorAttack
-from sim.engine.agents import kernel_choice
 from sim.engine.build import Replicate
 from sim.engine.judging.halts import may_be_silenced_for_good, standing
 from sim.engine.lifecycle.own_code import restored_modules
@@ -33,6 +32,7 @@ from sim.engine.probe import Probe
 from sim.engine.variation import Variation
 from sim.protocol.units import PPM
 from sim.record.tables.recorder import NullRecorder
+from sim.scenario import kernel_choice
 from sim.scenario.coalitions import differ_only_in_nodes, places_of_same_kind
 from sim.scenario.geography import mean_round_trip_ns
 from sim.scenario.model import Scenario
@@ -56,6 +56,8 @@ class Repetitions:
         self._scenario = replace(scenario, crypto=replace(scenario.crypto, signatures="modelled"))
         self._replicate = replicate
         self._seen: dict[tuple[Variation, Changes], Observed] = {}
+        self.count = 0
+        """How many runs `shows` has made."""
 
     def shows(
         self, effect: Effect, kept: Entries, luck: int, from_ns: int, changed: Changes
@@ -70,6 +72,7 @@ class Repetitions:
         variation = Variation(frozenset(left_out), from_ns, luck)
         key = variation, changed
         if key not in self._seen or effect.shown_by(self._seen[key]) is None:
+            self.count += 1
             with restored_modules(self._scenario):
                 self._seen[key] = self._run(effect, variation, changed)
         return bool(effect.shown_by(self._seen[key]))

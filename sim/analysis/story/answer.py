@@ -37,17 +37,19 @@ _VERDICTS = {
 }
 
 
-def answer(run: Run, announce: Callable[[], object] | None = None) -> list[str]:
+def answer(
+    run: Run, announce: Callable[[], object] | None = None, test: bool | None = None
+) -> list[str]:
     """Return up to three short passages on a run or a study; none without a readable replicate.
 
-    `announce` is called before the run is first repeated to test a cause.
+    `announce` and `test` are those of `Diagnosis`.
     """
     stored = shown_replicate(run)
     scenario = readable_scenario(run)
     if stored is None or scenario is None:
         return []
     scenario = scenario.points()[stored.result.point].scenario
-    return answer_of(Headlines(run, scenario, stored.result, announce), stored)
+    return answer_of(Headlines(run, scenario, stored.result, announce, test), stored)
 
 
 def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:

@@ -47,7 +47,7 @@ _GROUPS_AT_A_GLANCE = 2
 class Headlines:
     """The labelled lines of one replicate. `scenario` is the one of its point.
 
-    `announce` is called before the replicate is first repeated to test a cause.
+    `announce` and `test` are those of `Diagnosis`.
     """
 
     def __init__(
@@ -56,11 +56,12 @@ class Headlines:
         scenario: Scenario,
         result: ReplicateResult,
         announce: Callable[[], object] | None = None,
+        test: bool | None = None,
     ) -> None:
         self.run = run
         self.scenario = scenario
         self.result = result
-        self.diagnosis = Diagnosis(run, scenario, result, announce=announce)
+        self.diagnosis = Diagnosis(run, scenario, result, test=test, announce=announce)
 
     @cached_property
     def troubles(self) -> list[Line]:

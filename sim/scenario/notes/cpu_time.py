@@ -3,12 +3,17 @@
 The work is counted by kind, and each kind has a cost. The interpreted costs are fitted to runs on a
 shared core of an AMD EPYC; `python -m tests.benchmarks.estimates` compares them with runs again.
 Faults and overload are left out, and so are all attacks but floods and repeats.
+
+These times are nominal, so that decisions based on them are the same everywhere. A time that users
+read is first multiplied by `machine_factor`.
 """
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from dataclasses import astuple, dataclass
+from functools import cache
 from typing import NamedTuple, TypeAlias
 
 from sim.attacks.any_message import AnyMessage
@@ -37,6 +42,18 @@ def _always(cpu_s: float) -> CpuCost:
     """Return the cost of work that compiling the validators does not shorten."""
     return CpuCost(cpu_s, cpu_s)
 
+
+START_S = 1.0
+"""Starting Python, importing the libraries, and printing the answer."""
+KERNELS_S = 40.0
+"""Compiling the agents' kernels."""
+RERUNS_S = 8.0
+"""The budget of one run for the automatic reruns that test its root causes."""
+FEWEST_RERUNS = 4
+"""A cause is tested only if the budget allows this many reruns."""
+_LOOP_S = 1.35e-3
+"""The nominal time of `_timed_loop_s`. A Xeon on which runs take 1.9 times their nominal time takes
+2.6 ms."""
 
 _RUN = _always(0.08)
 _IDLE_SECOND = _always(0.6e-3)
@@ -101,6 +118,21 @@ class ChainPace:
     """How long a view takes without a minimum interval."""
     edges: int
     """The edges that every broadcast crosses hop by hop, or 0 if there are none."""
+
+
+@cache
+def machine_factor() -> float:
+    """Measure how many times the nominal CPU time this machine takes. That needs about 10 ms."""
+    fastest_s = min(_timed_loop_s() for _ in range(5))
+    return min(max(fastest_s / _LOOP_S, 0.5), 4.0)  # A coarse clock or a tracer distorts it.
+
+
+def _timed_loop_s() -> float:
+    started_s = time.perf_counter()
+    counts: dict[int, int] = {}
+    for number in range(15_000):
+        counts[number % 97] = counts.get(number % 97, 0) + number
+    return time.perf_counter() - started_s
 
 
 def is_dag(scenario: Scenario) -> bool:

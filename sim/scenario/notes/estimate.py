@@ -19,8 +19,20 @@ from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
 from sim.scenario.geography import mean_round_trip_ns, peers_of
 from sim.scenario.hardware import hardware_of
+from sim.scenario.kernel_choice import lacks_kernels, takes_sources
 from sim.scenario.model import Scenario
-from sim.scenario.notes.cpu_time import ChainPace, agents_requests, cpu_cost, is_dag, voting_rounds
+from sim.scenario.notes.cpu_time import (
+    FEWEST_RERUNS,
+    KERNELS_S,
+    RERUNS_S,
+    START_S,
+    ChainPace,
+    agents_requests,
+    cpu_cost,
+    is_dag,
+    machine_factor,
+    voting_rounds,
+)
 from sim.scenario.notes.offered import offered, online_share
 from sim.scenario.sections import protocols
 from sim.scenario.sections.dissemination import Coded, Mesh
@@ -261,22 +273,31 @@ def total_cpu_s(*scenarios: Scenario) -> float:
 
 
 def cpu_text(cpu_s: float) -> str:
-    """Write an estimate of CPU time, such as `4 min of CPU`."""
-    return f"{_rough(max(1, cpu_s), _TIMES)} of CPU"
+    """Write a nominal CPU time as it will be on this machine, such as `4 min of CPU`."""
+    return f"{_time_text(cpu_s)} of CPU"
+
+
+def _time_text(cpu_s: float) -> str:
+    return _rough(max(1, cpu_s * machine_factor()), _TIMES)
 
 
 def estimate_text(scenario: Scenario) -> str:
-    """Describe the CPU time of all replicates, the memory of the largest, and the signature
-    costs."""
+    """Describe the CPU time of the whole command, its peak memory, and the signature costs."""
     points = [point.scenario for point in scenario.points()]
     each = [estimate(point) for point in points]
-    cpu_s = sum(one.cpu_s for one in each) * scenario.replicates
+    cpu_s = START_S + sum(one.cpu_s for one in each) * scenario.replicates
+    extras = ""
+    if lacks_kernels(points[0]) and not takes_sources(points[0]):
+        extras += f"plus {_time_text(KERNELS_S)} to compile kernels once, "
+    has_suspects = any(point.faults or point.adversaries for point in points)
+    if has_suspects and FEWEST_RERUNS * min(one.cpu_s for one in each) <= RERUNS_S:
+        extras += f"plus up to {_time_text(RERUNS_S)} if it tests causes, "
     memory = max(one.memory_bytes for one in each)
     available = machine_memory_bytes()
     over = f" (this machine has only {_rough(available, _SIZES)})" if memory > available else ""
     suites = dict.fromkeys(map(_signer, points))
     return (
-        f"needs roughly {cpu_text(cpu_s)} and {_rough(memory, _SIZES)}{over}, "
+        f"needs roughly {cpu_text(cpu_s)} and {_rough(memory, _SIZES)}{over}, {extras}"
         f"assumes the signature costs of {' and '.join(suites)}"
     )
 

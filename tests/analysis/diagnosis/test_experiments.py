@@ -249,3 +249,20 @@ def test_the_suspects_of_a_pause_get_a_short_sentence_of_their_own(monkeypatch) 
     assert "suspect" not in verdict + happened
     assert "but the chain paused for" in verdict
     assert suspects.startswith("For this pause, the suspect is the fault “crash” (faults.0); ")
+
+
+def test_all_incidents_and_readers_of_a_run_share_one_budget(monkeypatch) -> None:
+    monkeypatch.setattr(experiments.Experiments, "_cost_s", lambda *_: 1.0)
+    monkeypatch.setattr(experiments, "_AUTOMATIC_S", 4.0)
+    reruns = []
+    rerun = Repetitions._run
+    monkeypatch.setattr(Repetitions, "_run", lambda *given: reruns.append(1) or rerun(*given))
+    outages = [crash(0, 1, at=f"{at} s", until=f"{at}.8 s") for at in (1, 3, 5)]
+    run = run_of(FOUR, duration="7 s", faults=outages)
+    certainties = [each.certainty for each in run.diagnosis().incidents]
+    assert len(certainties) == 3
+    assert "untested" in certainties
+    assert 0 < (spent := len(reruns)) <= 4
+    assert [each.certainty for each in sim.open_run(run.path).diagnosis().incidents] == certainties
+    assert len(reruns) == spent
+    assert all(each.causes for each in run.diagnosis(test=True).incidents)

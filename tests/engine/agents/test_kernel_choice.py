@@ -11,8 +11,8 @@ import pytest
 
 import sim
 from sim import load_scenario
-from sim.engine.agents import kernel_choice
-from sim.engine.agents.kernel_choice import takes_sources
+from sim.scenario import kernel_choice
+from sim.scenario.kernel_choice import takes_sources
 from sim.study.runner import WorkerPool
 from sim.world.agents import dht_directory
 from sim.world.agents.model import AgentModel

@@ -75,7 +75,7 @@ def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog)
 
 @pytest.mark.slow
 def test_ctrl_c_stops_agents_in_their_thread_and_another_process_goes_on(tmp_path, monkeypatch):
-    monkeypatch.setattr("sim.engine.agents.kernel_choice.takes_sources", lambda _: False)
+    monkeypatch.setattr("sim.scenario.kernel_choice.takes_sources", lambda _: False)
     scenario = sim.load_scenario(
         ROOT / "scenarios" / "a_day.yaml", ["agents.count=20000", "duration=6 s", "record.step=4 s"]
     )

@@ -21,6 +21,11 @@ from tests.benchmarks.estimates import FACTOR, OTHERS
 from tests.engine.worlds import EAST, EUROPE, WEST, on_disk, scenario
 
 
+@pytest.fixture(autouse=True)
+def _on_the_nominal_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sim.scenario.notes.estimate.machine_factor", lambda: 1.0)
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize(
     "sections",
@@ -298,3 +303,16 @@ def test_the_copies_of_a_repeating_rule_are_counted() -> None:
         "adversaries": [{"kind": "message_rules", "nodes": {"ids": [5, 6]}, "rules": rules}],
     }
     assert 1 / FACTOR < estimate(load_scenario(asked)).interpreted_s / 7.6 < FACTOR
+
+
+def test_the_estimate_covers_the_whole_command_on_this_machine(monkeypatch) -> None:
+    monkeypatch.setattr("sim.scenario.notes.estimate.machine_factor", lambda: 2.0)
+    tiny = load_scenario({"duration": "100 ms", "validators": {"count": 4}})
+    assert re.match(r"needs roughly 2 s of CPU and \d+ MiB, assumes", estimate_text(tiny))
+    crashing = tiny.with_fault("crash", nodes={"ids": [0]}, at="50 ms")
+    assert "plus up to 16 s if it tests causes" in estimate_text(crashing)
+    for is_cached in (False, True):
+        monkeypatch.setattr("sim.scenario.kernel_choice.is_compiled", lambda _, c=is_cached: c)
+        main_job = estimate_text(load_scenario("phase7_under_fire"))
+        assert ("plus 80 s to compile kernels once" in main_job) != is_cached
+        assert "causes" not in main_job

@@ -76,7 +76,7 @@ def test_no_fault_or_attack_calls_a_kernel_that_was_not_precompiled(monkeypatch)
 
 
 def test_a_run_calls_only_kernels_that_were_precompiled(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("sim.engine.agents.kernel_choice.takes_sources", lambda scenario: False)
+    monkeypatch.setattr("sim.scenario.kernel_choice.takes_sources", lambda scenario: False)
     log = KernelLog(monkeypatch)
     ran(tmp_path, agents=AGENTS)
     assert len(log.called) > 15

@@ -10,6 +10,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
 from sim.cli.exit_codes import INTERNAL, USAGE, _error_code
 from sim.extras import REQUIREMENTS, install_command, missing_library
@@ -19,16 +20,39 @@ PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["
 EXTRAS = PROJECT["optional-dependencies"]
 
 
-def test_the_advice_asks_for_the_versions_of_the_extras() -> None:
-    assert set(REQUIREMENTS.values()) <= {each for extra in EXTRAS.values() for each in extra}
+def test_the_advice_asks_for_the_declared_versions() -> None:
+    declared = {*PROJECT["dependencies"], *(each for extra in EXTRAS.values() for each in extra)}
+    assert set(REQUIREMENTS.values()) <= declared
 
 
 def test_the_extra_all_has_every_extra_for_users() -> None:
-    assert EXTRAS["all"] == [f"creto-sim[{','.join(sorted(EXTRAS.keys() - {'all', 'dev'}))}]"]
+    names = {name for name, libraries in EXTRAS.items() if libraries} - {"all", "dev", "ci"}
+    assert EXTRAS["all"] == [f"creto-sim[{','.join(sorted(names - {'pqcrypto'}))}]"]
 
 
-def test_the_notebooks_can_run_the_access_control_of_phase_7() -> None:
-    assert set(EXTRAS["compliance"]) <= set(EXTRAS["notebooks"])
+def test_released_extras_are_still_valid_names() -> None:
+    released = "all cloud cluster compile compliance dev docs notebooks pqcrypto report rocksdb"
+    assert {*released.split(), "search", "view"} <= EXTRAS.keys()
+
+
+@pytest.mark.parametrize(
+    ("kernel", "is_wanted"), [("4.18.0-553.el8_10.x86_64", False), ("6.1.0-37-amd64", True)]
+)
+def test_pqcrypto_is_installed_except_on_rhel_8(kernel: str, is_wanted: bool) -> None:
+    (wanted,) = (each for each in PROJECT["dependencies"] if each.startswith("pqcrypto"))
+    assert Requirement(wanted).marker.evaluate({"platform_release": kernel}) is is_wanted
+
+
+@pytest.mark.integration
+def test_a_plain_run_imports_no_library_that_it_does_not_use(tmp_path: Path) -> None:
+    unused = {*REQUIREMENTS, "networkx", "numba"}
+    code = f"""
+import sys, sim
+network = {{"duration": "10 s", "validators": {{"count": 4}}, "clients": {{"rate": "50 /s"}}}}
+repr(sim.run(network | {{"consensus": {{"min_block_interval": "200 ms"}}}}, progress=False))
+assert not (imported := sys.modules.keys() & {unused}), imported
+"""
+    subprocess.run([sys.executable, "-c", code], cwd=tmp_path, check=True)
 
 
 def test_nothing_tells_users_to_install_this_package_by_its_name() -> None:

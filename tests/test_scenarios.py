@@ -30,7 +30,7 @@ SHORTENED = {
     "findings/ten_minutes_repaired": ["duration=10s"],
     "networks/coded_thousand": ["duration=1s"],
 }
-QUICK = ("smoke", "seven_nodes", "thousand_agents", "live", "transaction_relays")
+QUICK = ("smoke", "seven_nodes", "thousand_agents", "live", "transaction_relays", "real_signatures")
 MILLION = (
     "million_agents",
     "million_agents_dht",

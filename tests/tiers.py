@@ -5,14 +5,17 @@ A test belongs to the slowest tier that it is marked with, and is `quick` if it 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Generator, Iterable
 from os import times  # Some tests replace `os.times`.
+from pathlib import Path
 
 import pytest
 
 CPU_LIMITS_S = {"benchmark": float("inf"), "slow": 900, "integration": 60, "quick": 30}
 """The limit for one test, or for its fixtures. Each leaves room for compiling a kernel.
 They count CPU time, including that of child processes, because wall time depends on other load."""
+_MODULE_TIER = re.compile(r"(?m)^pytestmark = .*pytest\.mark\.(integration|slow)\b")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -37,6 +40,13 @@ def slow_after(count: int, cases: Iterable[object]) -> list[object]:
 
 def tier_of(item: pytest.Item) -> str:
     return next((tier for tier in CPU_LIMITS_S if item.get_closest_marker(tier)), "quick")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """For `-m quick`, skip the modules of other tiers. Some import libraries that `dev` lacks."""
+    if config.getoption("markexpr") != "quick" or not collection_path.match("test_*.py"):
+        return None
+    return bool(_MODULE_TIER.search(collection_path.read_text("utf-8"))) or None
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

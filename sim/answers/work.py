@@ -34,6 +34,7 @@ from sim.record.folder.naming import folder_name, point_latest
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.record.folder.store import write_frame, write_json
 from sim.record.machine import versions
+from sim.scenario.libraries import require_libraries
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import cpu_text, total_cpu_s
@@ -265,6 +266,8 @@ class Work(ExitStack):
         `sim.resume` calls the function of this `kind` with the scenarios and the named arguments.
         A `Path` or a data frame among them is copied. When resuming, the folder is the given one.
         """
+        if not self.is_on_cluster:
+            require_libraries(*scenarios)
         self.path = RESUMED.get() or folder
         RESUMED.set(None)
         self.path.mkdir(parents=True, exist_ok=True)

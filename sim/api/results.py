@@ -329,7 +329,7 @@ class Result(Answer, Run):
     ) -> Viewer:
         """Write the interactive page of one replicate. A notebook displays the returned value.
 
-        The value has the file as its `path`. This method needs the extra `view`.
+        The value has the file as its `path`.
 
         Args:
             file: The file to write. By default it is in the run's folder.

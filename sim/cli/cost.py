@@ -14,6 +14,7 @@ from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.options import Csv, RowsJson, RunFolder, Whole, run_argument
 from sim.cli.table_keys import TableKeys, advice_as_options, table_keys
 from sim.cli.terminal import print_data
+from sim.extras import require
 
 if TYPE_CHECKING:
     import polars as pl
@@ -87,6 +88,8 @@ def cost(
         raise UsageError("--save-prices takes the prices of one run: leave out the second")
     if save_prices is not None and save_prices.exists():
         raise UsageError(f"--save-prices {save_prices}: the file exists; choose another name")
+    if plot is not None:
+        require("--plot", "matplotlib")
     source = table_keys(prices, keys)
     with advice_as_options():
         found = (

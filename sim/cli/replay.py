@@ -62,7 +62,7 @@ def replay(
     The simulation starts from the beginning, with the recorded scenario and seed, and writes a new
     run directory. The tables that both runs have are compared, and the exit code is 1 if they
     differ. The command prints each event with the state of every validator, lists the messages,
-    and draws a space-time diagram (which needs the extra `report`).
+    and draws a space-time diagram.
     """
     asked: dict[str, Any] = {"detail": detail, "point": point, "replicate": replicate, "out": out}
     asked |= {"validators": validators, "rows": rows, "png": png, "command": invocation()}

@@ -32,7 +32,7 @@ def report(
     """Write the report of any run, study, search or experiment as one HTML page.
 
     The page of a run opens with its verdict, what happened, and a picture of its course. It needs
-    no network and no scripts. Its other figures, and --figures, need the extra `report`.
+    no network and no scripts.
     """
     from sim.api import folders
     from sim.plots.style import can_draw

@@ -34,7 +34,7 @@ from sim.cli.program_starters import STARTERS
 from sim.cli.stored_runs import print_newest_runs, print_runs
 from sim.cli.terminal import console, print_data
 from sim.escapes import command_line, printable
-from sim.extras import install_command
+from sim.extras import MissingLibrary, install_command
 from sim.scenario.loading import library
 from sim.scenario.loading.library import (
     FOLDER,
@@ -124,10 +124,11 @@ def check(
 ) -> int:
     """Check scenarios without running them, and estimate their CPU time and memory.
 
-    Prints every error with its file, line and column, and then exits with 2. Exits with 3 if it is
-    already clear that a fault or attack would never take effect. If a scenario names classes of
-    your own, checking it executes the code in their files.
+    Prints every error with its file, line and column, or the libraries that a run would lack, and
+    then exits with 2. Exits with 3 if it is already clear that a fault or attack would never take
+    effect. If a scenario names classes of your own, checking it executes the code in their files.
     """
+    from sim.scenario.libraries import require_libraries
     from sim.scenario.notes.format_notes import format_notes
     from sim.settings.errors import ScenarioErrors
 
@@ -136,9 +137,11 @@ def check(
     for scenario in scenarios:
         try:
             loaded = load(scenario, set_)
-        except (ScenarioErrors, UsageError) as error:
+            require_libraries(loaded)
+        except (ScenarioErrors, UsageError, MissingLibrary) as error:
             code = USAGE
-            print_error(printable(str(error)))
+            where = f"{scenario}: " if isinstance(error, MissingLibrary) else ""
+            print_error(printable(f"{where}{error}"))
             continue
         name = label(find(scenario))
         found = _print_checked(screen, name, loaded)

@@ -8,6 +8,7 @@ import typer
 
 from sim.cli.exit_codes import with_exit_code
 from sim.cli.options import ReportFile, RunFolder, duration_ns
+from sim.extras import require
 
 app = typer.Typer()
 
@@ -34,11 +35,12 @@ def view(
     """Write an interactive page that shows the course of a run, and why it halted or forked.
 
     The page has one time cursor and one zoom for the voting weight, the views, the block tree and
-    the validators. It is one HTML file, and works offline. This command needs the extra `view`.
+    the validators. It is one HTML file, and works offline.
     """
     from sim.export.viewer.page import write_viewer
     from sim.record.folder.runs import open_run
 
+    require("the viewer", "plotly")
     from_ns = None if from_ is None else duration_ns("--from", from_)
     to_ns = None if to is None else duration_ns("--to", to)
     stored = open_run(run)

@@ -69,7 +69,7 @@ def worst(
     attacks follow. Other attacks and their combinations are tried on a small copy of the
     validators. The cheapest is confirmed at full size, and written as a scenario that
     `creto-sim run` repeats. Rules that drop, delay, repeat or replay messages are searched for any
-    protocol or program. This command needs the extra `search`.
+    protocol or program.
 
     Repeat the command to continue a search that was stopped. It exits with 1 if an attack reached
     the goal, with 0 if none was found, and with 3 if it found none but is unfinished or had errors.

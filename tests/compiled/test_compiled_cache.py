@@ -135,6 +135,7 @@ def test_an_edit_of_the_build_itself_makes_machine_code_stale(package: Path, nam
     assert cache.found() is None
 
 
+@pytest.mark.integration
 def test_another_run_time_library_makes_machine_code_stale(
     package: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -106,7 +106,6 @@ def test_rings_keep_lookups_for_the_own_region_inside() -> None:
 
 @pytest.mark.integration
 def test_the_command_writes_data_and_curves(tmp_path: Path) -> None:
-    pytest.importorskip("matplotlib")
     sizes = ["--nodes", "2000", "--lookups", "200", "--replicates", "2", "--workers", "0"]
     for name in ("depth", "hierarchy"):
         result = CliRunner().invoke(app, ["dht", name, "--out", str(tmp_path), *sizes])
@@ -121,7 +120,6 @@ def test_the_command_writes_data_and_curves(tmp_path: Path) -> None:
 
 @pytest.mark.integration
 def test_short_tables_and_curves_of_the_other_studies(attack: pl.DataFrame, tmp_path: Path) -> None:
-    pytest.importorskip("matplotlib")
     shown = dht_plots.SHORT_TABLES["attack"](attack)
     assert len(shown.rows) == 16
     assert all(len(row) == len(shown.heads) for row in shown.rows)

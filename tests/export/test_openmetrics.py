@@ -56,8 +56,6 @@ def recorded(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> tuple[Scenario, Run, Figures, int]:
     name, fires = request.param
-    if name.startswith("compliance"):
-        pytest.importorskip("cedarpy", reason="extra: compliance")
     asked = load_scenario(SCENARIOS / f"{name}.yaml", ["replicates=1"])
     done = open_run(run(asked, tmp_path_factory.mktemp("metrics")).path)
     return asked, done, figures(done), fires
@@ -186,7 +184,6 @@ def test_rules_survive_restarts(
 def test_compliance_is_reported_second_by_second(tmp_path: Path) -> None:
     """An erasure that a region in an outage holds up, a breach told after 4 s, a log that cannot be
     written for a while: each shows while it lasts."""
-    pytest.importorskip("cedarpy", reason="extra: compliance")
     done = world(
         tmp_path,
         duration="12 s",

@@ -237,7 +237,6 @@ def test_a_collected_run_claims_no_expectations(collected):
 
 @pytest.mark.integration
 def test_the_report_of_a_collected_run_does_not_offer_to_verify_it(collected):
-    pytest.importorskip("matplotlib", reason="extra: report")
     page = render(sim.open_run(collected))
     assert "no simulation repeats it" in page
     assert "real time (s)" in page

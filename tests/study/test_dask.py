@@ -23,7 +23,8 @@ from tests.study.test_supervision import Listed, supervise
 from tests.support.paths import ROOT
 
 distributed = pytest.importorskip("distributed", reason="extra: cluster")
-pytestmark = pytest.mark.filterwarnings("default::ResourceWarning", "default::DeprecationWarning")
+LENIENT = pytest.mark.filterwarnings("default::ResourceWarning", "default::DeprecationWarning")
+pytestmark = [pytest.mark.integration, LENIENT]
 """Sockets that the cluster closes at its leisure are not ours."""
 
 
@@ -41,7 +42,6 @@ def cluster() -> Iterator[Any]:
         yield running
 
 
-@pytest.mark.integration
 def test_a_cluster_gives_the_digests_of_one_process(cluster: Any, tmp_path: Path) -> None:
     scenario = study(tmp_path, replicates=3, sweep={"grid": {"validators.count": [4, 7]}})
     workers = WorkerPool(scheduler=cluster.scheduler_address)

@@ -21,7 +21,8 @@ from tests.study.studies import ROOT, study, wait_until
 from tests.support.paths import python_path
 
 distributed = pytest.importorskip("distributed", reason="needs the extra `cluster`")
-pytestmark = pytest.mark.filterwarnings("default::ResourceWarning", "default::DeprecationWarning")
+LENIENT = pytest.mark.filterwarnings("default::ResourceWarning", "default::DeprecationWarning")
+pytestmark = [pytest.mark.integration, LENIENT]
 
 
 @pytest.fixture
@@ -66,7 +67,6 @@ def test_a_poll_of_the_client_that_leaves_out_workers_removes_none(cluster, monk
         assert list(slots) == [slot]
 
 
-@pytest.mark.integration
 def test_workers_may_be_absent_join_and_leave(cluster, tmp_path, monkeypatch):
     monkeypatch.setattr(dask_cluster, "_REFRESH_EVERY_S", 0)
     scenario, counts, sizes = study(tmp_path, replicates=8), [], [(0, 2), (2, 0), (0, 1)]
@@ -81,13 +81,11 @@ def test_workers_may_be_absent_join_and_leave(cluster, tmp_path, monkeypatch):
     assert outcome.digest == run(scenario, tmp_path).digest
 
 
-@pytest.mark.integration
 def test_an_adaptive_cluster_starts_its_first_worker(cluster, tmp_path):
     cluster.adapt(minimum=0, maximum=1, interval="100ms", wait_count=100)
     assert run_study(study(tmp_path), tmp_path, workers=pool_of(cluster)).state == "complete"
 
 
-@pytest.mark.integration
 def test_ctrl_c_ends_the_wait_for_workers(cluster, tmp_path):
     def progress(at):
         assert (at.workers, at.in_hand) == (0, [])
@@ -174,7 +172,6 @@ def test_workers_are_added_killed_and_replaced(cluster, spawn, tmp_path):
 
 @pytest.mark.slow
 def test_worst_gives_the_same_answer_if_a_worker_is_killed(cluster, spawn, tmp_path):
-    pytest.importorskip("optuna", reason="needs the extra `search`")
     net = {"validators": {"count": 4}, "consensus": {"min_block_interval": "100 ms"}}
     asked = {"stake": "60 %", "trials": 1, "seeds": 1, "small": 4, "progress": False}
     asked["goal"] = "fork"  # The floods that a halt would try take minutes.

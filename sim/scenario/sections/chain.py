@@ -471,7 +471,7 @@ class Crypto:
     """`modelled` simulates sizes and costs only. `real` signs and verifies every message."""
     suite: Literal["pqcrypto", "pycryptodome"] = "pycryptodome"
     """Library that signs when signatures are real. It also selects the costs in a file that has
-    those of several suites. To sign with `pqcrypto`, install the extra of that name."""
+    those of several suites."""
     costs: Annotated[str, Text(200, what="a cost table or a path to one")] = "pycryptodome"
     """The simulated CPU time of signing, verifying and hashing: the name of a built-in cost table,
     or the path of a file written by `creto-sim calibrate`, relative to the working folder or else

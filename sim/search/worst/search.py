@@ -90,7 +90,7 @@ def worst(
 
     Raises:
         ValueError: An argument is wrong, or the scenario cannot be searched this way.
-        ModuleNotFoundError: The extra `search` is not installed.
+        ModuleNotFoundError: Optuna is not installed.
     """
     loaded = scenario_of(scenario)
     problems = list[Problem]()
@@ -105,7 +105,7 @@ def worst(
     problems += _misfits(loaded, request, has_means=stake is not None or bool(grant))
     with Work(workers, progress, budget, problems) as work:
         work.callbacks = replace(work.callbacks, trying=status or work.callbacks.trying)
-        optimiser(seed)  # Report a missing extra before anything is written.
+        optimiser(seed)  # Report a missing library before anything is written.
         networks = _networks(loaded, request)
         work.begin(
             "worst", folder_for(out, loaded, f"worst-{goal}", request), loaded, goal=goal,

@@ -89,7 +89,7 @@ def epochs_followed(network: CalmNetwork) -> int:
 
 
 def optimiser(seed: int) -> Any:
-    """Return an Optuna study that minimises. Raises ModuleNotFoundError without the extra."""
+    """Return an Optuna study that minimises. Raises ModuleNotFoundError without Optuna."""
     try:
         import optuna
     except ModuleNotFoundError:

@@ -139,7 +139,6 @@ def test_a_run_s_acts_are_recorded_where_they_happened(tmp_path: Path) -> None:
 @pytest.mark.integration
 def test_the_audit_log_is_shipped_where_its_keeper_is(tmp_path: Path) -> None:
     delivery = {"audit": {"delivery": {"aws": {"kind": "fixed", "value": "1 s"}}}}
-    pytest.importorskip("cedarpy", reason="extra: compliance")
     done = world(tmp_path, compliance={"audit": AUDIT, "people": PEOPLE}, clouds=delivery)
     shipped = done.rows("trail", source="audit")
     written = done.rows("audit")

@@ -9,6 +9,8 @@ from playwright.sync_api import expect, sync_playwright
 
 from tests.tiers import slow_after
 
+pytestmark = pytest.mark.integration
+
 PATIENCE_MS = 120_000
 expect.set_options(timeout=PATIENCE_MS)
 SHOWN = "section:not([hidden]) .frame .plot"
@@ -47,7 +49,6 @@ def place(page, chart: str, time_s: float, down: float = 0.5) -> tuple[float, fl
     return box["x"] + box["width"] * time_s / 4, box["y"] + box["height"] * down
 
 
-@pytest.mark.integration
 def test_one_cursor_follows_the_mouse_in_all_charts(page) -> None:
     x, y = place(page, "weight", 3)
     page.mouse.move(x, y)
@@ -57,7 +58,6 @@ def test_one_cursor_follows_the_mouse_in_all_charts(page) -> None:
     assert lefts == pytest.approx([x] * 6, abs=1.5)
 
 
-@pytest.mark.integration
 def test_the_charts_come_first_and_the_explanation_on_request(page) -> None:
     assert page.locator("#events").bounding_box()["y"] < 250
     expect(page.locator("#happened")).to_be_hidden()
@@ -66,7 +66,6 @@ def test_the_charts_come_first_and_the_explanation_on_request(page) -> None:
     page.click("summary")
 
 
-@pytest.mark.integration
 def test_a_drag_zooms_all_charts(page) -> None:
     page.mouse.move(*place(page, "views", 1))
     page.mouse.down()
@@ -77,7 +76,6 @@ def test_a_drag_zooms_all_charts(page) -> None:
     assert page.is_hidden("#detail")
 
 
-@pytest.mark.integration
 def test_a_click_shows_messages_or_how_to_record_them(page) -> None:
     page.mouse.click(*place(page, "views", 0.2))
     expect(page.locator("#detail .rows")).to_contain_text("proposal")
@@ -91,7 +89,6 @@ def test_a_click_shows_messages_or_how_to_record_them(page) -> None:
     expect(page.locator("#detail")).to_be_hidden()
 
 
-@pytest.mark.integration
 def test_users_text_stays_text(page, markup: str) -> None:
     page.mouse.click(*place(page, "views", 0.2))
     expect(page.locator("#detail .rows")).to_contain_text(markup)
@@ -114,7 +111,6 @@ def test_a_notebook_displays_the_page_in_a_frame(page, run_of) -> None:
     notebook.close()
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("scheme", "paper", "ink"),
     slow_after(

@@ -20,7 +20,6 @@ class _Counting(PycryptodomeSuite):
 
 
 def _pqcrypto_suite() -> PqcryptoSuite:
-    pytest.importorskip("pqcrypto")
     return PqcryptoSuite()
 
 
@@ -103,13 +102,11 @@ def test_keys_follow_from_seed_and_validator() -> None:
     assert keys != make_keys(PycryptodomeSuite(), 3, seed=2)
     assert len({pair.public for pair in keys}) == 3
     assert key_seed(1, 23) != key_seed(12, 3)
-    pytest.importorskip("pqcrypto")
     # The reference suite takes no seed; it signs with keys another derived.
     assert keys == make_keys(PqcryptoSuite(), 3, seed=1)
 
 
 def test_keys_are_random_where_no_suite_takes_a_seed(monkeypatch: pytest.MonkeyPatch) -> None:
-    pytest.importorskip("pqcrypto")
     reference = PqcryptoSuite()
     monkeypatch.setattr("sim.world.crypto.signer.available_suites", lambda: {"pqcrypto": reference})
     keys = make_keys(reference, 2, seed=1)

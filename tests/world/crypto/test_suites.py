@@ -20,8 +20,6 @@ from sim.world.crypto.suites import (
     suite,
 )
 
-pytest.importorskip("pqcrypto", reason="the two suites are checked against each other")
-
 NAMES = ("pqcrypto", "pycryptodome")
 
 

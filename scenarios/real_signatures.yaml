@@ -1,0 +1,18 @@
+# yaml-language-server: $schema=../sim/scenario/schema.json
+schema: creto-sim/2
+title: Real ML-DSA-87 signatures
+question: >-
+  Does the chain commit when pqcrypto signs and verifies every proposal and vote with ML-DSA-87?
+  Expected: it does, with the same tables as when signatures are only modelled.
+seed: 1
+duration: 1 s
+
+validators:
+  count: 4
+  placement: [aws:us-gov-west-1, aws:us-gov-east-1]
+
+crypto: {signatures: real, suite: pqcrypto, costs: pqcrypto}
+
+expect:
+  - safety: held
+  - {metric: blocks_committed, at_least: 5}

@@ -51,6 +51,13 @@ def _cheap_halt(validators: int, out: Path) -> None:
     assert 0.025 < found.stake < 0.08, found.stake
 
 
+def _repaired_design(goal: str, out: Path) -> None:
+    grant = ("partition", "seats") if goal == "fork" else ()
+    options = {"grant": grant, "trials": 96, "workers": 2, "budget": "2 h"}
+    found = test_worst.search("designs/repaired", out, goal, **options)
+    assert 0.33 < found.stake < 0.37, found.stake
+
+
 def _first_step(number: int, out: Path) -> None:
     with pytest.MonkeyPatch.context() as patch:
         stop_after_known_attacks(patch)
@@ -73,6 +80,12 @@ EXPERIMENTS = {
     ),
     "cheap_halt": Experiment(
         "`worst` halts the design as coded with under 8 % of the stake", 15, [8], _cheap_halt
+    ),
+    "repaired_design": Experiment(
+        "`worst` needs a third of the stake against designs/repaired",
+        40,
+        ["halt", "fork"],
+        _repaired_design,
     ),
     "random_schedules": Experiment(
         "20,000 random schedules break no invariant of the main protocol",

@@ -47,7 +47,6 @@ DHT = {
 }
 
 
-UNHURRIED = {"workers": 2, "budget": "2 h"}
 """The default budget is wall-clock time, so a busy machine would change a long search's answer."""
 
 
@@ -366,14 +365,6 @@ def test_a_flood_halts_the_specified_design_with_three_identities(
     monkeypatch.setattr("sim.search.worst.unstaked.stakeless_attacks", lambda *_: [])
     found = search(sim.load_scenario("million_agents", {"adversaries": []}), tmp_path, seeds=1)
     assert (found.stake, found.best.identities, found.is_complete) == (0.00177, 3, True)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("goal", ["halt", "fork"])
-def test_the_repaired_design_needs_a_third_of_the_stake(goal: str, tmp_path: Path) -> None:
-    grant = ("partition", "seats") if goal == "fork" else ()
-    found = search("designs/repaired", tmp_path, goal, grant=grant, trials=96, **UNHURRIED)
-    assert 0.33 < found.stake < 0.37
 
 
 @pytest.mark.integration

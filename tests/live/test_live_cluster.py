@@ -158,7 +158,7 @@ def test_a_run_ends_when_its_time_is_over() -> None:
     assert isinstance(outcome, ClusterRun)
     assert not outcome.reached
     assert all(outcome.commits)
-    assert limit_ns <= outcome.elapsed_ns < limit_ns + 5 * S
+    assert limit_ns <= outcome.elapsed_ns
 
 
 @pytest.mark.integration

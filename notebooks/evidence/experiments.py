@@ -25,6 +25,7 @@ from tests.experiments import test_phase
 from tests.paper import test_bamboo_attacks
 from tests.protocol import test_pacemaker, test_schedules
 from tests.search.explore.scoring import test_false_alarms
+from tests.search.fuzz import test_plants
 from tests.search.worst import test_drawn_networks, test_slowdowns, test_worst
 from tests.search.worst.conftest import stop_after_known_attacks
 from tests.study import test_stops
@@ -86,6 +87,12 @@ EXPERIMENTS = {
         40,
         ["halt", "fork"],
         _repaired_design,
+    ),
+    "rare_bugs": Experiment(
+        "`fuzz` finds each rare planted bug within its first 1,000 scenarios",
+        35,
+        [name for name, bug in test_plants.PLANTS.items() if bug.first],
+        lambda name, out: print(test_plants.found_and_shrunk(name, out, 0, 1_000).name, end=" "),
     ),
     "random_schedules": Experiment(
         "20,000 random schedules break no invariant of the main protocol",

@@ -190,13 +190,12 @@ def unlimited_peers(patch: Patch) -> None:
 
 @dataclass(frozen=True)
 class Plant:
-    """A bug, the monitors of which one has to catch it, and the scenarios that this may take."""
+    """A bug, the monitors of which one has to catch it, and where its search starts."""
 
     plant: Callable[[Patch], Any]
     caught_by: tuple[str, ...]
-    runs: int = 1_000
     first: int = 0
-    """The number of the first scenario. It saves time where no earlier one shows the bug."""
+    """For a rare bug, a scenario that shows it. The experiment `rare_bugs` finds these numbers."""
 
 
 PLANTS: dict[str, Plant] = {
@@ -207,13 +206,13 @@ PLANTS: dict[str, Plant] = {
     "cap by clamp-and-renormalise": Plant(BUGS["cap by clamp-and-renormalise"][0], ("weight_cap",)),
     "missing equivocation check": Plant(BUGS["missing equivocation check"][0], ("conviction",)),
     "vote after timeout": Plant(BUGS["vote after timeout"][0], ("vote_safety",)),
-    "TC without the high-QC rule": Plant(BUGS["TC without the high-QC rule"][0], ("vote_safety",)),
+    "TC without the high-QC rule": Plant(
+        BUGS["TC without the high-QC rule"][0], ("vote_safety",), first=780
+    ),
     "fork choice across finality": Plant(BUGS["fork choice across finality"][0], ("fork_choice",)),
     "supply not conserved": Plant(BUGS["supply not conserved"][0], ("supply_conservation",)),
     "lost evidence": Plant(lost_evidence, ("evidence_proposed",)),
-    "reconciliation that drops transactions": Plant(
-        dropped_transactions, ("reconciliation",), first=1_000
-    ),
+    "reconciliation that drops transactions": Plant(dropped_transactions, ("reconciliation",)),
     "monitor that misses a one-way fork": Plant(blind_monitor, ("conflict_noticed",)),
     "jail not applied at the epoch": Plant(jail_without_bars, ("jail",)),
     "sync that accepts an uncertified chain": Plant(
@@ -222,13 +221,17 @@ PLANTS: dict[str, Plant] = {
     "gate that believes what a proposal carries": Plant(
         credulous_gate, ("validity", "agreement", "vote_safety")
     ),
-    "timeout certificate not persisted": Plant(forgotten_timeout_certificate, ("liveness",)),
-    "tree limited as a whole": Plant(crowded_tree, ("liveness",)),
-    "sync that passes on what it has not verified": Plant(unverified_sync, (INTERNAL_ERROR,)),
+    "timeout certificate not persisted": Plant(
+        forgotten_timeout_certificate, ("liveness",), first=314
+    ),
+    "tree limited as a whole": Plant(crowded_tree, ("liveness",), first=575),
+    "sync that passes on what it has not verified": Plant(
+        unverified_sync, (INTERNAL_ERROR,), first=391
+    ),
     "penalty that forgets unbonded stake": Plant(forgetful_penalty, ("penalty",)),
     "whole blocks in proofs": Plant(whole_blocks_in_proofs, ("peer_bounds",)),
-    "peers without a share": Plant(unlimited_peers, ("peer_bounds",)),
-    "monitor that compares only commits": Plant(unseen_fork, ("conflict_noticed",)),
+    "peers without a share": Plant(unlimited_peers, ("peer_bounds",), first=88),
+    "monitor that compares only commits": Plant(unseen_fork, ("conflict_noticed",), first=541),
 }
 
 

@@ -73,12 +73,14 @@ def breach(attack):
 
 
 @pytest.mark.fixed_leaders
+@pytest.mark.interpreted
 def test_a_mute_leader_spoils_the_turn_before_its_own_only_without_the_backup(monkeypatch):
     assert breach(MUTE) is None
     monkeypatch.setattr(Leading, "release", lambda *_: None)
     assert "skipped the turn of an honest leader" in breach(MUTE)
 
 
+@pytest.mark.interpreted
 def test_a_hidden_qc_spoils_the_next_turn_only_if_nobody_passes_it_on(tmp_path, monkeypatch):
     (tmp_path / "own.py").write_text(OWN, encoding="utf-8")
     attack = {"kind": f"{tmp_path / 'own.py'}:HiddenCertificate"}
@@ -88,6 +90,7 @@ def test_a_hidden_qc_spoils_the_next_turn_only_if_nobody_passes_it_on(tmp_path, 
 
 
 @pytest.mark.parametrize("is_captured", [False, True])
+@pytest.mark.interpreted
 def test_attackers_that_are_drawn_far_too_often_are_noticed(is_captured, monkeypatch):
     if is_captured:
         monkeypatch.setattr(pacemaker, "drawn_by_weight", lambda *_: 3)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import random
-from types import SimpleNamespace
 
 import pytest
 
 from sim.protocol.peer_defences import FairOrder, PeerRanks
 from sim.protocol.stake_manager import Unbonding, genesis_stake
+from sim.protocol.types import EpochParameters, WeightTable
 from sim.protocol.units import PPM
 
 MIN_STAKE = 100
@@ -18,10 +18,15 @@ TIMER_NS = 2_000_000_000
 CREDIT_NS = TIMER_NS // 4
 
 
+def epoch_with(weights):
+    table = WeightTable(weights, sum(weights))
+    return EpochParameters(1, b"", 0, table, level=0, quorum=1, join=1, beacon=b"")
+
+
 def ranked(stakes, funds=(), stakeless_ppm=STAKELESS_PPM):
     """Return the ranks of members with some stakes, and of further peers with some free funds."""
     weights = (*stakes, *[0] * len(funds))
-    epoch = SimpleNamespace(weights=SimpleNamespace(weights=weights))
+    epoch = epoch_with(weights)
     stake = genesis_stake(weights, (*[0] * len(stakes), *funds))
     return PeerRanks(epoch, stake, MIN_STAKE, stakeless_ppm)
 
@@ -51,7 +56,7 @@ def test_half_of_a_share_follows_stake():
 
 
 def test_a_candidate_owns_the_minimum_stake_in_any_form():
-    epoch = SimpleNamespace(weights=SimpleNamespace(weights=(1, 0, 0, 0, 0, 0)))
+    epoch = epoch_with((1, 0, 0, 0, 0, 0))
     stake = genesis_stake((100, 100, 0, 40, 0, 0), (0, 0, 100, 30, 99, 0))
     stake = stake._replace(unbonding=(Unbonding(3, 30, 9),))
     ranks = PeerRanks(epoch, stake, MIN_STAKE, STAKELESS_PPM)

@@ -42,6 +42,7 @@ def test_no_field_gives_influence(seed: int, name: str) -> None:
 
 @pytest.mark.integration
 @pytest.mark.parametrize("name", PLANTS)
+@pytest.mark.interpreted
 def test_a_planted_bug_is_found(name: str) -> None:
     """The sound rules are searched as hard: in one game for each situation."""
     situation, field, raises = PLANTS[name]
@@ -121,6 +122,7 @@ class DrawByFirstWeights(Ledger):
         return NextEpoch(replace(parameters, draw_weights=first), change)
 
 
+@pytest.mark.interpreted
 def test_turns_that_outlast_their_stake_are_a_gain() -> None:
     game = Game(Situation(ledger_type=DrawByFirstWeights), 1)
     led, paid = later_turns(game, after_moving(game, "unbond", 500_000), EFFORT.later_seeds)

@@ -155,11 +155,16 @@ def test_the_first_run_of_the_tutorial_loads_no_compiler(tmp_path: Path) -> None
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("begins_on_sources", [True, False])
+@pytest.mark.parametrize(
+    # The empty cache of the first case holds no compiled validators either.
+    "begins_on_sources",
+    [pytest.param(True, marks=pytest.mark.interpreted), False],
+)
 def test_a_checkpoint_is_resumed_whatever_the_cache_holds_by_then(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, begins_on_sources: bool
 ) -> None:
-    path = written(tmp_path, scenario_text(duration="1 s", agents=AGENTS))
+    # A run pauses only when the agents are no longer ahead, which can take two seconds.
+    path = written(tmp_path, scenario_text(duration="2500 ms", agents=AGENTS))
     whole = sim.run(path, tmp_path / "whole", progress=False)
     out = tmp_path / "paused"
     pause = "run", path, "--out", out, "--workers", 0, "--time-limit", "1 ms"

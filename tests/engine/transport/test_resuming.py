@@ -27,6 +27,7 @@ SCENARIO = {
 
 
 @pytest.mark.integration
+@pytest.mark.interpreted
 def test_a_look_at_all_pairs_after_each_outage_would_find_nothing_more(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -20,6 +20,7 @@ MOVED = {
     "sim.engine.asked_metrics": "sim.engine.judging.asked_metrics",
     "sim.engine.checkpoints": "sim.engine.lifecycle.checkpoints",
     "sim.engine.event_queue": "sim.engine.events.event_queue",
+    "sim.engine.agents.kernel_choice": "sim.scenario.kernel_choice",
     "sim.engine.agents.lending": "sim.engine.machines.lending",
     "sim.engine.explanation": "sim.engine.judging.explanation",
     "sim.engine.faults.link_effects": "sim.world.network.link_effects",

@@ -39,6 +39,12 @@ if TYPE_CHECKING:
 
 app = typer.Typer()
 
+_IgnoreMemory = Annotated[
+    bool,
+    typer.Option(
+        "--ignore-memory", help="Run even if the estimate is far above this machine's memory."
+    ),
+]
 _NoCauses = Annotated[
     bool,
     typer.Option("--no-causes", help="Do not repeat the run to test why it stalled or failed."),
@@ -61,12 +67,7 @@ def run(
     scheduler: options.Scheduler = None,
     time_limit: options.TimeLimit = None,
     attempts: options.Attempts = options.ATTEMPTS,
-    ignore_memory: Annotated[
-        bool,
-        typer.Option(
-            "--ignore-memory", help="Run even if the estimate is far above this machine's memory."
-        ),
-    ] = False,
+    ignore_memory: _IgnoreMemory = False,
     no_causes: _NoCauses = False,
     quiet: options.Quiet = False,
     csv: options.Csv = False,

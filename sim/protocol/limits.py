@@ -153,13 +153,12 @@ class Limits:
             self.block += _payload_bytes(parameters, transaction_bytes)
         else:
             self.block += parameters.max_block_refs * 4 * FIELD_BYTES
-        tail = self._size(Block(0, 0, 0, 0, nothing, qc, tc))
         if not phases:
             self.block += self.certificate + self._size(tc)
             self.block += parameters.max_block_operations * self._size(operation)
             self.block += parameters.max_block_attendance * self._size(vote)
             self.block += parameters.max_block_evidence * self.evidence
-        path = FIELD_BYTES + PROOF_BLOCKS * tail
+        path = FIELD_BYTES + PROOF_BLOCKS * self._size(Block(0, 0, 0, 0, nothing, qc, tc))
         self.proof = 1 if phases else self.block + path + self.certificate
         self.word = self._word_bytes(phases, chained, self._size(vote))
         contents = self._catching_up()

@@ -347,4 +347,5 @@ def test_many_equal_pauses_do_not_grow_the_evidence(tmp_path: Path) -> None:
     found = diagnosed(tmp_path, duration="60 s", **sections)
     recorded = found.run.table("pauses").filter(event="watched").collect().height
     assert 16 <= recorded < len(found.pauses(0, 10**11)) * 2 / 3
-    assert blamed(found) == {("faults", 0, "crash")}
+    # The budget for automatic reruns does not reach all three pauses of so long a run.
+    assert blamed(diagnose(found.run, test=True)) == {("faults", 0, "crash")}

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from functools import wraps
-from importlib.util import find_spec
 from typing import Any
 
 import polars as pl
 
-from sim.extras import missing_library
+from sim.extras import require
 
 
 def _supplying(method: Callable[..., Any]) -> Any:
@@ -90,6 +89,5 @@ class ResultFrame(pl.DataFrame):
 
     def to_pandas(self, **options: Any) -> Any:
         """Return a pandas frame. Raises ModuleNotFoundError without pandas and PyArrow."""
-        if missing := [name for name in ("pandas", "pyarrow") if find_spec(name) is None]:
-            raise missing_library("to_pandas()", *missing)
+        require("to_pandas()", "pandas", "pyarrow")
         return super().to_pandas(**options)

@@ -19,12 +19,11 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from importlib import metadata
-from importlib.util import find_spec
 from pathlib import Path
 
 from sim.cgroups import cores
 from sim.compiled import cache
-from sim.extras import missing_library
+from sim.extras import require
 
 _GROUP = cache.LIBRARY.removesuffix("__mypyc")
 _ENTRIES_FILE = "entries.c"
@@ -46,8 +45,7 @@ class MissingTool(BuildError):
 
 def made_by() -> str:
     """Return the name and version of mypyc. Raises MissingLibrary if it is not installed."""
-    if missing := [tool for tool in ("mypyc", "setuptools") if find_spec(tool) is None]:
-        raise missing_library("compiling", *missing)
+    require("compiling", "mypyc", "setuptools")
     return f"mypyc {metadata.version('mypy')}"
 
 

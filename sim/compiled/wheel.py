@@ -14,12 +14,11 @@ import sys
 import sysconfig
 import tempfile
 from collections.abc import Callable, Mapping
-from importlib.util import find_spec
 from pathlib import Path
 
 from sim.compiled import cache
 from sim.compiled.build import BuildError, MissingTool, made_by
-from sim.extras import missing_library
+from sim.extras import require
 
 SCENARIOS = ("phase7_under_fire", "million_agents_dht", "million_agents")
 """Running these compiles the kernels that the wheel holds; others compile on first use."""
@@ -33,8 +32,7 @@ def build_wheel(folder: Path, tell: Callable[[str], None] = print) -> Path:
             "a wheel is built from a clone of the repository: run pip install -e '.[compile]' there"
         )
     made_by()
-    if missing := [tool for tool in ("hatchling", "wheel") if find_spec(tool) is None]:
-        raise missing_library("building a wheel", *missing)
+    require("building a wheel", "hatchling", "wheel")
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="creto-sim-wheel-") as name:
         scratch = Path(name)

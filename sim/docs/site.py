@@ -13,11 +13,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from importlib.util import find_spec
 from pathlib import Path
 
 from sim.docs.notebook_pages import add_notebooks
-from sim.extras import MissingLibrary, missing_library
+from sim.extras import MissingLibrary, require
 
 MANUAL = Path(__file__).parent
 _PUBLISHED = (".md", ".png", ".svg", ".css", ".js")
@@ -38,8 +37,7 @@ def navigation(index: str) -> dict[str, dict[str, str]]:
 
 def build(folder: Path, manual: Path = MANUAL) -> Path:
     """Write the site into `folder`; return its first page. Raises MissingLibrary or SiteError."""
-    if find_spec("zensical") is None:
-        raise missing_library("building the site", "zensical")
+    require("building the site", "zensical")
     sections = navigation((manual / "README.md").read_text("utf-8"))
     # The generator writes a cache beside its configuration, so it works on a copy.
     with tempfile.TemporaryDirectory() as name:

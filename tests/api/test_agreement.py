@@ -94,7 +94,7 @@ def test_a_frame_leaves_out_empty_columns_unless_they_are_named(runs: list[sim.R
 def test_to_pandas_names_the_missing_libraries(
     runs: list[sim.Result], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("sim.analysis.result_frame.find_spec", lambda name: None)
+    monkeypatch.setattr("sim.extras.find_spec", lambda name: None)
     a, b, _ = runs
     for frame in (a.frame(), a.frame("blocks"), a.means(), a.timeline(), a.compare(b).frame()):
         with pytest.raises(ModuleNotFoundError, match=r"pip install pandas pyarrow( --python|$)"):

@@ -187,9 +187,9 @@ def test_a_message_that_is_held_at_the_end_of_the_attack_still_arrives() -> None
 def test_late_batches_hold_up_the_voters_that_lack_them(load: dict[str, Any]) -> None:
     late = {"message": "batch", "action": "delay", "amount": "200 ms", "to": {"weight": "50 %"}}
     # For agents, the ratio has a mean of 1.38 and a standard deviation of 0.08 over seeds.
-    calm = wait_ns(run(PASS, **load))
-    assert wait_ns(run(late, **load)) > 1.1 * calm
-    assert wait_ns(run(late, attack={"when": {"probability": "0 %"}}, **load)) == calm
+    baseline_ns = wait_ns(run(PASS, **load))
+    assert wait_ns(run(late, **load)) > 1.1 * baseline_ns
+    assert wait_ns(run(late, attack={"when": {"probability": "0 %"}}, **load)) == baseline_ns
 
 
 @pytest.mark.integration

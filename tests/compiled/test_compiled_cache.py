@@ -261,7 +261,7 @@ def test_an_installation_of_somebody_elses_is_left_alone(
 
 
 def test_a_missing_tool_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(build, "find_spec", lambda name: None)
+    monkeypatch.setattr("sim.extras.find_spec", lambda name: None)
     ended = CliRunner().invoke(app, ["compile"])
     assert ended.exit_code == 2
     assert "needs mypyc and setuptools: " in ended.stderr

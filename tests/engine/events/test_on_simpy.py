@@ -113,7 +113,9 @@ def test_the_queue_of_compiled_runs_gives_the_released_digests(name, tmp_path, m
 @pytest.mark.parametrize("loop", [SimPyLoop, CompiledLoop])
 def test_a_wrapper_of_step_sees_every_event(loop):
     """The recipe for tracing events in SimPy's manual, installed by a process during the run."""
-    env, seen, calls = loop(), [], []
+    env = loop()
+    seen = []
+    calls = []
 
     def trace():
         step = env.step

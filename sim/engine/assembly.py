@@ -41,10 +41,9 @@ from sim.engine.recording.idle import IdlePeriods
 from sim.engine.recording.machine_rows import MachineRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.resolved import ResolvedScenario
-from sim.engine.transport.coding import Coding
-from sim.engine.transport.connections.order import MessageOrder
-from sim.engine.transport.message_trace import MessageTrace
+from sim.engine.transport.accounts import MessageTrace
 from sim.engine.transport.node import Chained, Node, core_of
+from sim.engine.transport.order import MessageOrder
 from sim.engine.transport.overlay import Overlay
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.traffic import ConsensusTraffic
@@ -71,6 +70,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.alerts import rules_in_force
 from sim.scenario.sections.checks import LivenessCheck
+from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.dissemination import Coded
 from sim.scenario.sections.protocols import may_idle
 from sim.scenario.sybils import count_newcomers
@@ -305,28 +305,27 @@ def build_driver(
     if (process := scenario.validators.process) is not None:
         costs = costs.scaled(process.sign_ns, process.verify_ns)
         kind = partial(ProcessTransport, process)
+    host = resolved.program
+    order = MessageOrder(len(nodes), 1 if host is None else MOST_CONNECTIONS)
+    if host is not None:
+        order.is_strict = host.program.ordered
+        order.may_overtake = not host.program.ordered
+        host.decided = lambda block: chain_rows.decided(block, resolved.env.now)
     driver.transport = kind(
         env=resolved.env,
-        nodes=nodes,
-        tables=resolved.tables,
+        order=order,
         costs=costs,
         aggregate_ns=aggregate_ns,
         paths=paths,
         dissemination=scenario.consensus.dissemination,
-        chance=resolved.chance,
+        streams=resolved.chance,
         traffic=traffic,
         receiver=driver,
         limits=limits_of(resolved),
         bounds=monitors.peers,
-        connections=scenario.network.connections,
+        connections=scenario.network.connections or ConnectionSettings(),
     )
-    transport = driver.transport
-    _shape_transport(resolved, transport, sizes)
-    if (host := resolved.program) is not None:
-        transport.order = MessageOrder(len(nodes), MOST_CONNECTIONS)
-        transport.order.is_strict = host.program.ordered
-        transport.order.may_overtake = not host.program.ordered
-        host.decided = lambda block: chain_rows.decided(block, resolved.env.now)
+    _shape_transport(resolved, driver.transport, sizes)
     if isinstance(payload, ClientPayload):
         payload.connect(driver.transport, resolved.chance.key("clients/batches"))
     elif isinstance(payload, CertifiedAgentPayload):
@@ -345,17 +344,18 @@ def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Si
     if isinstance(how, Coded):
         stakes = resolved.census.stakes
         signs_slices = how.signs_slices(scenario.protocol.kind)
-        transport.coding = Coding(transport, how, stakes, sizes, key, signs_slices=signs_slices)
+        transport.enable_coding(how, stakes, sizes, key, signs_slices=signs_slices)
     graph = peers_of(how, scenario.validators, count_newcomers(scenario.adversaries))
     if graph is not None:
-        transport.paths.overlay = overlay = Overlay(transport, how, graph, key)
-        transport.floods = overlay.floods
+        paths = transport.paths
+        paths.overlay = overlay = Overlay(transport.queue, paths, how, graph, key)
+        paths.floods = overlay.floods
         overlay.limit_flows(scenario.network.flow_limit_bits_per_s)
     if scenario.network.sending == "by_stake":
         stakes = resolved.census.stakes
-        transport.priorities = [*stakes, *[0] * (len(nodes) - len(stakes))]
+        transport.broadcasts.priorities = [*stakes, *[0] * (len(nodes) - len(stakes))]
     if scenario.lockstep is None:  # Rounds have an order of their own, which scripts rely on.
-        transport.tie_key = resolved.chance.key("validators/ties")
+        transport.inbound.ties.key = resolved.chance.key("validators/ties")
 
 
 def has_bulk_traffic(scenario: Scenario) -> bool:

@@ -103,7 +103,7 @@ def test_the_ranks_follow_the_epoch(tmp_path):
         consensus={"fair_queueing": MEMBERS_FIRST},
         operations=[{"kind": "register", "validator": 4, "amount": 10**6, "at": "0 s"}],
     )
-    uplink = replicate.transport.fair_queues[0].uplink
+    uplink = replicate.transport.outbound.fair_uplinks[0]
     assert uplink.ranks().candidates == {4}
     replicate.start()
     replicate.advance(2 * SECOND)

@@ -54,12 +54,13 @@ def test_other_data_gives_other_pages() -> None:
 @pytest.mark.parametrize(("added_ns", "is_noticed"), [(1, False), (5_000_000, True)])
 def test_only_a_visible_change_in_delays_moves_a_fingerprint(added_ns, is_noticed, monkeypatch):
     measure = fingerprints._of_design.__wrapped__
-    before, launch = measure("phase7"), Wire.launch_copy
+    before, sample = measure("phase7"), Wire._drawn
 
-    def launch_later(wire, departure, to, delay_ns, *rest, **named):
-        return launch(wire, departure, to, delay_ns + added_ns, *rest, **named)
+    def sample_later(*arguments):
+        bits, delay_ns = sample(*arguments)
+        return bits, delay_ns + added_ns
 
-    monkeypatch.setattr(Wire, "launch_copy", launch_later)
+    monkeypatch.setattr(Wire, "_drawn", sample_later)
     assert bool(fingerprints.drift(before, measure("phase7"))) == is_noticed
 
 

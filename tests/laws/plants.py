@@ -31,7 +31,7 @@ from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import Transfer
 from sim.engine.recording.machine_rows import MachineRows
 from sim.engine.transport.connections.connections import Connections
-from sim.engine.transport.connections.order import MessageOrder
+from sim.engine.transport.order import MessageOrder
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.variation import Variation
 from sim.export.viewer import page as viewer

@@ -11,8 +11,8 @@ from sim.engine.availability.certificates import CertificateTable
 from sim.engine.availability.fetching import BatchFetches
 from sim.engine.clients.work import Intake
 from sim.engine.programs.core import ProgramCore
-from sim.engine.transport.coding import Coding
 from sim.engine.transport.overlay import Floods
+from sim.engine.transport.relays import CodedBlock
 from sim.protocol.events import Restarted
 from sim.world.cloud.tunnels import Tunnel
 from tests.release.carrier_worlds import CARRIER_WORLDS
@@ -60,15 +60,17 @@ def a_tunnel_drains_one_percent_too_fast(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_flood_returns_to_its_sender(patch: pytest.MonkeyPatch) -> None:
-    shuffled = Floods._shuffled
-    patch.setattr(Floods, "_shuffled", lambda self, node, without: shuffled(self, node, node.id))
+    shuffled = Floods.shuffled_peers
+    patch.setattr(
+        Floods, "shuffled_peers", lambda self, node, without: shuffled(self, node, node.id)
+    )
 
 
 def one_full_slice_rebuilds_a_block(patch: pytest.MonkeyPatch) -> None:
-    def is_enough(self, block, chunks):
-        return self._by_slice(block, chunks).sum(axis=1).max() >= self._needed
+    def can_rebuild(self, chunks):
+        return self._by_slice(chunks).sum(axis=1).max() >= self.needed
 
-    patch.setattr(Coding, "_is_enough", is_enough)
+    patch.setattr(CodedBlock, "can_rebuild", can_rebuild)
 
 
 def a_restart_loses_the_disk(patch: pytest.MonkeyPatch) -> None:

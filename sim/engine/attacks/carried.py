@@ -76,7 +76,7 @@ class _DriverSurroundings:
         self._driver = driver
 
     def neighbours(self, me: int) -> Container[int] | None:
-        floods = self._driver.transport.floods
+        floods = self._driver.transport.paths.floods
         return None if floods is None else floods.peers_of(me)
 
     def give_back(self, me: int, refs: tuple[PayloadRef, ...]) -> None:

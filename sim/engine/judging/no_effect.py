@@ -115,7 +115,7 @@ def _why_without_seats(replicate: Replicate, timed: TimedAttack, tables: Tables)
     """Return why no identity of an attack that works through votes had one, or an empty string."""
     attack = timed.attack
     # Without a seat, identities can still flood others, or fail to relay for them.
-    if not isinstance(attack.nodes, Newcomers) or replicate.transport.floods is not None:
+    if not isinstance(attack.nodes, Newcomers) or replicate.transport.paths.floods is not None:
         return ""
     identities = attack.nodes.ids
     if not attack.signs_twice and attack.withholds_for_good(identities[0]) is None:

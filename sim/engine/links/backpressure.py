@@ -78,7 +78,7 @@ class Backpressure:
         """Slow the sender of a copy if the downlink lags behind it. Return when to look again."""
         sending = incoming.sending
         uplink = incoming.far_lane
-        if sending is None or uplink is None:
+        if sending is None or not isinstance(uplink, Lane):
             return NEVER
         connections = max(1, uplink.busy_connections())
         sender_bits_per_s = min(uplink.bits_per_s // connections, sending.limit_bits_per_s())

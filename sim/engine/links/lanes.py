@@ -17,7 +17,7 @@ from typing import Final
 
 from sim.engine.events.event_queue import EventQueue, QueuedEvent
 from sim.engine.links.shares import NANOBITS, NEVER, Shares
-from sim.engine.links.transfers import UNLIMITED, Transfer
+from sim.engine.links.transfers import UNLIMITED, LaneRates, Transfer
 from sim.world.network.stations import serialisation_ns
 
 _ONE_AFTER_ANOTHER: Final = -1
@@ -34,25 +34,14 @@ class _WakeUp(QueuedEvent):
         self._lane.wake_up()
 
 
-class Lane:
+class Lane(LaneRates):
     """The transfers of one lane, and the sums of its work."""
 
     def __init__(self, queue: EventQueue, bits_per_s: int) -> None:
-        if bits_per_s < 1:
-            raise ValueError(f"rate {bits_per_s} bit/s: need at least 1; block the link instead")
+        super().__init__(bits_per_s)
         self.queue = queue
-        self.bits_per_s = bits_per_s
-        self.top_bits_per_s = bits_per_s
-        """The rate that it reaches with all that it may borrow."""
-        self.top_since_ns = 0
-        """When `top_bits_per_s` last changed."""
-        self.has_windows = False
-        """Whether congestion windows may delay what has passed the lane."""
         self.is_in_turn = False
         """Whether it carries one copy at a time, in the order of submission."""
-        self.flow_bits_per_s = UNLIMITED
-        self.flow_limits: list[int] = []
-        """The limit of the connection to each peer, if they differ from `flow_bits_per_s`."""
         self.served = 0
         self.sent_bytes = 0
         """The bytes of the transfers that have ended."""
@@ -80,7 +69,7 @@ class Lane:
         """For each busy connection, the number of its last transfer."""
         self._followers: dict[int, list[Transfer]] = {}
         """For the number of a transfer, those that start when it ends."""
-        self._far_users: dict[Lane, int] = {}
+        self._far_users: dict[LaneRates, int] = {}
         """For each lane at the other end, the running transfers that divide its rate."""
         self._has_stale_limits = False
         self._has_busy_receivers = False
@@ -322,12 +311,6 @@ class Lane:
             alike.setdefault((self._latest.get(peer, 0), self.flow_limit(peer)), []).append(peer)
         for state, peers in alike.items():
             self._line_up(self._part(transfer, peers), state[0])
-
-    def flow_limit(self, connection: int) -> int:
-        """Return the highest rate of a connection."""
-        if connection < 0 or not self.flow_limits:
-            return self.flow_bits_per_s
-        return self.flow_limits[connection % len(self.flow_limits)]
 
     def _part(self, transfer: Transfer, peers: list[int]) -> Transfer:
         """Return the copies of a transfer for some peers that have the same limit."""

@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
-
-if TYPE_CHECKING:
-    from sim.engine.links.lanes import Lane
+from typing import Any, Final
 
 UNLIMITED: Final = 1 << 61
 """A rate that no link reaches."""
@@ -16,7 +13,31 @@ _BURSTS_PER_S: Final = 4_000
 """On faster links, a burst is what passes in a quarter of a millisecond."""
 
 
-def is_long(size_bytes: int, uplink: Lane, downlink: Lane, to: int) -> bool:
+class LaneRates:
+    """The rate limits of a lane, which also limit transfers at the other end of a connection."""
+
+    def __init__(self, bits_per_s: int) -> None:
+        if bits_per_s < 1:
+            raise ValueError(f"rate {bits_per_s} bit/s: need at least 1; block the link instead")
+        self.bits_per_s = bits_per_s
+        self.top_bits_per_s = bits_per_s
+        """The rate that it reaches with all that it may borrow."""
+        self.top_since_ns = 0
+        """When `top_bits_per_s` last changed."""
+        self.has_windows = False
+        """Whether congestion windows may delay what has passed the lane."""
+        self.flow_bits_per_s = UNLIMITED
+        self.flow_limits: list[int] = []
+        """The limit of the connection to each peer, if they differ from `flow_bits_per_s`."""
+
+    def flow_limit(self, connection: int) -> int:
+        """Return the highest rate of a connection."""
+        if connection < 0 or not self.flow_limits:
+            return self.flow_bits_per_s
+        return self.flow_limits[connection % len(self.flow_limits)]
+
+
+def is_long(size_bytes: int, uplink: LaneRates, downlink: LaneRates, to: int) -> bool:
     """Return whether a message between two lanes is more than one burst on its connection.
 
     The receiver `to` knows of such a message from its first bit on, and can slow it down.
@@ -55,7 +76,7 @@ class Transfer:
         """Whether `end` must be called on time. Otherwise it may be called late."""
         self.most_bits_per_s = UNLIMITED
         """The limit of each of its connections."""
-        self.far_lane: Lane | None = None
+        self.far_lane: LaneRates | None = None
         """The lane at the other end, if the transfer cannot be faster than that."""
         self.wanted_bits_per_s = UNLIMITED
         """The rate that a busy receiver asks for. Beyond it, the transfer takes only spare rate."""
@@ -127,7 +148,7 @@ class Sending(Transfer):
         self,
         size_bytes: int,
         to: int,
-        lanes: tuple[Lane, Lane],
+        lanes: tuple[LaneRates, LaneRates],
         leave: Callable[[Sending, bool], None],
     ) -> None:
         super().__init__(size_bytes, [to])
@@ -172,7 +193,7 @@ class Incoming(Transfer):
         """Return whether the copy has been received or lost."""
         return self.loss is not None or (self.has_passed and self.is_awaited)
 
-    def follow(self, sent: Transfer, uplink: Lane) -> None:
+    def follow(self, sent: Transfer, uplink: LaneRates) -> None:
         """Limit the copy to what its connection and its sender's uplink can carry."""
         self.most_bits_per_s = sent.most_bits_per_s
         self.far_lane = uplink

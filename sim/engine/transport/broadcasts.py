@@ -6,18 +6,24 @@ mesh, the arrivals of a short message are computed instead, since votes would ne
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import numpy as np
 
 from sim.compiled.arrays import IS_PACKED
+from sim.engine.events.event_queue import EventQueue
 from sim.engine.links.transfers import BURST_BYTES, CallbackTransfer
 from sim.engine.transport.ballots import BallotGroups
+from sim.engine.transport.coding import Coding
 from sim.engine.transport.copies import Departure
-from sim.engine.transport.draws import FEW
-from sim.engine.transport.node import Node
-from sim.engine.transport.overlay import Floods
+from sim.engine.transport.draws import FEW, SenderDraws
+from sim.engine.transport.inbound import Forwarder
+from sim.engine.transport.node import MessageReceiver, Node
+from sim.engine.transport.outbound import NO_HOP, Outbound
+from sim.engine.transport.overlay import Flooding, Floods
+from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.transmission import BroadcastRelay, Transmission
+from sim.engine.transport.wire import Wire
 from sim.protocol.effects import Broadcast
 from sim.protocol.messages import (
     Message,
@@ -30,11 +36,8 @@ from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh, Star
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import I64, Chance
 from sim.world.network.dissemination import gossip_peers, star_order, tree
-from sim.world.network.mesh import UNREACHED, PeerGraph, RuledEdges
+from sim.world.network.mesh import PeerGraph, RuledEdges
 from sim.world.network.stations import serialisation_ns
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
 
 _SEQUENCE_MASK: Final = (1 << 32) - 1
 """The bits of a broadcast's number that hold its sender's sequence number."""
@@ -44,33 +47,48 @@ _SPREAD = (Proposal, TimeoutCertificateMessage, BlockWord)
 """The kinds that spread by tree, gossip or chunks. Small messages always go directly."""
 
 
-def _random_mesh(how: Dissemination, count: int, chance: Chance) -> PeerGraph | None:
+def _random_mesh(how: Dissemination, count: int, streams: Chance) -> PeerGraph | None:
     if not isinstance(how, Mesh) or how.fanout is None:
         return None
-    return PeerGraph(count, how.fanout, (how.poll_ns, how.flush_ns), chance.key("validators/mesh"))
+    return PeerGraph(count, how.fanout, (how.poll_ns, how.flush_ns), streams.key("validators/mesh"))
 
 
-class Broadcasts:
+class Broadcasts(Forwarder):
     """Sends a message to all other validators: directly, or by a tree, gossip or a mesh."""
 
-    def __init__(self, transport: Transport, dissemination: Dissemination, chance: Chance) -> None:
-        self._transport = transport
-        self._queue = transport.queue
-        self._nodes = transport.nodes
+    def __init__(
+        self,
+        queue: EventQueue,
+        paths: NetworkPaths,
+        outbound: Outbound,
+        wire: Wire,
+        draws: list[SenderDraws],
+        receiver: MessageReceiver,
+        dissemination: Dissemination,
+        streams: Chance,
+    ) -> None:
+        self._queue = queue
+        self._paths = paths
+        self._outbound = outbound
+        self._wire = wire
+        self._draws = draws
+        self._receiver = receiver
         self._dissemination = dissemination
-        self._mesh = _random_mesh(dissemination, len(self._nodes), chance)
+        self._nodes = paths.nodes
+        self.coding: Coding | None = None
+        self.priorities: list[int] | None = None
+        """If it is set, a broadcast goes first to the validators with the highest priority."""
+        self._mesh = _random_mesh(dissemination, len(self._nodes), streams)
         if self._mesh is not None:
-            key = chance.key("validators/relays")
-            transport.floods = Floods(transport, dissemination, self._mesh.peers(), key)
+            key = streams.key("validators/relays")
+            paths.floods = Floods(dissemination, self._mesh.peers(), key)
         self._members = list(range(len(self._nodes)))
-        self._members_first = transport.limits.members_first
-        self._order_key = chance.key("validators/broadcast-order")
+        self._order_key = streams.key("validators/broadcast-order")
         self._ballot_groups = BallotGroups(len(self._nodes))
 
     def is_relayed(self, message: Message) -> bool:
-        """Return whether other validators pass a broadcast on, and not only its sender sends it."""
         how = self._dissemination
-        if isinstance(how, Mesh) or self._transport.paths.overlay is not None:
+        if isinstance(how, Mesh) or self._paths.overlay is not None:
             return True
         return not isinstance(how, Star) and isinstance(message, _SPREAD)
 
@@ -82,19 +100,20 @@ class Broadcasts:
         self, source: Node, effect: Broadcast, message: Message, size_bytes: int, ready_ns: int
     ) -> None:
         """Send `message`, which is that of `effect` with its signature, to every other node."""
-        transport = self._transport
         source.sequence += 1
         number = source.id << 32 | source.sequence
         how = self._dissemination
-        sent = transport.outbound.transmission_of(source.id, message, size_bytes)
+        sent = self._outbound.transmission_of(source.id, message, size_bytes)
         if effect.hop_delays_ns:
             held = effect.hop_delays_ns
             sent.hop_delays_ns = {to: NEVER if ns is None else ns for to, ns in held}
-        if transport.coding is not None and self.is_coded(message) and sent.refusal is None:
-            transport.coding.spread(source, sent, number, ready_ns)
+        if self.coding is not None and self.is_coded(message) and sent.refusal is None:
+            self.coding.spread(source, sent, number, ready_ns)
             return
-        if transport.floods is not None and not self._is_computed(sent):
-            transport.floods.begin(source, sent, ready_ns)
+        if self._paths.floods is not None and not self._is_computed(sent):
+            sent.way = Flooding(source.id, {source.id})
+            peers = self._paths.floods.shuffled_peers(source, source.id)
+            self._outbound.first_hops(source, sent, peers, ready_ns)
             return
         if isinstance(how, (Star, Mesh, Coded)) or not isinstance(message, _SPREAD):
             self._send_to_all(source, sent, number, ready_ns)
@@ -107,7 +126,7 @@ class Broadcasts:
             sent.relay = BroadcastRelay(number, None, how.fanout)
             source.relayed.add(number)
             targets = gossip_peers(self._members, source.id, how.fanout, self._order_key, number)
-        transport.outbound.first_hops(source, sent, targets, ready_ns)
+        self._outbound.first_hops(source, sent, targets, ready_ns)
 
     def _is_computed(self, sent: Transmission) -> bool:
         """Return whether a broadcast floods a random mesh, and nothing needs its single hops.
@@ -117,34 +136,33 @@ class Broadcasts:
         """
         if self._mesh is None or sent.size_bytes > BURST_BYTES:
             return False
-        tampering = self._transport.paths.tampering
+        tampering = self._paths.tampering
         is_tampered = tampering is not None and tampering.is_acting()
-        return self._transport.connections.are_plain and not is_tampered
+        return self._outbound.connections.are_plain and not is_tampered
 
     def _send_to_all(self, source: Node, sent: Transmission, number: int, ready_ns: int) -> None:
         """Send a copy to every other node without relays."""
-        transport = self._transport
         many = len(self._members) > FEW
-        if many and transport.trace is None:
+        if many and not self._wire.is_traced:
             honest = source.attacked is None and sent.refusal is None
-            if honest and transport.receiver.is_trusted(source.id, sent.message):
+            if honest and self._receiver.is_trusted(source.id, sent.message):
                 self._ballot_groups.enrol(sent)
-        draws = transport.draws[source.id]
+        draws = self._draws[source.id]
         if self._mesh is not None:
             flood = CallbackTransfer(0, _MESH, self._flood, (source, sent, number))
             source.uplink.submit(flood, ready_ns)
         elif sent.hop_delays_ns is not None:
-            transport.outbound.first_hops(source, sent, self._others(source, number), ready_ns)
-        elif self._members_first or transport.priorities is not None:
+            self._outbound.first_hops(source, sent, self._others(source, number), ready_ns)
+        elif self._outbound.members_first or self.priorities is not None:
             self._send_by_priority(source, sent, number, ready_ns)
         elif many and IS_PACKED:
-            transport.outbound.fan_out(source, sent, draws.order(source.sequence), ready_ns)
+            self._outbound.fan_out(source, sent, draws.order(source.sequence), ready_ns)
         elif many or is_statement(sent.message):
             targets, bits, delays = draws.star(source.sequence)
             source.sequence += 1
-            transport.outbound.submit_drawn(source, sent, targets, ready_ns, bits, delays)
+            self._outbound.submit_drawn(source, sent, targets, ready_ns, bits, delays)
         else:
-            transport.outbound.fan_out(source, sent, self._others(source, number), ready_ns)
+            self._outbound.fan_out(source, sent, self._others(source, number), ready_ns)
 
     def _others(self, source: Node, number: int) -> list[int]:
         """Return all other validators, in the random order of a broadcast."""
@@ -156,55 +174,44 @@ class Broadcasts:
         self, source: Node, sent: Transmission, number: int, ready_ns: int
     ) -> None:
         """Broadcast in the order of `priorities`, or to members before candidates."""
-        transport = self._transport
         order = self._others(source, number)
-        if transport.priorities is not None:
-            order.sort(key=transport.priorities.__getitem__, reverse=True)
-        if not self._members_first:
-            transport.outbound.fan_out(source, sent, order, ready_ns)
+        if self.priorities is not None:
+            order.sort(key=self.priorities.__getitem__, reverse=True)
+        if not self._outbound.members_first:
+            self._outbound.fan_out(source, sent, order, ready_ns)
             return
-        uplink = transport.fair_queues[source.id].uplink
+        uplink = self._outbound.fair_uplinks[source.id]
         members, candidates = uplink.ranks().receivers(order)
-        transport.outbound.fan_out(source, sent, members, ready_ns)
+        self._outbound.fan_out(source, sent, members, ready_ns)
         for to in candidates:
             uplink.take(to, sent, to, ready_ns)
 
     def _flood(self, broadcast: tuple[Node, Transmission, int], has_left: bool) -> None:
         """Broadcast over the peer graph: each validator gets the first copy that would reach it."""
-        transport = self._transport
         (source, sent, number) = broadcast
         mesh = self._mesh
         if mesh is None or not has_left:
             return
         size = sent.size_bytes
         now = self._queue.now_ns
-        paths = transport.paths
+        paths = self._paths
+        draws = self._draws[source.id]
         ruled = None
         if paths.has_rules:
-            ruled = mesh.ruled(paths.in_force(now), paths, transport.regions, number, now)
+            ruled = mesh.ruled(paths.in_force(now), paths, draws.regions, number, now)
         sending_ns = self._sending_ns(mesh, source, size, ruled)
-        hops = mesh.hops_ns(transport.tables, transport.regions, number, sending_ns)
+        hops = mesh.hops_ns(self._paths.tables, draws.regions, number, sending_ns)
         if ruled is not None:
             hops += ruled.added_ns
         if sent.hop_delays_ns is not None:
             mesh.hold_back(hops, source.id, sent.hop_delays_ns)
         relaying = [node.up and bool(node.relays_to([source.id], now)) for node in self._nodes]
         relaying[source.id] = source.up
-        delays = mesh.arrivals_ns(source.id, hops, relaying)
-        departure = Departure(transport, source, sent, self._members)
+        departure = Departure(self._outbound.connections, source, sent, self._members)
         departure.started_ns = now - int(sending_ns[source.id])
-        transport.wire.begin_flight(departure)
-        for to, delay in enumerate(delays):
-            if to != source.id and delay < UNREACHED:
-                transport.multiplied_bytes += size
-                bits = transport.draws[source.id].bits(to, number & _SEQUENCE_MASK)
-                transport.wire.launch_copy(departure, to, delay, bits, direct=False)
-            elif to != source.id and ruled is not None:
-                transport.multiplied_bytes += size
-                copy = transport.wire.new_copy(departure, sent, self._nodes[to])
-                sent.flow.offer(copy.pair, size)
-                transport.lose(copy, "link_rule")
-        transport.wire.end_flight()
+        departure.delays_ns = mesh.arrivals_ns(source.id, hops, relaying)
+        departure.bits = [draws.bits(to, number & _SEQUENCE_MASK) for to in self._members]
+        self._wire.launch_flood(departure, unreached_are_lost=ruled is not None)
 
     def _sending_ns(
         self, mesh: PeerGraph, source: Node, size_bytes: int, ruled: RuledEdges | None
@@ -215,7 +222,21 @@ class Broadcasts:
         flow_ns = serialisation_ns(size_bytes, source.uplink.flow_bits_per_s)
         return np.asarray(np.maximum(copy_ns * peers, flow_ns), np.int64)
 
-    def relay(self, node: Node, sent: Transmission, relay: BroadcastRelay) -> None:
+    def route(self, node: Node, sent: Transmission) -> None:
+        if (hop := self._outbound.next_hop(node, sent, sent.way)) != NO_HOP:
+            self._outbound.forward(node, sent, [hop])
+
+    def relay(self, node: Node, sent: Transmission) -> None:
+        if sent.relay is not None:
+            self._relay_to_children(node, sent, sent.relay)
+        floods = self._paths.floods
+        if floods is not None and sent.verified and isinstance(way := sent.way, Flooding):
+            way.reached.add(node.id)
+            onward = sent.copy()
+            onward.way = Flooding(node.id, way.reached)
+            self._outbound.forward(node, onward, floods.shuffled_peers(node, way.peer))
+
+    def _relay_to_children(self, node: Node, sent: Transmission, relay: BroadcastRelay) -> None:
         """Forward a new broadcast along its tree or by gossip."""
         node.relayed.add(relay.message)
         if relay.children is not None:
@@ -224,4 +245,4 @@ class Broadcasts:
             targets = gossip_peers(
                 self._members, node.id, relay.fanout, self._order_key, relay.message
             )
-        self._transport.outbound.forward(node, sent, node.relays_to(targets, self._queue.now_ns))
+        self._outbound.forward(node, sent, targets)

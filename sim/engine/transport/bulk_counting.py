@@ -2,32 +2,35 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from sim.engine.events.event_queue import EventQueue
 from sim.engine.transport.ballots import BallotBuffer
-from sim.engine.transport.copies import VERIFIED
-from sim.engine.transport.node import Node
+from sim.engine.transport.copies import VERIFIED, ArrivalHandler, QueuedCopy
+from sim.engine.transport.node import MessageReceiver, Node
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.verification_cost import ONE_SIGNATURE
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
 
 
 class BulkCounting:
     """Counts the ballots whose time has passed, and makes events of those that need one."""
 
-    def __init__(self, transport: Transport) -> None:
-        self._transport = transport
-        self._queue = transport.queue
-        self._nodes = transport.nodes
+    def __init__(
+        self,
+        queue: EventQueue,
+        nodes: list[Node],
+        handler: ArrivalHandler,
+        receiver: MessageReceiver,
+    ) -> None:
+        self._queue = queue
+        self._nodes = nodes
+        self._handler = handler
+        self._receiver = receiver
 
     def count_ballots(self, node: Node) -> None:
         """Hand a validator the ballots in its buffers that it has verified by now."""
         for buffer in node.buffers:
             ballots = buffer.take_verified(self._queue)
             if ballots:
-                self._transport.receiver.count(node, ballots)
+                self._receiver.count(node, ballots)
 
     def review_ballots(self, node: Node) -> None:
         """Make an event of the first ballot in each buffer of a validator that may make it act."""
@@ -45,9 +48,9 @@ class BulkCounting:
         group = buffer.group
         message = group.ballots[signer]
         sent = Transmission(signer, message, group.size_bytes, ONE_SIGNATURE, 0, group.flow)
-        self._queue.insert(
-            done_ns, turn, self._transport.inbound.copy(node.id, buffer.life, pair, sent, VERIFIED)
-        )
+        copy = QueuedCopy(self._handler, node, pair, sent, VERIFIED)
+        copy.life = buffer.life
+        self._queue.insert(done_ns, turn, copy)
 
     def settle(self) -> None:
         """Bring all validators and the counts of traffic up to date, before anybody reads them."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from sim.engine.events.event_queue import QueuedEvent
 from sim.engine.links.shares import NEVER
@@ -10,11 +10,49 @@ from sim.engine.links.transfers import Incoming, Transfer
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
 
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
-
 ARRIVING: Final = 0
 VERIFIED: Final = 1
+BUFFERED: Final = 2
+
+
+class DepartureHandler:
+    """The stage that an uplink notifies about the progress of a `Departure`."""
+
+    def on_first_bit(self, departure: Departure) -> None:
+        """Handle a long message that starts to leave the uplink."""
+        raise NotImplementedError
+
+    def on_last_bit(self, departure: Departure) -> None:
+        """Handle copies that have left the uplink."""
+        raise NotImplementedError
+
+    def on_abandoned(self, departure: Departure, reason: str) -> None:
+        """Handle copies that will never leave the uplink."""
+        raise NotImplementedError
+
+    def refuse(self, copy: Departure, reason: str) -> None:
+        """Handle a single copy whose connection is closed."""
+        raise NotImplementedError
+
+
+class ArrivalHandler:
+    """The stage that the event queue and a downlink notify about the progress of a `QueuedCopy`."""
+
+    def arrive(self, copy: QueuedCopy) -> None:
+        """Handle a copy whose last bit reaches the downlink."""
+        raise NotImplementedError
+
+    def take_in(self, copy: QueuedCopy) -> None:
+        """Handle a copy that has passed the downlink."""
+        raise NotImplementedError
+
+    def on_lost(self, copy: QueuedCopy, reason: str) -> None:
+        """Handle a copy that was lost on the downlink."""
+        raise NotImplementedError
+
+    def hand_over(self, copy: QueuedCopy) -> None:
+        """Handle a copy whose signatures have been verified."""
+        raise NotImplementedError
 
 
 class Departure(Transfer):
@@ -24,6 +62,7 @@ class Departure(Transfer):
     """
 
     __slots__ = (
+        "_handler",
         "bits",
         "delays_ns",
         "is_abandoned",
@@ -33,20 +72,19 @@ class Departure(Transfer):
         "sequence",
         "source",
         "targets",
-        "transport",
     )
 
     def __init__(
-        self, transport: Transport, source: Node, sent: Transmission, targets: list[int]
+        self, handler: DepartureHandler, source: Node, sent: Transmission, targets: list[int]
     ) -> None:
         offset = sent.connection
         super().__init__(sent.size_bytes, [to + offset for to in targets] if offset else targets)
         self.is_awaited = True
-        self.transport = transport
+        self._handler = handler
         self.source = source
         self.sent = sent
         self.targets = targets
-        self.queued_ns = transport.queue.now_ns
+        self.queued_ns = source.uplink.queue.now_ns
         self.sequence = source.sequence
         self.bits: list[int] | None = None
         self.delays_ns: list[int] | None = None
@@ -56,7 +94,7 @@ class Departure(Transfer):
 
     def part(self, connections: list[int]) -> Departure:
         targets = [connection - self.sent.connection for connection in connections]
-        part = Departure(self.transport, self.source, self.sent, targets)
+        part = Departure(self._handler, self.source, self.sent, targets)
         part.queued_ns = self.queued_ns
         part.sequence = self.sequence
         return part
@@ -70,7 +108,7 @@ class Departure(Transfer):
     def _selection(self, places: list[int]) -> Departure:
         """Return a new departure that has some of the copies."""
         targets = [self.targets[place] for place in places]
-        chosen = Departure(self.transport, self.source, self.sent, targets)
+        chosen = Departure(self._handler, self.source, self.sent, targets)
         chosen.queued_ns = self.queued_ns
         chosen.started_ns = self.started_ns
         chosen.sequence = self.sequence
@@ -87,7 +125,7 @@ class Departure(Transfer):
         places: list[int] = []
         for place, to in enumerate(self.targets):
             if to in reasons:
-                self.transport.connections.refuse(self._selection([place]), reasons[to])
+                self._selection([place]).refuse(reasons[to])
             else:
                 places.append(place)
         rest = self._selection(places)
@@ -107,38 +145,29 @@ class Departure(Transfer):
 
     def begin(self) -> None:
         if self.far_lane is not None and self.reception is None and self.targets:
-            self.transport.wire.send_first_bit(self)
+            self._handler.on_first_bit(self)
 
     def end(self) -> None:
         if self.targets:
-            self.transport.wire.launch(self)
+            self._handler.on_last_bit(self)
+
+    def refuse(self, reason: str) -> None:
+        """Report that the connection of this single copy is closed."""
+        self._handler.refuse(self, reason)
 
     def abandon(self, reason: str) -> None:
         self.is_abandoned = True
-        self.transport.wire.strand(self, reason)
-
-
-class Slice(Transfer):
-    """A part of a message on the uplink, other than its last."""
-
-    __slots__ = ("_transport",)
-
-    def __init__(self, transport: Transport, size_bytes: int, to: int) -> None:
-        super().__init__(size_bytes, [to])
-        self._transport = transport
-
-    def end(self) -> None:
-        self._transport.sliced_bytes += self.size_bytes
+        self._handler.on_abandoned(self, reason)
 
 
 class Reception(Incoming):
     """A copy on the downlink of `node`. `copy` is set when its last bit arrives."""
 
-    __slots__ = ("_transport", "copy", "life", "node", "received_ns", "sent")
+    __slots__ = ("_handler", "copy", "life", "node", "received_ns", "sent")
 
-    def __init__(self, transport: Transport, node: Node, sent: Transmission, hop: int) -> None:
+    def __init__(self, handler: ArrivalHandler, node: Node, sent: Transmission, hop: int) -> None:
         super().__init__(sent.size_bytes, hop + sent.connection)
-        self._transport = transport
+        self._handler = handler
         self.node = node
         self.life = node.life
         self.sent = sent
@@ -147,22 +176,24 @@ class Reception(Incoming):
 
     def received(self) -> None:
         assert self.copy is not None
-        self.received_ns = self._transport.queue.now_ns
-        self._transport.inbound.take_in(self.copy)
+        self.received_ns = self.node.downlink.queue.now_ns
+        self._handler.take_in(self.copy)
 
     def lost(self, reason: str) -> None:
         assert self.copy is not None
-        self._transport.lose(self.copy, reason)
+        self._handler.on_lost(self.copy, reason)
 
 
 class QueuedCopy(QueuedEvent):
     """One copy of a message on its way to one receiver, between the regions of `pair`.
 
     It is scheduled once per stage: `ARRIVING` when its last bit reaches the downlink, and
-    `VERIFIED` when the receiver's CPU is done.
+    `VERIFIED` when the receiver's CPU is done. A vote that is `BUFFERED` instead needs no second
+    event, so its object can be reused.
     """
 
     __slots__ = (
+        "_handler",
         "hop",
         "life",
         "pair",
@@ -171,13 +202,12 @@ class QueuedCopy(QueuedEvent):
         "span_ns",
         "stage",
         "transmission",
-        "transport",
     )
 
     def __init__(
-        self, transport: Transport, receiver: Node, pair: int, sent: Transmission, stage: int
+        self, handler: ArrivalHandler, receiver: Node, pair: int, sent: Transmission, stage: int
     ) -> None:
-        self.transport = transport
+        self._handler = handler
         self.receiver = receiver
         self.life = receiver.life
         self.pair = pair
@@ -192,6 +222,6 @@ class QueuedCopy(QueuedEvent):
 
     def run(self) -> None:
         if self.stage == VERIFIED:
-            self.transport.inbound.hand_over(self)
+            self._handler.hand_over(self)
         else:
-            self.transport.inbound.arrive(self.transport.ties.first_of_ties(self))
+            self._handler.arrive(self)

@@ -37,14 +37,14 @@ class SenderDraws:
     """The draws of one validator. `regions` holds the current region of every validator."""
 
     def __init__(
-        self, me: int, regions: Any, tables: NetworkTables, costs: CostModel, chance: Chance
+        self, me: int, regions: Any, tables: NetworkTables, costs: CostModel, streams: Chance
     ) -> None:
         self._me = me
-        self._regions = regions
+        self.regions = regions
         self._tables = tables
         self._costs = costs
         self._keys = [
-            chance.key(f"validators/{name}") for name in ("sign", "delay", "broadcast-order")
+            streams.key(f"validators/{name}") for name in ("sign", "delay", "broadcast-order")
         ]
         self._sign_key: i64 = as_word(self._keys[0])
         self._delay_key: i64 = as_word(self._keys[1])
@@ -81,7 +81,7 @@ class SenderDraws:
     def order(self, number: int) -> list[int]:
         """Return the receivers of broadcast `number` in order, by a loop for compiled code."""
         me: i64 = self._me
-        count: i64 = len(self._regions)
+        count: i64 = len(self.regions)
         ranks = vec[i64]([0] * count)
         message = me << 32 | number
         for to in range(count):
@@ -95,7 +95,7 @@ class SenderDraws:
         """Return the receivers of broadcast `number` in order, with random bits and delays."""
         if number >= self._star_from + self._ahead:
             me = self._me
-            regions = self._regions
+            regions = self.regions
             numbers: Any = number + np.arange(self._ahead)[:, None]
             others: Any = np.delete(np.arange(len(regions)), me)
             ranks = mix_array(self._keys[2], others, me << 32 | numbers)

@@ -7,21 +7,16 @@ pass in slices, so none can block a station.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import UNLIMITED, Transfer
-from sim.engine.transport.connections.connections import BLOCKED, RECEIVER_DOWN
-from sim.engine.transport.copies import Departure, Reception, Slice
+from sim.engine.transport.copies import ArrivalHandler, QueuedCopy, Reception
 from sim.engine.transport.node import Node, core_of
 from sim.engine.transport.transmission import Transmission
 from sim.protocol.limits import OVER_SHARE, Limits
 from sim.protocol.peer_defences import SHUT_OUT, FairOrder, PeerRanks, ranks_of
 from sim.protocol.units import PPM, SECOND_NS
-
-if TYPE_CHECKING:
-    from sim.engine.transport.copies import QueuedCopy
-    from sim.engine.transport.transport import Transport
 
 SLICE_NS: Final = 1_000_000
 WHOLE_SLICES: Final = 10
@@ -50,10 +45,9 @@ class PeerWork:
 class FairQueue:
     """The work that waits for one station of one validator."""
 
-    def __init__(self, transport: Transport, node: Node, limits: Limits) -> None:
-        self.transport = transport
+    def __init__(self, node: Node, limits: Limits) -> None:
         self.node = node
-        self.events = transport.queue
+        self.events = node.uplink.queue
         self._order = FairOrder(limits.burst_ns)
         self._stakeless_ppm = limits.stakeless_ppm
         self._ranks: PeerRanks | None = None
@@ -75,13 +69,11 @@ class FairQueue:
 
     def drop(self, copy: Any, reason: str) -> None:
         """Count a message as lost."""
-        self.transport.lose(copy, reason)
+        raise NotImplementedError
 
     def refusal(self, work: PeerWork) -> str | None:
         """Return why a message that has waited is no longer served, or None."""
-        if work.life != self.node.life or not self.node.up:
-            return "receiver_down"
-        return SHUT_OUT if self.transport.inbound.is_shut_out(self.node, work.sent) else None
+        raise NotImplementedError
 
     def ranks(self) -> PeerRanks:
         """Return the standing of the peers in the validator's own epoch."""
@@ -140,18 +132,41 @@ class FairQueue:
             self.drop(work.copy, reason)
 
 
-def _bytes_per_s(lane: Lane) -> int:
+def bytes_per_s(lane: Lane) -> int:
     return max(1, lane.bits_per_s // 8)
 
 
-class FairDownlink(FairQueue):
+class Verifier(ArrivalHandler):
+    """The stage behind a receiver's fair queues."""
+
+    def is_shut_out(self, node: Node, sent: Transmission) -> bool:
+        """Return whether a message comes from a peer that `node` has banned."""
+        raise NotImplementedError
+
+    def check(self, copy: QueuedCopy, more_ns: int, is_split: bool = False) -> None:
+        """Reject or verify a message whose turn on the CPU has come."""
+        raise NotImplementedError
+
+
+class _ReceivingQueue(FairQueue):
+    def __init__(self, node: Node, limits: Limits, verifier: Verifier) -> None:
+        super().__init__(node, limits)
+        self._verifier = verifier
+
+    def refusal(self, work: PeerWork) -> str | None:
+        if work.life != self.node.life or not self.node.up:
+            return "receiver_down"
+        return SHUT_OUT if self._verifier.is_shut_out(self.node, work.sent) else None
+
+
+class FairDownlink(_ReceivingQueue):
     """The receiver decides by flow control whose bytes come next. The others wait at the sender."""
 
     def backlog_ns(self) -> int:
         return self.node.downlink.backlog_ns(self.events.now_ns)
 
     def per_second(self) -> int:
-        return _bytes_per_s(self.node.downlink)
+        return bytes_per_s(self.node.downlink)
 
     def take(self, reception: Reception) -> None:
         """Queue the bytes of a copy that have not passed the downlink yet."""
@@ -175,7 +190,7 @@ class FairDownlink(FairQueue):
         self.node.downlink.submit(transfer, 0)
 
 
-class FairCpu(FairQueue):
+class FairCpu(_ReceivingQueue):
     """All workers share the work that would keep one of them for longer than a slice."""
 
     def backlog_ns(self) -> int:
@@ -184,67 +199,12 @@ class FairCpu(FairQueue):
     def per_second(self) -> int:
         return max(1, self.node.cpu.workers * SECOND_NS * PPM // self.node.cpu.slowdown_ppm)
 
+    def drop(self, copy: Any, reason: str) -> None:
+        self._verifier.on_lost(copy, reason)
+
     def serve(self, copy: Any, amount: int, is_last: bool) -> None:
         if is_last:
             event: QueuedCopy = copy
-            self.transport.inbound.check(
-                event, amount - event.transmission.work_ns, amount > SLICE_NS
-            )
+            self._verifier.check(event, amount - event.transmission.work_ns, amount > SLICE_NS)
         else:
             self.node.cpu.serve_split(self.events.now_ns, amount)
-
-
-class FairUplink(FairQueue):
-    """Replies, forwarded broadcasts and the copies for candidates wait here.
-
-    A validator's own votes and its broadcasts to members do not wait, and so go first.
-    """
-
-    def backlog_ns(self) -> int:
-        return self.node.uplink.backlog_ns(self.events.now_ns)
-
-    def per_second(self) -> int:
-        return _bytes_per_s(self.node.uplink)
-
-    def refusal(self, work: PeerWork) -> str | None:
-        if work.life != self.node.life or not self.node.up:
-            return "sender_down"
-        return self.transport.connections.refusal(self.node.id, work.copy.targets[0])
-
-    def drop(self, copy: Any, reason: str) -> None:
-        departure: Departure = copy
-        if reason in (RECEIVER_DOWN, BLOCKED):
-            self.transport.connections.refuse(departure, reason)
-            return
-        departure.is_abandoned = True
-        self.transport.withhold(self.node, departure.targets[0], departure.sent, reason)
-
-    def take(self, peer: int, sent: Transmission, to: int, ready_ns: int) -> None:
-        """Queue a copy for validator `to`, which counts towards the share of `peer`."""
-        self.node.sequence += 1
-        departure = self.transport.outbound.departure(self.node, sent, to)
-        departure.ready_ns = ready_ns
-        if to not in self.ranks().members_ppm:
-            # Slow readers would otherwise gather on the lane, each with the share of a member.
-            departure.far_lane = None
-        if self.transport.connections.is_open_for_some(departure):
-            self.submit(peer, sent, sent.size_bytes, departure)
-
-    def serve(self, copy: Any, amount: int, is_last: bool) -> None:
-        departure: Departure = copy
-        if is_last:
-            departure.size_bytes = amount
-            self.node.uplink.submit(departure, departure.ready_ns)
-        else:
-            departure.begin()
-            part = Slice(self.transport, amount, departure.targets[0])
-            self.node.uplink.submit(part, departure.ready_ns)
-
-
-class FairQueues:
-    """The three fair queues of one validator."""
-
-    def __init__(self, transport: Transport, node: Node, limits: Limits) -> None:
-        self.downlink = FairDownlink(transport, node, limits)
-        self.cpu = FairCpu(transport, node, limits)
-        self.uplink = FairUplink(transport, node, limits)

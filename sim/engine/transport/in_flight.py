@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from sim.compiled.arrays import append, i64, in_order, vec
-from sim.engine.events.event_queue import QueuedEvent
+from sim.engine.events.event_queue import EventQueue, QueuedEvent
+from sim.engine.transport.copies import ARRIVING, BUFFERED, ArrivalHandler, Departure, QueuedCopy
 from sim.engine.transport.node import Node
-from sim.engine.transport.transmission import Transmission
-
-if TYPE_CHECKING:
-    from sim.engine.transport.copies import QueuedCopy
-    from sim.engine.transport.transport import Transport
 
 _ID_BITS: Final = 14
 _ID_MASK: Final = (1 << _ID_BITS) - 1
@@ -22,15 +18,16 @@ _LONGEST_FLIGHT_NS: Final = 1 << 62 - 2 * _ID_BITS
 class NodeSnapshot:
     """The region and life of every validator at one time. A change makes a new object."""
 
-    __slots__ = ("lives", "regions")
+    __slots__ = ("lives", "nodes", "regions")
 
     def __init__(self, nodes: list[Node]) -> None:
+        self.nodes = nodes
         self.regions = vec[i64]([node.region for node in nodes])
         self.lives = vec[i64]([node.life for node in nodes])
 
 
 class CopiesInFlight(QueuedEvent):
-    """The copies of one message that have not yet arrived. Their transmission took `span_ns`.
+    """The copies of one message that have not yet arrived.
 
     Each copy is one key, which holds its time in flight, its turn and its receiver. The event is
     scheduled for the first of them, and creates each `QueuedCopy` when that arrives.
@@ -39,34 +36,43 @@ class CopiesInFlight(QueuedEvent):
     __slots__ = (
         "_first_pair",
         "_first_turn",
+        "_handler",
         "_hop",
         "_keys",
+        "_latest",
         "_next",
+        "_queue",
+        "_sent",
         "_sent_ns",
         "_span_ns",
         "_then",
-        "transmission",
-        "transport",
     )
 
     def __init__(
-        self, transport: Transport, source: Node, sent: Transmission, span_ns: int
+        self,
+        queue: EventQueue,
+        handler: ArrivalHandler,
+        departure: Departure,
+        then: NodeSnapshot,
+        regions: int,
     ) -> None:
-        self.transport = transport
-        self.transmission = sent
-        self._hop = source.id
-        self._span_ns = span_ns
-        self._then = transport.snapshot
-        self._first_pair: i64 = source.region * transport.traffic.regions
-        self._sent_ns: i64 = transport.queue.now_ns
-        self._first_turn: i64 = transport.queue.turns
+        self._queue = queue
+        self._handler = handler
+        self._then = then
+        self._sent = departure.sent
+        self._hop = departure.source.id
+        self._span_ns = queue.now_ns - departure.started_ns
+        self._first_pair: i64 = departure.source.region * regions
+        self._sent_ns: i64 = queue.now_ns
+        self._first_turn: i64 = queue.turns
+        self._latest: QueuedCopy | None = None
         self._keys = vec[i64]()
         self._next: i64 = 0
 
     def add(self, to: int, arrives_ns: int) -> bool:
         """Take the copy for validator `to`, or return False if it must be scheduled by itself."""
         flight_ns = arrives_ns - int(self._sent_ns)
-        turn = self.transport.queue.take_turn() - self._first_turn
+        turn = self._queue.take_turn() - self._first_turn
         if flight_ns >= _LONGEST_FLIGHT_NS or (turn | to) > _ID_MASK:
             return False
         self._keys = append(self._keys, (i64(flight_ns) << _ID_BITS | turn) << _ID_BITS | to)
@@ -82,18 +88,18 @@ class CopiesInFlight(QueuedEvent):
         key = self._keys[self._next] >> _ID_BITS
         when_ns = self._sent_ns + (key >> _ID_BITS)
         turn = self._first_turn + (key & _ID_MASK)
-        self.transport.queue.insert(when_ns, turn, self)
+        self._queue.insert(when_ns, turn, self)
 
     def run(self) -> None:
         to = self._keys[self._next] & _ID_MASK
         self._next += 1
         if self._next < len(self._keys):
             self._schedule()
-        self.transport.inbound.arrive(self.transport.ties.first_of_ties(self._copy(to)))
+        self._handler.arrive(self._copy(to))
 
     def take_due(self) -> list[QueuedCopy]:
         """Return the copies that arrive now, with their turns, and schedule the others again."""
-        flight_ns = self.transport.queue.now_ns - self._sent_ns
+        flight_ns = self._queue.now_ns - self._sent_ns
         copies: list[QueuedCopy] = []
         while self._next < len(self._keys):
             key = self._keys[self._next]
@@ -107,8 +113,17 @@ class CopiesInFlight(QueuedEvent):
         return copies
 
     def _copy(self, to: i64) -> QueuedCopy:
-        pair = self._first_pair + self._then.regions[to]
-        copy = self.transport.inbound.copy(to, self._then.lives[to], pair, self.transmission)
-        copy.hop = self._hop
-        copy.span_ns = self._span_ns
+        then = self._then
+        pair = self._first_pair + then.regions[to]
+        copy = self._latest
+        if copy is not None and copy.stage == BUFFERED:
+            copy.receiver = then.nodes[to]
+            copy.pair = pair
+            copy.stage = ARRIVING
+        else:
+            copy = QueuedCopy(self._handler, then.nodes[to], pair, self._sent, ARRIVING)
+            copy.hop = self._hop
+            copy.span_ns = self._span_ns
+            self._latest = copy
+        copy.life = then.lives[to]
         return copy

@@ -7,71 +7,111 @@ forward a message before they verify it.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
+from sim.engine.events.event_queue import EventQueue
+from sim.engine.transport.accounts import MessageAccounts
 from sim.engine.transport.ballots import buffer_for
-from sim.engine.transport.copies import ARRIVING, VERIFIED, QueuedCopy, Reception
-from sim.engine.transport.node import Node
-from sim.engine.transport.outbound import NO_HOP
+from sim.engine.transport.copies import BUFFERED, VERIFIED, QueuedCopy, Reception
+from sim.engine.transport.fair_queues import FairCpu, FairDownlink, Verifier
+from sim.engine.transport.node import MessageReceiver, Node
+from sim.engine.transport.order import MessageOrder, Ties
 from sim.engine.transport.overlay import Flooding, is_under_way
 from sim.engine.transport.pacing import Pacing
+from sim.engine.transport.paths import NetworkPaths
+from sim.engine.transport.relays import CodedPart
 from sim.engine.transport.transmission import BAD_CODING, Transmission
-from sim.protocol.limits import OVER_SHARE
+from sim.engine.transport.verification_cost import NO_LOAD
+from sim.monitor.peers import PeerBounds
+from sim.protocol.limits import OVER_SHARE, Limits
+from sim.protocol.messages import Message
 from sim.protocol.peer_defences import SHUT_OUT, ShutOuts
 from sim.protocol.units import PPM
+from sim.world.crypto.costs import CostModel
 from sim.world.recent import RecentOfEach
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
 
 _VERIFIED_KEPT: Final = 256
 """Certificates that a node remembers as verified; an older one is verified again."""
 
 
-class Inbound:
-    """What all validators do to a copy between its arrival and their state machine."""
+class Forwarder:
+    """Sends received messages on to other validators."""
 
-    def __init__(self, transport: Transport) -> None:
-        self._transport = transport
-        self._queue = transport.queue
-        self._nodes = transport.nodes
-        limits = transport.limits
+    def is_relayed(self, message: Message) -> bool:
+        """Return whether broadcasts of this kind of message travel through relays."""
+        raise NotImplementedError
+
+    def relay(self, node: Node, sent: Transmission) -> None:
+        """Forward a message that is new to `node`, if it is a relayed broadcast."""
+        raise NotImplementedError
+
+    def route(self, node: Node, sent: Transmission) -> None:
+        """Forward a message for another validator to its next hop in the peer graph."""
+        raise NotImplementedError
+
+
+class ChunkCollector(Protocol):
+    """Rebuilds erasure-coded blocks from their chunks."""
+
+    def further_ns(self, node: Node, part: CodedPart) -> int | None: ...
+
+    def take(self, node: Node, sent: Transmission, part: CodedPart) -> None: ...
+
+
+class Inbound(Verifier):
+    """Takes each copy from its arrival to its receiver's state machine."""
+
+    def __init__(
+        self,
+        queue: EventQueue,
+        paths: NetworkPaths,
+        accounts: MessageAccounts,
+        receiver: MessageReceiver,
+        order: MessageOrder,
+        limits: Limits,
+        bounds: PeerBounds,
+        costs: CostModel,
+        aggregate_ns: int | None,
+    ) -> None:
+        self._queue = queue
+        self._paths = paths
+        self._accounts = accounts
+        self._receiver = receiver
+        self._order = order
+        self._bounds = bounds
+        self._costs = costs
+        self._aggregate_ns = aggregate_ns
+        self._nodes = paths.nodes
+        self.forwarder = Forwarder()
+        self.collector: ChunkCollector | None = None
+        self.ties = Ties(queue)
+        fair_nodes = self._nodes if limits.stakeless_ppm else []
+        self._fair_downlinks = [FairDownlink(node, limits, self) for node in fair_nodes]
+        self._fair_cpus = [FairCpu(node, limits, self) for node in fair_nodes]
         cpus = [node.cpu.workers for node in self._nodes]
-        self._verify_ns: int = transport.costs.verify_ns
+        self._verify_ns: int = costs.verify_ns
         self._received = Pacing(self._queue, limits, cpus, self._resume_received)
         self._shut_outs = [ShutOuts(limits.shut_out_ns) for _ in self._nodes if limits.shut_out_ns]
-        self._spare: QueuedCopy | None = None
-        """A copy that has gone into a buffer, and whose object can serve the next one."""
         self._verified = RecentOfEach(len(self._nodes), _VERIFIED_KEPT)
         """Certificates that each node has verified."""
 
-    def copy(
-        self, to: int, life: int, pair: int, sent: Transmission, stage: int = ARRIVING
-    ) -> QueuedCopy:
-        """Return a copy that was sent earlier, when its receiver was in the given `life`."""
-        event = self._spare
-        self._spare = None
-        if event is None:
-            event = QueuedCopy(self._transport, self._nodes[to], pair, sent, stage)
-        else:
-            event.receiver = self._nodes[to]
-            event.pair = pair
-            event.transmission = sent
-            event.stage = stage
-            event.reception = None
-        event.life = life
-        return event
+    def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
+        """Deliver a validator's message to itself once it is signed, at no further cost."""
+        self._queue.schedule(ready_ns, self._own_copy(node, message))
+
+    def _own_copy(self, node: Node, message: Message) -> QueuedCopy:
+        sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._accounts.own_flow)
+        return QueuedCopy(self, node, 0, sent, VERIFIED)
 
     def rebuilt(self, node: Node, whole: Transmission, sent_ns: int) -> QueuedCopy:
         """Return the copy of a message that `node` makes from its chunks. It has no bytes."""
-        transport = self._transport
         source = self._nodes[whole.sender]
-        pair = transport.pair_of(source, node)
+        pair = self._accounts.pair_of(source, node)
         whole.flow.offer(pair, 0)
-        event = QueuedCopy(transport, node, pair, whole, VERIFIED)
-        if transport.trace is not None:
-            transport.trace.sent(event, source, sent_ns, sent_ns)
-        return event
+        copy = QueuedCopy(self, node, pair, whole, VERIFIED)
+        if self._accounts.trace is not None:
+            self._accounts.trace.sent(copy, source, sent_ns, sent_ns)
+        return copy
 
     def announce(self, reception: Reception) -> None:
         """Begin to receive a long message, whose first bit is here now."""
@@ -82,37 +122,38 @@ class Inbound:
             reception.abandon("receiver_down")
         elif self.is_shut_out(node, reception.sent):
             reception.abandon(SHUT_OUT)
-        elif not self._transport.fair_queues:
+        elif not self._fair_downlinks:
             node.downlink.announce(reception)
         else:
-            self._transport.fair_queues[node.id].downlink.take(reception)
+            self._fair_downlinks[node.id].take(reception)
 
-    def arrive(self, event: QueuedCopy) -> None:
+    def arrive(self, copy: QueuedCopy) -> None:
         """Take the last bit of a message, which is admitted once it has passed the downlink."""
-        transport = self._transport
-        node = event.receiver
-        reception = event.reception
-        life = event.life if reception is None else reception.life
+        if self._queue.has_simultaneous():
+            copy = self.ties.first_of_ties(copy)
+        node = copy.receiver
+        reception = copy.reception
+        life = copy.life if reception is None else reception.life
         if life != node.life or not node.up:
-            transport.lose(event, "receiver_down")
+            self._accounts.lose(copy, "receiver_down")
             return
-        sent = event.transmission
+        sent = copy.transmission
         if self._shut_outs and self.is_shut_out(node, sent):
             if reception is not None:
                 reception.abandon(SHUT_OUT)
-            transport.lose(event, SHUT_OUT)
+            self._accounts.lose(copy, SHUT_OUT)
             return
-        first_bit_ns = self._queue.now_ns - event.span_ns
+        first_bit_ns = self._queue.now_ns - copy.span_ns
         if reception is None:
             if node.downlink.passes(sent.size_bytes, first_bit_ns):
-                self.take_in(event)
+                self.take_in(copy)
                 return
-            reception = Reception(transport, node, sent, event.hop)
-        reception.copy = event
-        if transport.fair_queues and not reception.has_entered and reception.loss is None:
+            reception = Reception(self, node, sent, copy.hop)
+        reception.copy = copy
+        if self._fair_downlinks and not reception.has_entered and reception.loss is None:
             node.downlink.use_idle_time(reception, first_bit_ns)
             reception.is_awaited = True
-            transport.fair_queues[node.id].downlink.take(reception)
+            self._fair_downlinks[node.id].take(reception)
         else:
             node.downlink.complete(reception, first_bit_ns)
 
@@ -129,55 +170,53 @@ class Inbound:
         """
         is_direct = bool(self._shut_outs) and sent.relay is None
         if is_direct and self._shut_outs[node.id].blame(sent.sender, self._queue.now_ns):
-            self._transport.receiver.suspect(node, sent.sender, SHUT_OUT)
+            self._receiver.suspect(node, sent.sender, SHUT_OUT)
 
-    def take_in(self, event: QueuedCopy) -> None:
+    def take_in(self, copy: QueuedCopy) -> None:
         """Admit a message that has passed the downlink, unless an attacker drops or delays it.
 
         The rules for a message that peers relay apply here, before the attacker forwards it.
         """
-        transport = self._transport
-        tampering = transport.paths.tampering
-        sent = event.transmission
-        if tampering is None or not transport.broadcasts.is_relayed(sent.message):
-            self.admit(event)
+        tampering = self._paths.tampering
+        sent = copy.transmission
+        if tampering is None or not self.forwarder.is_relayed(sent.message):
+            self.admit(copy)
             return
-        verdict = tampering.received(event.receiver, sent, event.hop)
+        verdict = tampering.received(copy.receiver, sent, copy.hop)
         if verdict.dropped:
-            self._count_delivery(event)
+            self._accounts.count_delivery(copy)
         elif verdict.extra_ns:
-            self._queue.at(self._queue.now_ns + verdict.extra_ns, self._resume_received, event)
+            self._queue.at(self._queue.now_ns + verdict.extra_ns, self._resume_received, copy)
         else:
-            self.admit(event)
+            self.admit(copy)
 
-    def admit(self, event: QueuedCopy) -> None:
+    def admit(self, copy: QueuedCopy) -> None:
         """Receive a message that has arrived, once its origin is within its share of the CPU."""
-        transport = self._transport
-        node = event.receiver
+        node = copy.receiver
         if node.is_frozen:
-            node.postpone(self._resume_received, event)
+            node.postpone(self._resume_received, copy)
             return
-        sent = event.transmission
+        sent = copy.transmission
         shares = self._received
         sender = sent.sender
         now = self._queue.now_ns
         if sent.relay is not None and node.relayed.has(sent.relay.message):
-            transport.lose(event, "duplicate")
+            self._accounts.lose(copy, "duplicate")
             return
-        if sent.way is not None and not self._is_wanted(event):
+        if sent.way is not None and not self._is_wanted(copy):
             return
         if self._shut_outs and self.is_shut_out(node, sent):
-            transport.lose(event, SHUT_OUT)
+            self._accounts.lose(copy, SHUT_OUT)
             return
         if shares.ready_ns(node.id, sender) > now:
-            if not shares.hold(node.id, sender, sent.size_bytes, event):
-                transport.lose(event, OVER_SHARE)
+            if not shares.hold(node.id, sender, sent.size_bytes, copy):
+                self._accounts.lose(copy, OVER_SHARE)
             return
         fresh = self._fresh_ns(node, sent) if sent.certificates else 0
-        if sent.part is not None and transport.coding is not None:
-            further = transport.coding.further_ns(node, sent.part)
+        if sent.part is not None and self.collector is not None:
+            further = self.collector.further_ns(node, sent.part)
             if further is None:
-                transport.lose(event, "duplicate")
+                self._accounts.lose(copy, "duplicate")
                 return
             fresh = further
         work = sent.work_ns + fresh
@@ -186,64 +225,56 @@ class Inbound:
             work = work * slowdown // PPM
         shares.charge(node.id, sender, now, work)
         if sent.group is None and self._nodes[sender].attacked is not None:
-            transport.bounds.works(node.id, sender, now, "cpu", node.cpu.workers, work)
+            self._bounds.works(node.id, sender, now, "cpu", node.cpu.workers, work)
             if sent.refusal is None and sent.part is None:
-                transport.bounds.handles(node.id, now, "verifies", sent.message, sent.size_bytes)
-        if sent.relay is not None and sent.refusal is None:
-            transport.broadcasts.relay(node, sent, sent.relay)
-        if transport.floods is not None and sent.refusal is None and sent.verified:
-            transport.floods.spread(node, sent)
-        if transport.fair_queues:
-            transport.fair_queues[node.id].cpu.submit(sender, sent, sent.work_ns + fresh, event)
+                self._bounds.handles(node.id, now, "verifies", sent.message, sent.size_bytes)
+        if (sent.relay is not None or sent.way is not None) and sent.refusal is None:
+            self.forwarder.relay(node, sent)
+        if self._fair_cpus:
+            self._fair_cpus[node.id].submit(sender, sent, sent.work_ns + fresh, copy)
         else:
-            self.check(event, fresh)
+            self.check(copy, fresh)
 
-    def _is_wanted(self, event: QueuedCopy) -> bool:
+    def _is_wanted(self, copy: QueuedCopy) -> bool:
         """Return whether a hop brings its receiver a new message. If not, drop it or pass it on."""
-        transport = self._transport
-        node = event.receiver
-        sent = event.transmission
+        node = copy.receiver
+        sent = copy.transmission
         if isinstance(sent.way, Flooding):
             if node.id not in sent.way.reached:
                 return True
-            transport.lose(event, "duplicate")
+            self._accounts.lose(copy, "duplicate")
         elif not is_under_way(sent, node):
             return True
         else:
-            self._count_delivery(event)
-            if (hop := transport.outbound.next_hop(node, sent, sent.way)) != NO_HOP:
-                transport.outbound.forward(node, sent, node.relays_to([hop], self._queue.now_ns))
+            self._accounts.count_delivery(copy)
+            self.forwarder.route(node, sent)
         return False
 
-    def _count_delivery(self, event: QueuedCopy) -> None:
-        sent = event.transmission
-        sent.flow.deliver(event.pair, sent.size_bytes)
-        if self._transport.trace is not None:
-            outcome = "delivered" if sent.verified else "corrupted"
-            self._transport.trace.ended(event, self._queue.now_ns, outcome)
+    def on_lost(self, copy: QueuedCopy, reason: str) -> None:
+        self._accounts.lose(copy, reason)
 
-    def check(self, event: QueuedCopy, more_ns: int, is_split: bool = False) -> None:
+    def check(self, copy: QueuedCopy, more_ns: int, is_split: bool = False) -> None:
         """Refuse or verify a message, in `more_ns` more CPU time than its `work_ns`.
 
         With `is_split`, all workers share that time.
         """
-        node = event.receiver
-        sent = event.transmission
+        node = copy.receiver
+        sent = copy.transmission
         if sent.refusal is None:
-            self.receive(event, more_ns, is_split)
+            self.receive(copy, more_ns, is_split)
         else:
             serve = node.cpu.serve_split if is_split else node.cpu.serve
             done_ns = serve(self._queue.now_ns, sent.work_ns + more_ns)
-            self._transport.lose(event, sent.refusal)
+            self._accounts.lose(copy, sent.refusal)
             self.blame(node, sent)
             if sent.refusal == BAD_CODING:
-                self._transport.receiver.miscoded(node, sent, done_ns)
+                self._receiver.miscoded(node, sent, done_ns)
 
-    def _resume_received(self, event: QueuedCopy) -> None:
-        if event.life == event.receiver.life and event.receiver.up:
-            self.admit(event)
+    def _resume_received(self, copy: QueuedCopy) -> None:
+        if copy.life == copy.receiver.life and copy.receiver.up:
+            self.admit(copy)
         else:
-            self._transport.lose(event, "receiver_down")
+            self._accounts.lose(copy, "receiver_down")
 
     def _fresh_ns(self, node: Node, sent: Transmission) -> int:
         """Return the CPU time to verify the certificates of a message that are new to `node`."""
@@ -251,59 +282,57 @@ class Inbound:
         for key, signatures in sent.certificates:
             if self._verified.has(node.id, key):
                 continue
-            if self._transport.aggregate_ns is None:
+            if self._aggregate_ns is None:
                 work += signatures * self._verify_ns
             else:
-                work += self._verify_ns + signatures * self._transport.aggregate_ns
+                work += self._verify_ns + signatures * self._aggregate_ns
         return work
 
-    def receive(self, event: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
+    def receive(self, copy: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
         """Decode and verify a message. `fresh_ns` is the cost of its new certificates."""
-        transport = self._transport
-        node = event.receiver
-        sent = event.transmission
+        node = copy.receiver
+        sent = copy.transmission
         queue = self._queue
         cpu = node.cpu
         work = sent.work_ns + fresh_ns
-        if is_split or (fresh_ns and transport.aggregate_ns is None and sent.part is None):
+        if is_split or (fresh_ns and self._aggregate_ns is None and sent.part is None):
             done = cpu.serve_split(queue.now_ns, work)
         else:
             done = cpu.serve(queue.now_ns, work)
-        if transport.order.is_strict:
-            done = transport.order.verified_ns(sent.sender + sent.connection, node.id, done)
-        if sent.group is not None and done > queue.now_ns and event.life == node.life:
+        if self._order.is_strict:
+            done = self._order.verified_ns(sent.sender + sent.connection, node.id, done)
+        if sent.group is not None and done > queue.now_ns and copy.life == node.life:
             buffer = node.buffer
             if buffer is None or buffer.group is not sent.group or not buffer.forms & sent.form:
                 buffer = node.buffer = buffer_for(node.buffers, sent, node.validator, node.life)
             if buffer is not None:
                 turn = queue.take_turn()
-                if buffer.add(sent.sender, event.pair, done, turn):
-                    self._spare = event
+                if buffer.add(sent.sender, copy.pair, done, turn):
+                    copy.stage = BUFFERED
                 else:
-                    event.stage = VERIFIED
-                    queue.insert(done, turn, event)
+                    copy.stage = VERIFIED
+                    queue.insert(done, turn, copy)
                 return
-        event.stage = VERIFIED
-        queue.schedule(done, event)
+        copy.stage = VERIFIED
+        queue.schedule(done, copy)
 
-    def hand_over(self, event: QueuedCopy) -> None:
+    def hand_over(self, copy: QueuedCopy) -> None:
         """Hand a message to its receiver's state machine, now that it is verified."""
-        transport = self._transport
-        node = event.receiver
-        sent = event.transmission
-        if event.life != node.life or not node.up:
-            transport.lose(event, "receiver_down")
+        node = copy.receiver
+        sent = copy.transmission
+        if copy.life != node.life or not node.up:
+            self._accounts.lose(copy, "receiver_down")
             return
         if node.is_frozen:
-            node.postpone(self.hand_over, event)
+            node.postpone(self.hand_over, copy)
             return
         if sent.certificates and sent.verified:
             self.remember(node, sent.certificates)
-        self._count_delivery(event)
+        self._accounts.count_delivery(copy)
         if sent.part is None:
-            transport.receiver.deliver(node, sent)
-        elif transport.coding is not None and sent.verified:
-            transport.coding.take(node, sent, sent.part)
+            self._receiver.deliver(node, sent)
+        elif self.collector is not None and sent.verified:
+            self.collector.take(node, sent, sent.part)
 
     def remember(self, node: Node, certificates: tuple[tuple[bytes, int], ...]) -> None:
         """Note certificates that `node` has verified or made: it will not verify them again."""

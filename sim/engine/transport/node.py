@@ -7,9 +7,11 @@ from typing import Any, Protocol
 
 from sim.engine.links.access import AccessLink, downlink_of
 from sim.engine.transport.ballots import BallotBuffer
+from sim.engine.transport.transmission import Transmission
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Effect, PersistentState
 from sim.protocol.events import Event
+from sim.protocol.messages import Message
 from sim.protocol.validator import Validator
 from sim.world.network.stations import Cpu
 from sim.world.recent import Recent
@@ -144,6 +146,30 @@ class Node:
     def take_over(self, attacked: CoreUnderAttack) -> None:
         """Replace the validator's state machine by one that is wrapped in attacks."""
         self.attacked = self.validator = attacked
+
+
+class MessageReceiver:
+    """Takes the messages that have arrived at a validator and been verified."""
+
+    def deliver(self, node: Node, sent: Transmission) -> None:
+        """Hand the message `sent` to the state machine of validator `node`."""
+        raise NotImplementedError
+
+    def count(self, node: Node, ballots: list[Any]) -> None:
+        """Hand validator `node` ballots that stay below its next threshold."""
+        raise NotImplementedError
+
+    def miscoded(self, node: Node, sent: Transmission, known_ns: int) -> None:
+        """Tell validator `node` at `known_ns` that the chunks of `sent` are inconsistent."""
+        raise NotImplementedError
+
+    def is_trusted(self, sender: int, message: Message) -> bool:
+        """Return whether the signatures of a message count as valid without a check."""
+        raise NotImplementedError
+
+    def suspect(self, node: Node, peer: int, reason: str) -> None:
+        """Record that a defence of validator `node` has acted against a peer."""
+        raise NotImplementedError
 
 
 def core_of(node: Node) -> Any:

@@ -5,19 +5,24 @@ Whatever a peer can cause a validator to send counts towards that peer's share o
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from sim.engine.events.event_queue import EventQueue
 from sim.engine.links.transfers import BURST_BYTES, Transfer, is_long
-from sim.engine.transport.copies import VERIFIED, Departure, QueuedCopy
-from sim.engine.transport.draws import LOSS_BITS
+from sim.engine.transport.accounts import MessageAccounts
+from sim.engine.transport.connections.connections import Connections
+from sim.engine.transport.connections.fair_uplink import FairUplink
+from sim.engine.transport.copies import Departure
+from sim.engine.transport.draws import LOSS_BITS, SenderDraws
 from sim.engine.transport.node import Node
 from sim.engine.transport.overlay import NO_ROUTE, is_under_way
 from sim.engine.transport.pacing import Pacing
-from sim.engine.transport.paths import packets_of
+from sim.engine.transport.paths import NetworkPaths, packets_of
 from sim.engine.transport.traffic import Flow
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.verification_cost import NO_LOAD, ONE_SIGNATURE, load_of
-from sim.protocol.limits import OVER_SHARE, TOO_LARGE
+from sim.monitor.peers import PeerBounds
+from sim.protocol.limits import OVER_SHARE, TOO_LARGE, Limits
 from sim.protocol.messages import (
     FRAME_BYTES,
     Message,
@@ -27,10 +32,8 @@ from sim.protocol.messages import (
 from sim.protocol.packets import Packet
 from sim.protocol.words import Again
 from sim.world.agents.kinds import NEVER
+from sim.world.crypto.costs import CostModel
 from sim.world.network.stations import serialisation_ns
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
 
 NO_HOP: Final = -1
 
@@ -38,41 +41,60 @@ NO_HOP: Final = -1
 class Outbound:
     """What all validators do to a message until it waits on their uplink."""
 
-    def __init__(self, transport: Transport) -> None:
-        self._transport = transport
-        self._queue = transport.queue
-        self._nodes = transport.nodes
+    def __init__(
+        self,
+        queue: EventQueue,
+        paths: NetworkPaths,
+        accounts: MessageAccounts,
+        connections: Connections,
+        draws: list[SenderDraws],
+        limits: Limits,
+        bounds: PeerBounds,
+        costs: CostModel,
+        aggregates: bool,
+    ) -> None:
+        self._queue = queue
+        self._paths = paths
+        self._accounts = accounts
+        self._draws = draws
+        self._limits = limits
+        self._bounds = bounds
+        self._aggregates = aggregates
+        self._nodes = paths.nodes
+        self.costs = costs
+        self.connections = connections
+        self.members_first = limits.members_first
+        fair_nodes = self._nodes if limits.stakeless_ppm else []
+        self.fair_uplinks = [FairUplink(node, limits, connections, accounts) for node in fair_nodes]
         self._statements: dict[type, tuple[int, Flow, int]] = {}
         """The cost, flow and loss threshold of each kind of message with one signature."""
         self._latest: list[Transmission | None] = [None] * len(self._nodes)
-        self._worst_loss = int(transport.tables.loss_ppb.max())
+        self._worst_loss = int(self._paths.tables.loss_ppb.max())
         uplinks = [1] * len(self._nodes)
-        self._replies = Pacing(self._queue, transport.limits, uplinks, self._resume_reply)
+        self._replies = Pacing(self._queue, self._limits, uplinks, self._resume_reply)
 
     def sign(self, node: Node) -> int:
         """Return when a signature that `node` starts now is done; at once with a key service."""
         node.sequence = number = node.sequence + 1
         if node.keys_elsewhere:
             return self._queue.now_ns
-        return node.cpu.serve(self._queue.now_ns, self._transport.draws[node.id].signing_ns(number))
+        return node.cpu.serve(self._queue.now_ns, self._draws[node.id].signing_ns(number))
 
     def transmission_of(self, sender: int, message: Message, size_bytes: int) -> Transmission:
         """Return what all copies of a message share: its size, its costs and any refusal."""
-        transport = self._transport
         fixed = self._statements.get(type(message))
         if fixed is not None and is_statement(message):
             return Transmission(
                 sender, message, size_bytes, ONE_SIGNATURE, fixed[0], fixed[1], fixed[2]
             )
-        refusal = transport.limits.refusal(message, size_bytes)
+        refusal = self._limits.refusal(message, size_bytes)
         if not is_statement(message):
-            transport.bounds.handles(sender, self._queue.now_ns, "sends", message, size_bytes)
+            self._bounds.handles(sender, self._queue.now_ns, "sends", message, size_bytes)
         if refusal == TOO_LARGE:
             size_bytes = FRAME_BYTES
-        load = load_of(message, transport.aggregate_ns is not None) if refusal is None else NO_LOAD
-        costs = transport.costs
-        work = load.loose * costs.verify_ns + costs.decode_ns(size_bytes)
-        flow = transport.traffic.flow(message)
+        load = load_of(message, self._aggregates) if refusal is None else NO_LOAD
+        work = load.loose * self.costs.verify_ns + self.costs.decode_ns(size_bytes)
+        flow = self._accounts.traffic.flow(message)
         risk = self.risk(size_bytes)
         if refusal is None and is_statement(message):
             self._statements[type(message)] = (work, flow, risk)
@@ -88,27 +110,21 @@ class Outbound:
         risk_ppb = self._worst_loss * packets_of(size_bytes)
         return -(-(risk_ppb << LOSS_BITS) // 1_000_000_000)
 
-    def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
-        """Hand `node` its own message once it is signed: nothing is sent, nothing verified."""
-        sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._transport.own_flow)
-        self._queue.schedule(ready_ns, QueuedCopy(self._transport, node, 0, sent, VERIFIED))
-
     def send(self, source: Node, to: int, message: Message, size_bytes: int, ready_ns: int) -> None:
         """Send one copy to one node, leaving no earlier than `ready_ns`.
 
         Peers can ask for anything larger than a vote, so that counts towards their share of the
         uplink. An attacker does not limit itself while it attacks.
         """
-        transport = self._transport
         if is_statement(message):
             self._send_copy(
                 source, to, self.transmission_of(source.id, message, size_bytes), ready_ns
             )
             return
         may_shorten = not self._attacks(source)
-        if may_shorten and isinstance(message, Again) and size_bytes > transport.limits.of(Again):
-            message = transport.limits.shortened(message)
-            size_bytes = wire_size_bytes(message, transport.limits.sizes)
+        if may_shorten and isinstance(message, Again) and size_bytes > self._limits.of(Again):
+            message = self._limits.shortened(message)
+            size_bytes = wire_size_bytes(message, self._limits.sizes)
         sent = self._latest[source.id] = self.transmission_of(source.id, message, size_bytes)
         self.reply(source, to, sent, ready_ns)
 
@@ -134,7 +150,7 @@ class Outbound:
         elif self._replies.ready_ns(source.id, to) <= self._queue.now_ns:
             self._resume_reply(reply)
         elif not self._replies.hold(source.id, to, sent.size_bytes, reply):
-            self._transport.withhold(source, to, sent, OVER_SHARE)
+            self._accounts.withhold(source, to, sent, OVER_SHARE)
 
     def _resume_reply(self, reply: tuple[Node, int, int, Transmission, int]) -> None:
         source, life, to, sent, ready_ns = reply
@@ -142,8 +158,8 @@ class Outbound:
             source.postpone(self._resume_reply, reply)
         elif life == source.life and source.up:
             self._charge_uplink(source, to, sent.size_bytes)
-            if self._transport.fair_queues:
-                self._transport.fair_queues[source.id].uplink.take(to, sent, to, ready_ns)
+            if self.fair_uplinks:
+                self.fair_uplinks[source.id].take(to, sent, to, ready_ns)
             else:
                 self._send_copy(source, to, sent, max(ready_ns, self._queue.now_ns))
 
@@ -152,34 +168,26 @@ class Outbound:
         work = serialisation_ns(size_bytes, node.uplink.bits_per_s)
         self._replies.charge(node.id, peer, now, work)
         if self._nodes[peer].attacked is not None:
-            self._transport.bounds.works(node.id, peer, now, "uplink", 1, work)
+            self._bounds.works(node.id, peer, now, "uplink", 1, work)
 
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
-        if self._transport.paths.overlay is not None:
+        if self._paths.overlay is not None:
             hop = self.next_hop(source, sent, to)
             sent = sent.copy()  # Copies for other receivers take other ways.
             sent.way = to
             to = hop
         if to != NO_HOP:
             source.sequence += 1
-            self._transport.connections.submit(self.departure(source, sent, to), ready_ns)
+            self.connections.submit(self.connections.departure(source, sent, to), ready_ns)
 
     def next_hop(self, node: Node, sent: Transmission, to: int) -> int:
         """Return the next validator on the way to `to`. If it is NO_HOP, the message is lost."""
-        overlay = self._transport.paths.overlay
+        overlay = self._paths.overlay
         assert overlay is not None, "only a graph of peers has routes"
         hop = overlay.next_hop(node, to)
         if hop is None:
-            self._transport.withhold(node, to, sent, NO_ROUTE)
+            self._accounts.withhold(node, to, sent, NO_ROUTE)
         return NO_HOP if hop is None else hop
-
-    def departure(self, source: Node, sent: Transmission, to: int) -> Departure:
-        """Return one copy for the uplink. A long one is no faster than its receiver's downlink."""
-        departure = Departure(self._transport, source, sent, [to])
-        if is_long(sent.size_bytes, source.uplink, self._nodes[to].downlink, to):
-            departure.far_lane = self._nodes[to].downlink
-            self._transport.repeats.follow(departure)
-        return departure
 
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
         """Send one copy to each of `targets`. A sender that serves them in turn takes this order.
@@ -187,7 +195,7 @@ class Outbound:
         In a graph of peers, they are the next hops of a message that is under way. The copies of
         any other message, such as a chunk, are routed to them.
         """
-        if self._transport.paths.overlay is not None and not is_under_way(sent, source):
+        if self._paths.overlay is not None and not is_under_way(sent, source):
             for to in targets:
                 self._send_copy(source, to, sent, ready_ns)
             return
@@ -221,13 +229,13 @@ class Outbound:
     def _submit_copies(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
-        connections = self._transport.connections
+        connections = self.connections
         if sent.size_bytes > BURST_BYTES and self._has_long_copy(source, sent, targets):
-            copies = [self.departure(source, sent, to) for to in targets]
+            copies = [connections.departure(source, sent, to) for to in targets]
             open_copies: list[Transfer] = [c for c in copies if connections.is_open_for_some(c)]
             source.uplink.submit_all(open_copies, ready_ns)
         elif targets:
-            connections.submit(Departure(self._transport, source, sent, targets), ready_ns)
+            connections.submit(Departure(connections, source, sent, targets), ready_ns)
 
     def _has_long_copy(self, source: Node, sent: Transmission, targets: list[int]) -> bool:
         size = sent.size_bytes
@@ -246,20 +254,19 @@ class Outbound:
         if sent.size_bytes > BURST_BYTES or not targets:
             self._submit_copies(source, sent, targets, ready_ns)
             return
-        departure = Departure(self._transport, source, sent, targets)
+        departure = Departure(self.connections, source, sent, targets)
         departure.bits = bits
         departure.delays_ns = delays
-        self._transport.connections.submit(departure, ready_ns)
+        self.connections.submit(departure, ready_ns)
 
     def forward(self, node: Node, sent: Transmission, targets: list[int]) -> None:
         """Pass on another validator's message, within that origin's share of the uplink."""
-        transport = self._transport
         now = self._queue.now_ns
-        targets = transport.paths.relayed_now(node, sent, targets)
+        targets = self._paths.relayed_now(node, sent, node.relays_to(targets, now))
         if targets and self._replies.ready_ns(node.id, sent.sender) <= now:
             self._charge_uplink(node, sent.sender, len(targets) * sent.size_bytes)
-            if not transport.fair_queues:
+            if not self.fair_uplinks:
                 self.fan_out(node, sent, targets, now)
                 return
             for to in targets:
-                transport.fair_queues[node.id].uplink.take(sent.sender, sent, to, now)
+                self.fair_uplinks[node.id].take(sent.sender, sent, to, now)

@@ -8,8 +8,9 @@ The traffic of clients and of agents uses the same peers and paths.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple, Protocol
 
+from sim.engine.events.event_queue import EventQueue
 from sim.engine.transport.edge_use import EdgeUse
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
@@ -17,9 +18,7 @@ from sim.scenario.sections.dissemination import Dissemination, Mesh
 from sim.world.chance import mix
 from sim.world.network.dissemination import star_order
 from sim.world.network.graphs import LinkGraph
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
+from sim.world.network.links import LinkRule
 
 NO_ROUTE = "no_route"
 """The reason for dropping a message to a validator that no open path leads to."""
@@ -35,10 +34,7 @@ class Flooding(NamedTuple):
 class Floods:
     """The peers of each validator, and the pauses that a message makes at each hop."""
 
-    def __init__(
-        self, transport: Transport, how: Dissemination, peers: list[list[int]], key: int
-    ) -> None:
-        self._transport = transport
+    def __init__(self, how: Dissemination, peers: list[list[int]], key: int) -> None:
         self._peers = peers
         self._key = key
         pauses_ns = (how.poll_ns, how.flush_ns) if isinstance(how, Mesh) else ()
@@ -56,23 +52,8 @@ class Floods:
             total_ns += mix(self._key + use, source << 32 | to, number) % most_ns
         return total_ns
 
-    def begin(self, source: Node, sent: Transmission, ready_ns: int) -> None:
-        """Send a new broadcast to the peers of its origin."""
-        sent.way = Flooding(source.id, {source.id})
-        peers = self._shuffled(source, source.id)
-        self._transport.outbound.first_hops(source, sent, peers, ready_ns)
-
-    def spread(self, node: Node, sent: Transmission) -> None:
-        """Forward a new and intact message that has reached a validator, if it is a broadcast."""
-        if not isinstance(way := sent.way, Flooding):
-            return
-        way.reached.add(node.id)
-        onward = sent.copy()
-        onward.way = Flooding(node.id, way.reached)
-        peers = node.relays_to(self._shuffled(node, way.peer), self._transport.queue.now_ns)
-        self._transport.outbound.forward(node, onward, peers)
-
-    def _shuffled(self, node: Node, without: int) -> list[int]:
+    def shuffled_peers(self, node: Node, without: int) -> list[int]:
+        """Return the peers of `node`, except the peer `without`, in a random order."""
         order = star_order(self._peers[node.id], self._key, node.id << 32 | node.sequence)
         return [peer for peer in order if peer != without]
 
@@ -89,28 +70,51 @@ def is_under_way(sent: Transmission, node: Node) -> bool:
     return sent.way is not None and sent.way != node.id
 
 
+class LinkConditions(Protocol):
+    """What routing needs to know about the direct links. `NetworkPaths` provides it."""
+
+    nodes: list[Node]
+
+    def in_force(self, now_ns: int) -> list[LinkRule]: ...
+
+    def is_cut(self, source: int, to: int, now_ns: int) -> bool: ...
+
+    def usual_ns(self, source: int, to: int) -> int: ...
+
+
 class Overlay:
     """The peers of each validator, and the routes between them."""
 
     def __init__(
-        self, transport: Transport, how: Dissemination, graph: LinkGraph, key: int
+        self,
+        queue: EventQueue,
+        links: LinkConditions,
+        how: Dissemination,
+        graph: LinkGraph,
+        key: int,
     ) -> None:
-        self._transport = transport
+        self._queue = queue
+        self._links = links
+        self._nodes = links.nodes
         self.graph = graph
         self.edge_use = EdgeUse(graph)
-        self.floods = Floods(transport, how, [list(graph[node]) for node in graph], key)
+        self.floods = Floods(how, [list(graph[node]) for node in graph], key)
         self._delays_ns = {(a, b): own.get("delay_ns") for a, b, own in graph.edges.data()}
         self._routes: dict[int, _Routes] = {}
         """The routes to each destination."""
         self._conditions: object = None
-        """The link rules in force and the snapshot of the validators when `_routes` were found."""
+        """The link rules in force when `_routes` were found."""
         self._doubtful: list[Node] = []
-        """The validators that were then down or attacked. A crash changes the snapshot."""
+        """The validators that were then down or attacked."""
+
+    def invalidate_routes(self) -> None:
+        """Discard the cached routes, because a validator has crashed, frozen or moved."""
+        self._conditions = None
 
     def limit_flows(self, default_bits_per_s: int) -> None:
         """Limit the connection between two peers to the bandwidth of their edge, if it has one."""
         for a, b, own in self.graph.edges.data():
-            node = self._transport.nodes[a]
+            node = self._nodes[a]
             if "bits_per_s" in own:
                 if not node.uplink.flow_limits:
                     node.links[0].limit_flows([0] * len(self.graph), default_bits_per_s)
@@ -144,13 +148,12 @@ class Overlay:
 
         Routes avoid, without delay, validators that forward nothing and links that pass nothing.
         """
-        transport = self._transport
-        now = transport.queue.now_ns
-        conditions = (transport.paths.in_force(now), transport.snapshot)
+        now = self._queue.now_ns
+        conditions = self._links.in_force(now)
         if conditions != self._conditions:
             self._conditions = conditions
             self._routes = {}
-            self._doubtful = [n for n in transport.nodes if not n.is_running or n.attacked]
+            self._doubtful = [n for n in self._nodes if not n.is_running or n.attacked]
         closed = [node.id for node in self._doubtful if not (node.up and node.relays_to([to], now))]
         routes = self._routes.get(to)
         if routes is None or routes.closed != closed:
@@ -160,13 +163,12 @@ class Overlay:
     def _fastest_hops(self, to: int, closed: set[int]) -> dict[int, list[int]]:
         import networkx as nx
 
-        paths = self._transport.paths
-        now = self._transport.queue.now_ns
+        now = self._queue.now_ns
 
         def backwards_ns(later: int, earlier: int, _: object) -> int | None:
-            if (later != to and later in closed) or paths.is_cut(earlier, later, now):
+            if (later != to and later in closed) or self._links.is_cut(earlier, later, now):
                 return None
-            return 1 + paths.usual_ns(earlier, later)
+            return 1 + self._links.usual_ns(earlier, later)
 
         backwards = self.graph.reverse(copy=False)
         hops: dict[int, list[int]]

@@ -8,14 +8,16 @@ graph of peers and the present region of each validator. A carrier keeps its own
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from simpy.events import URGENT
 
 from sim.engine.events.event_queue import EventQueue
 from sim.engine.links.transfers import UNLIMITED
+from sim.engine.transport.copies import Departure
 from sim.engine.transport.draws import LOSS_BITS, LOSS_MASK
 from sim.engine.transport.node import Node
+from sim.engine.transport.overlay import Floods, Overlay
 from sim.engine.transport.transmission import Transmission
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
@@ -32,9 +34,6 @@ from sim.world.network.links import (
 )
 from sim.world.network.tables import NetworkTables
 from sim.world.network.tcp import SEGMENT_BYTES
-
-if TYPE_CHECKING:
-    from sim.engine.transport.overlay import Overlay
 
 
 class Tampering(Protocol):
@@ -96,6 +95,8 @@ class NetworkPaths:
         self._links = LinkRules(rules, sites)
         self.has_rules = not self._links.idle
         self.overlay: Overlay | None = None
+        self.floods: Floods | None = None
+        """The peers that broadcasts are flooded to: those of `overlay`, or of a random mesh."""
         self.tunnels: TunnelQueues | None = None
         self.tampering: Tampering | None = None
         self.needs_both_ways = False
@@ -148,6 +149,28 @@ class NetworkPaths:
         if self.tunnels is not None:
             delay_ns += self.tunnels.cross(here, there, size_bytes, left_ns)
         return delay_ns
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether `transit` changes nothing for a copy that loses no packet."""
+        return not self.has_rules and self.tunnels is None and self.overlay is None
+
+    def transit(
+        self, departure: Departure, to: int, delay_ns: int, bits: int, now_ns: int, is_direct: bool
+    ) -> tuple[int, LinkVerdict | None]:
+        """Return the `wire_ns` of a copy that leaves now, and the link rules' verdict on it.
+
+        A copy that is not direct has already passed the link rules hop by hop.
+        """
+        source = departure.source
+        sent = departure.sent
+        if self.overlay is not None and (use := self.overlay.edge_use).bits_per_s:
+            edge = source.id, to
+            use.count(edge, "consensus", departure.size_bytes, departure.started_ns, now_ns)
+        if bits & LOSS_MASK < sent.risk or self.tunnels is not None:
+            ends = source.region, self.nodes[to].region
+            delay_ns = self.wire_ns((source.id, to), ends, sent.size_bytes, delay_ns, bits, now_ns)
+        return delay_ns, self.ruled(source.id, to, now_ns, bits) if is_direct else None
 
     def tunnel_ns(self, here: int, there: int) -> int:
         """Return how long a message between two regions waits for a tunnel now."""

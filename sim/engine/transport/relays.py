@@ -1,16 +1,20 @@
-"""Choose the relays of a coded block, and plan the messages in which they pass its chunks on.
+"""The chunks of an erasure-coded block: which relay gets them, and who has collected them.
 
 A set of chunks is a bitmap, in which chunk i of slice s has the bit s x (chunks per slice) + i.
-This module knows no links and no time.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import NamedTuple
 
+import numpy as np
+from numpy.typing import NDArray
+
+from sim.engine.transport.transmission import Transmission
 from sim.world.chance import mix
 from sim.world.network.dissemination import star_order
 
@@ -21,6 +25,73 @@ class Forwarding(NamedTuple):
     chunks: int
     relays: int
     receivers: list[int]
+
+
+@dataclass(slots=True)
+class Collected:
+    """The chunks of one block that a validator has verified since it last started."""
+
+    life: int
+    held: int = 0
+    """A bitmap of chunks."""
+    is_complete: bool = False
+    roots: int = 0
+    """The number of signed roots that it has verified."""
+    due_ns: int = 0
+    """When it asks for a repair, unless another chunk comes before."""
+    repairs: int = 0
+
+
+@dataclass(slots=True)
+class CodedBlock:
+    """One broadcast that travels as chunks. It is freed with the last of them."""
+
+    whole: Transmission
+    key: int
+    sent_ns: int
+    slices: int
+    chunks_per_slice: int
+    needed: int
+    chunk_bytes: int
+    """The size of a chunk's data and index."""
+    proof_bytes: int
+    """The size of a header, a path in the Merkle tree and the signature of its root."""
+    dealt: dict[int, int]
+    """The chunks of each relay."""
+    plans: dict[int, list[Forwarding]] = field(default_factory=dict)
+    """What each relay sends. It is empty until the first of them has its chunks."""
+    collected: dict[int, Collected] = field(default_factory=dict)
+
+    def can_rebuild(self, chunks: int) -> bool:
+        """Return whether some chunks rebuild every slice of the block."""
+        if chunks.bit_count() < self.slices * self.needed:
+            return False
+        return bool(self._by_slice(chunks).sum(axis=1).min() >= self.needed)
+
+    def _by_slice(self, chunks: int) -> NDArray[np.bool_]:
+        """Return a bitmap of chunks as a matrix with one row for each slice."""
+        count = self.slices * self.chunks_per_slice
+        octets = np.frombuffer(chunks.to_bytes(-(-count // 8), "little"), np.uint8)
+        bits = np.unpackbits(octets, count=count, bitorder="little")
+        return bits.view(np.bool_).reshape(self.slices, -1)
+
+    def missing_chunks(self, chunks: int) -> int:
+        """Return the first further chunks of each slice that complete it."""
+        held = self._by_slice(chunks)
+        shortfall = self.needed - held.sum(axis=1, keepdims=True)
+        missing = ~held
+        chosen = missing & (missing.cumsum(axis=1) <= shortfall)
+        return int.from_bytes(np.packbits(chosen, bitorder="little").tobytes(), "little")
+
+
+@dataclass(frozen=True, slots=True)
+class CodedPart:
+    """The chunks in one message, as a bitmap. In a request, they are those that the sender has."""
+
+    block: CodedBlock
+    chunks: int
+    is_for_relay: bool = False
+    is_request: bool = False
 
 
 def draw_relays(weights: Sequence[int], leader: int, chunks: int, key: int) -> list[int]:

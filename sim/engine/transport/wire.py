@@ -5,30 +5,45 @@ On the way it is delayed by distance, lost packets and tunnels, and it meets the
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from sim.engine.events.event_queue import EventQueue
 from sim.engine.links.downlinks import AFTER_ARRIVALS
+from sim.engine.links.under_way import UnderWay
+from sim.engine.transport.accounts import MessageAccounts
 from sim.engine.transport.copies import ARRIVING, Departure, QueuedCopy, Reception
-from sim.engine.transport.draws import FEW, LOSS_MASK
-from sim.engine.transport.in_flight import CopiesInFlight
+from sim.engine.transport.draws import FEW, LOSS_MASK, SenderDraws
+from sim.engine.transport.in_flight import CopiesInFlight, NodeSnapshot
+from sim.engine.transport.inbound import Inbound
 from sim.engine.transport.node import Node
+from sim.engine.transport.order import MessageOrder
+from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.transmission import Transmission
 from sim.world.network.links import added_ns
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
+from sim.world.network.mesh import UNREACHED
 
 
 class Wire:
     """Schedules the arrival of the copies that leave an uplink."""
 
-    def __init__(self, transport: Transport) -> None:
-        self._transport = transport
-        self._queue = transport.queue
-        self._nodes = transport.nodes
-        tables = transport.tables
-        self._paths = transport.paths
-        is_random = bool(tables.loss_ppb.any() or tables.spread_ns.any())
+    def __init__(
+        self,
+        queue: EventQueue,
+        paths: NetworkPaths,
+        accounts: MessageAccounts,
+        inbound: Inbound,
+        order: MessageOrder,
+        draws: list[SenderDraws],
+        under_way: UnderWay,
+    ) -> None:
+        self._queue = queue
+        self._paths = paths
+        self._accounts = accounts
+        self._inbound = inbound
+        self._order = order
+        self._draws = draws
+        self._under_way = under_way
+        self._nodes = paths.nodes
+        self.snapshot = NodeSnapshot(self._nodes)
+        is_random = bool(paths.tables.loss_ppb.any() or paths.tables.spread_ns.any())
         self._by_chance = self._paths.has_rules or is_random
         """Whether the fate of a copy depends on any random draw."""
         self._in_flight: CopiesInFlight | None = None
@@ -36,7 +51,6 @@ class Wire:
 
     def _drawn(self, departure: Departure, place: int) -> tuple[int, int]:
         """Return the random bits and the delay of one of the copies of a departure."""
-        transport = self._transport
         if departure.bits is not None and departure.delays_ns is not None:
             return departure.bits[place], departure.delays_ns[place]
         source = departure.source
@@ -45,21 +59,20 @@ class Wire:
         there = self._nodes[to].region
         number = departure.sequence
         if self._by_chance:
-            bits, delay = transport.draws[source.id].copy(
+            bits, delay = self._draws[source.id].copy(
                 to, here, there, number, self._paths.has_rules
             )
         else:
             bits = 0
-            delay = transport.tables.delay_at_ns(here, there, 0)
+            delay = self._paths.tables.delay_at_ns(here, there, 0)
         if self._paths.overlay is not None:
             delay = self._paths.overlay.delay_ns(source.id, to, delay, number)
-        elif transport.floods is not None and departure.sent.way is not None:
-            delay += transport.floods.pause_ns(source.id, to, number)
+        elif self._paths.floods is not None and departure.sent.way is not None:
+            delay += self._paths.floods.pause_ns(source.id, to, number)
         return bits, delay
 
     def send_first_bit(self, departure: Departure) -> None:
         """Announce a long message, which begins to leave now, to its receiver's downlink."""
-        transport = self._transport
         source = departure.source
         target = self._nodes[departure.targets[0]]
         now = self._queue.now_ns
@@ -67,44 +80,53 @@ class Wire:
         departure.bits = [bits]
         departure.delays_ns = [delay]
         verdict = self._paths.ruled(source.id, target.id, now, bits)
-        departure.reception = reception = Reception(transport, target, departure.sent, source.id)
+        departure.reception = reception = Reception(
+            self._inbound, target, departure.sent, source.id
+        )
         if verdict is not None and verdict.dropped:
             reception.abandon("link_rule")
             return
         sender = source.id + departure.sent.connection
-        arrives_ns = transport.order.first_bit_ns(sender, target.id, now + delay)
+        arrives_ns = self._order.first_bit_ns(sender, target.id, now + delay)
         arrives_ns += added_ns(verdict)
         reception.follow(departure, source.uplink)
         reception.delay_ns = arrives_ns - now
-        transport.under_way.add(reception, source.id, target.id, target.downlink)
-        self._queue.at(arrives_ns, transport.inbound.announce, reception, AFTER_ARRIVALS)
+        self._under_way.add(reception, source.id, target.id, target.downlink)
+        self._queue.at(arrives_ns, self._inbound.announce, reception, AFTER_ARRIVALS)
 
     def launch(self, departure: Departure) -> None:
-        """Put copies on the network, whose last bit leaves the uplink now."""
-        self._transport.sliced_bytes -= departure.sent.size_bytes - departure.size_bytes
-        windows = self._transport.connections.windows
-        if len(departure.targets) == 1:
-            if windows is None or not windows.delays(departure, 0):
-                self.launch_single(departure)
-            return
+        """Put all copies of a departure on the network, as their last bit leaves the uplink."""
         self.begin_flight(departure)
-        for place, to in enumerate(departure.targets):
-            if windows is None or not windows.delays(departure, place):
-                bits, delay = self._drawn(departure, place)
-                self.launch_copy(departure, to, delay, bits)
+        self.launch_copies(departure, 0, len(departure.targets))
         self.end_flight()
 
-    def launch_single(self, departure: Departure) -> None:
-        """Put the only copy of a departure on the network."""
-        bits, delay = self._drawn(departure, 0)
-        self.launch_copy(departure, departure.targets[0], delay, bits)
+    def launch_flood(self, departure: Departure, unreached_are_lost: bool) -> None:
+        """Launch the copies of a computed flood, whose delays already cover all their hops."""
+        sent = departure.sent
+        self.begin_flight(departure)
+        for place, delay_ns in enumerate(departure.delays_ns or []):
+            target = self._nodes[departure.targets[place]]
+            if target is departure.source or not (delay_ns < UNREACHED or unreached_are_lost):
+                continue
+            self._accounts.multiplied_bytes += sent.size_bytes
+            if delay_ns < UNREACHED:
+                self.launch_copies(departure, place, place + 1, is_direct=False)
+            else:
+                copy = self.new_copy(departure, sent, target)
+                sent.flow.offer(copy.pair, sent.size_bytes)
+                self._accounts.lose(copy, "link_rule")
+        self.end_flight()
+
+    @property
+    def is_traced(self) -> bool:
+        """Whether single messages are recorded, so that each needs events of its own."""
+        return self._accounts.trace is not None
 
     def begin_flight(self, departure: Departure) -> None:
-        """Let the copies that are launched from now on travel together, if they are many."""
-        if len(departure.targets) >= FEW and self._transport.trace is None:
-            span_ns = self._queue.now_ns - departure.started_ns
+        """Collect the copies launched from now on in one queue entry, if they are many."""
+        if len(departure.targets) >= FEW and not self.is_traced:
             self._in_flight = CopiesInFlight(
-                self._transport, departure.source, departure.sent, span_ns
+                self._queue, self._inbound, departure, self.snapshot, self._accounts.traffic.regions
             )
 
     def end_flight(self) -> None:
@@ -113,86 +135,91 @@ class Wire:
             self._in_flight.launch()
             self._in_flight = None
 
-    def launch_copy(
-        self, departure: Departure, to: int, delay: int, bits: int, direct: bool = True
+    def launch_copies(
+        self, departure: Departure, start: int, stop: int, is_direct: bool = True
     ) -> None:
-        """Schedule the arrival of the last bit of one copy.
-
-        A copy that is not `direct` has passed the link rules hop by hop already.
-        """
-        transport = self._transport
-        source = departure.source
-        sent = departure.sent
-        target = self._nodes[to]
+        """Schedule the arrival of the last bit of each copy for `departure.targets[start:stop]`."""
         now = self._queue.now_ns
-        size = sent.size_bytes
-        pair = transport.pair_of(source, target)
-        sent.flow.offer(pair, size)
-        paths = self._paths
-        if paths.overlay is not None and paths.overlay.edge_use.bits_per_s:
-            edge = (source.id, to)
-            use = paths.overlay.edge_use
-            use.count(edge, "consensus", departure.size_bytes, departure.started_ns, now)
-        if bits & LOSS_MASK < sent.risk or paths.tunnels is not None:
-            regions = source.region, target.region
-            delay = paths.wire_ns((source.id, to), regions, size, delay, bits, now)
-        verdict = paths.ruled(source.id, to, now, bits) if paths.has_rules and direct else None
-        if verdict is not None and verdict.dropped:
-            transport.lose(self.new_copy(departure, sent, target), "link_rule")
-            if departure.reception is not None:
-                transport.under_way.cut(departure.reception, target.downlink, "link_rule")
-            return
-        arrives = now + delay
-        if direct:
-            ruled_ns = 0 if verdict is None else verdict.extra_ns
-            sender = source.id + sent.connection
-            arrives = transport.order.last_bit_ns(sender, to, arrives, ruled_ns)
-        if verdict is not None:
-            if verdict.corrupted:
-                sent = sent.corrupted()
-            for later_ns in verdict.copies_ns:
-                sent.group = None  # A buffer holds at most one ballot of each signer.
-                sent.flow.offer(pair, size)
-                transport.multiplied_bytes += size
-                self._queue.schedule(arrives + later_ns, self.new_copy(departure, sent, target))
+        sender = departure.source.id + departure.sent.connection
+        first_pair = departure.source.region * self._accounts.traffic.regions
+        is_plain = self._paths.is_plain
         together = self._in_flight
-        if together is None or not sent.verified or not together.add(to, arrives):
-            copy = self.new_copy(departure, sent, target)
-            if departure.reception is not None:
-                copy.reception = departure.reception
-                copy.reception.delay_ns = max(copy.reception.delay_ns, arrives - now)
-            self._queue.schedule(arrives, copy)
+        for place in range(start, stop):
+            sent = departure.sent
+            to = departure.targets[place]
+            target = self._nodes[to]
+            bits, delay = self._drawn(departure, place)
+            sent.flow.offer(first_pair + target.region, sent.size_bytes)
+            verdict = None
+            if not is_plain or (sent.risk and bits & LOSS_MASK < sent.risk):
+                delay, verdict = self._paths.transit(departure, to, delay, bits, now, is_direct)
+            if verdict is not None and verdict.dropped:
+                self._accounts.lose(self.new_copy(departure, sent, target), "link_rule")
+                self.cut(departure, "link_rule")
+                continue
+            arrives_ns = now + delay
+            if is_direct:
+                extra_ns = 0 if verdict is None else verdict.extra_ns
+                arrives_ns = self._order.last_bit_ns(sender, to, arrives_ns, extra_ns)
+            if verdict is not None:
+                sent = sent.corrupted() if verdict.corrupted else sent
+                for later_ns in verdict.copies_ns:
+                    self._duplicate(self.new_copy(departure, sent, target), arrives_ns + later_ns)
+            if together is None or not sent.verified or not together.add(to, arrives_ns):
+                copy = self.new_copy(departure, sent, target)
+                if departure.reception is not None:
+                    copy.reception = departure.reception
+                    copy.reception.delay_ns = max(copy.reception.delay_ns, arrives_ns - now)
+                self._queue.schedule(arrives_ns, copy)
+
+    def _duplicate(self, copy: QueuedCopy, arrives_ns: int) -> None:
+        """Count and schedule an extra copy that a link rule has created."""
+        sent = copy.transmission
+        sent.group = None  # A buffer holds at most one ballot of each signer.
+        sent.flow.offer(copy.pair, sent.size_bytes)
+        self._accounts.multiplied_bytes += sent.size_bytes
+        self._queue.schedule(arrives_ns, copy)
+
+    def cut(self, copy: Departure, reason: str) -> None:
+        """Abort the reception of a long message, if its first bit has already left."""
+        if copy.reception is not None:
+            self._under_way.cut(copy.reception, copy.reception.node.downlink, reason)
+
+    def cut_blocked(self) -> None:
+        """Abort the long messages in transit on all links that are cut now."""
+        now = self._queue.now_ns
+        self._under_way.cut_where(lambda source, to: self._paths.is_cut(source, to, now))
 
     def new_copy(self, departure: Departure, sent: Transmission, target: Node) -> QueuedCopy:
         """Return the event for the arrival of a copy that leaves now."""
-        transport = self._transport
         source = departure.source
         now = self._queue.now_ns
-        copy = QueuedCopy(transport, target, transport.pair_of(source, target), sent, ARRIVING)
+        copy = QueuedCopy(
+            self._inbound, target, self._accounts.pair_of(source, target), sent, ARRIVING
+        )
         copy.hop = source.id
         copy.span_ns = now - departure.started_ns
-        if transport.trace is not None:
-            transport.trace.sent(copy, source, departure.queued_ns, now)
+        if self._accounts.trace is not None:
+            self._accounts.trace.sent(copy, source, departure.queued_ns, now)
         return copy
 
     def strand(self, departure: Departure, reason: str) -> None:
         """Count copies whose last bit will never leave their sender."""
-        transport = self._transport
         for to in departure.targets:
-            if transport.trace is not None:
+            if self._accounts.trace is not None:
                 copy = self.new_copy(departure, departure.sent, self._nodes[to])
-                transport.trace.ended(copy, self._queue.now_ns, "dropped", reason)
-            transport.withhold(departure.source, to, departure.sent, reason)
+                self._accounts.trace.ended(copy, self._queue.now_ns, "dropped", reason)
+            self._accounts.withhold(departure.source, to, departure.sent, reason)
 
-    def finish_trace(self, now_ns: int) -> None:
-        """Record the messages that are still on an uplink or in flight when the run ends."""
-        if self._transport.trace is None:
+    def finish_trace(self, now_ns: int, waiting: list[Departure]) -> None:
+        """Record the messages that are `waiting`, on an uplink or in flight when the run ends."""
+        if self._accounts.trace is None:
             return
         for node in self._nodes:
             for transfer in node.uplink.transfers():
                 if isinstance(transfer, Departure):
                     for to in transfer.targets:
                         self.new_copy(transfer, transfer.sent, self._nodes[to])
-        for copy in self._transport.connections.waiting():
+        for copy in waiting:
             self.new_copy(copy, copy.sent, self._nodes[copy.targets[0]])
-        self._transport.trace.finish(now_ns)
+        self._accounts.trace.finish(now_ns)

@@ -16,9 +16,9 @@ from sim.engine.events.loop import Loop
 from sim.engine.links.transfers import BURST_BYTES
 from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.recording.pauses import EVERYONE
-from sim.engine.transport.node import ArmedTimer, Node, core_of
+from sim.engine.transport.node import ArmedTimer, MessageReceiver, Node, core_of
 from sim.engine.transport.transmission import Transmission
-from sim.engine.transport.transport import MessageReceiver, Transport
+from sim.engine.transport.transport import Transport
 from sim.monitor.monitors import Monitors
 from sim.protocol.effects import (
     Broadcast,
@@ -178,7 +178,7 @@ class Driver(MessageReceiver):
             else:
                 self.transport.inbound.blame(node, sent)
         if type(message) is Missing or type(message) is BlocksRequest:
-            self.transport.repeats.asked(node.id, sender, sent.made_ns)
+            self.transport.connections.repeats.asked(node.id, sender, sent.made_ns)
         event: Event
         if type(message) is BlocksResponse:
             event = BlocksReceived(sender, message, verified)
@@ -306,12 +306,12 @@ class Driver(MessageReceiver):
             message, ready = self._signed(node, message)
         if to == node.id:
             self._built(message)
-            self.transport.outbound.loop_back(node, message, ready)
+            self.transport.inbound.loop_back(node, message, ready)
             return
         size = self._sizes.get(type(message))
         if size is None or not is_statement(message):
             if isinstance(message, (Again, BlocksResponse)):
-                reply = self.transport.repeats.without_repeats(node, to, message)
+                reply = self.transport.connections.repeats.without_repeats(node, to, message)
                 if reply is None:
                     return
                 message = reply
@@ -341,7 +341,7 @@ class Driver(MessageReceiver):
         """Return the peers to which a message is repeated while it is still on its way."""
         if size_bytes <= BURST_BYTES or not isinstance(message, Word):
             return []
-        return self.transport.repeats.still_sending(node, message)
+        return self.transport.connections.repeats.still_sending(node, message)
 
     def is_trusted(self, sender: int, message: Message) -> bool:
         """Return whether the signatures of a message count as valid without a check."""

@@ -12,19 +12,17 @@ from typing import Any, Final
 from zlib import crc32
 
 from sim.engine.events.event_queue import EventQueue
+from sim.engine.transport.accounts import about
 from sim.engine.transport.broadcasts import Broadcasts
-from sim.engine.transport.copies import VERIFIED, QueuedCopy
+from sim.engine.transport.copies import QueuedCopy
 from sim.engine.transport.inbound import Inbound
-from sim.engine.transport.message_trace import about
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import Outbound
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.transport import Transport
-from sim.engine.transport.verification_cost import NO_LOAD
 from sim.monitor.base import remember
 from sim.protocol.effects import Broadcast
 from sim.protocol.messages import Message, proposed_block, signed_statements
-from sim.scenario.sections.dissemination import Dissemination
 from sim.scenario.sections.validators import ProcessCosts
 from sim.world.chance import Chance, mix
 
@@ -39,8 +37,8 @@ class CopyDraws:
     processes, whose events come in another order, therefore see the same delays.
     """
 
-    def __init__(self, chance: Chance, me: int, size: int) -> None:
-        self._key = mix(chance.key("validators/copies"), me)
+    def __init__(self, streams: Chance, me: int, size: int) -> None:
+        self._key = mix(streams.key("validators/copies"), me)
         self._kept = KEPT_A_VALIDATOR * size
         self._sent: dict[int, int] = {}
 
@@ -72,12 +70,12 @@ class _Thread:
 class _Processes:
     """The process of each validator, and the costs of its steps."""
 
-    def __init__(self, costs: ProcessCosts, queue: EventQueue, size: int, chance: Chance) -> None:
+    def __init__(self, costs: ProcessCosts, queue: EventQueue, size: int, streams: Chance) -> None:
         self.costs = costs
         self._queue = queue
         cores = [_SharedCore() for _ in range(costs.cores or size)]
         self.threads = [
-            _Thread(cores[me % len(cores)], CopyDraws(chance, me, size)) for me in range(size)
+            _Thread(cores[me % len(cores)], CopyDraws(streams, me, size)) for me in range(size)
         ]
 
     def work(self, node: Node, work_ns: int) -> int:
@@ -91,45 +89,38 @@ class ProcessTransport(Transport):
     """The transport of a scenario with `validators.process`."""
 
     def __init__(self, process: ProcessCosts, **parts: Any) -> None:
-        super().__init__(**parts)
-        chance = parts["chance"]
-        processes = _Processes(process, self.queue, len(self.nodes), chance)
-        self.broadcasts = _ProcessBroadcasts(self, parts["dissemination"], chance, processes)
-        self.outbound = _ProcessOutbound(self, processes)
-        self.inbound = _ProcessInbound(self, processes)
+        super().__init__(stages=(_ProcessBroadcasts, _ProcessOutbound, _ProcessInbound), **parts)
+        processes = _Processes(process, self.queue, len(self.nodes), parts["streams"])
+        stages: list[Any] = [self.broadcasts, self.outbound, self.inbound]
+        for stage in stages:
+            stage.processes = processes
 
 
 class _ProcessBroadcasts(Broadcasts):
     """A process works on a proposal before it sends it."""
 
-    def __init__(
-        self, transport: Transport, how: Dissemination, chance: Chance, processes: _Processes
-    ) -> None:
-        super().__init__(transport, how, chance)
-        self._processes = processes
+    processes: _Processes
 
     def broadcast(
         self, source: Node, effect: Broadcast, message: Message, size_bytes: int, ready_ns: int
     ) -> None:
         if proposed_block(message):
-            self._processes.work(source, self._processes.costs.propose_ns)
-            ready_ns += self._processes.costs.propose_ns
+            self.processes.work(source, self.processes.costs.propose_ns)
+            ready_ns += self.processes.costs.propose_ns
         super().broadcast(source, effect, message, size_bytes, ready_ns)
 
 
 class _ProcessOutbound(Outbound):
     """A process signs, writes to its disk and sends each copy, one step after the other."""
 
-    def __init__(self, transport: Transport, processes: _Processes) -> None:
-        super().__init__(transport)
-        self._processes = processes
+    processes: _Processes
 
     def sign(self, node: Node) -> int:
         node.sequence += 1
-        thread = self._processes.threads[node.id]
-        signing_ns = self._transport.draws[node.id].signing_ns(node.sequence)
-        signed_ns = self._processes.work(node, 0 if node.keys_elsewhere else signing_ns)
-        thread.stored_ns = max(thread.stored_ns, signed_ns) + self._processes.costs.storage_ns
+        thread = self.processes.threads[node.id]
+        signing_ns = self._draws[node.id].signing_ns(node.sequence)
+        signed_ns = self.processes.work(node, 0 if node.keys_elsewhere else signing_ns)
+        thread.stored_ns = max(thread.stored_ns, signed_ns) + self.processes.costs.storage_ns
         return thread.stored_ns
 
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
@@ -149,32 +140,29 @@ class _ProcessOutbound(Outbound):
     def _submit_copies(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
-        draws = self._processes.threads[source.id].draws
-        send_ns = self._processes.costs.send_ns
+        draws = self.processes.threads[source.id].draws
+        send_ns = self.processes.costs.send_ns
         for to in targets:
-            ready_ns = max(ready_ns + send_ns, self._processes.work(source, send_ns))
+            ready_ns = max(ready_ns + send_ns, self.processes.work(source, send_ns))
             drawn = draws.bits(to, sent.message)
-            delay_ns = self._transport.tables.delay_ns(source.region, self._nodes[to].region, drawn)
-            departure = self.departure(source, sent, to)
+            delay_ns = self._paths.tables.delay_ns(source.region, self._nodes[to].region, drawn)
+            departure = self.connections.departure(source, sent, to)
             departure.bits = [drawn]
             departure.delays_ns = [delay_ns]
-            self._transport.connections.submit(departure, ready_ns)
-
-    def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
-        sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._transport.own_flow)
-        self._transport.inbound.receive(QueuedCopy(self._transport, node, 0, sent, VERIFIED))
+            self.connections.submit(departure, ready_ns)
 
 
 class _ProcessInbound(Inbound):
     """A message waits in the inbox of its process, which verifies it when it has the core."""
 
-    def __init__(self, transport: Transport, processes: _Processes) -> None:
-        super().__init__(transport)
-        self._processes = processes
+    processes: _Processes
 
-    def receive(self, event: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
-        thread = self._processes.threads[event.receiver.id]
-        thread.inbox.append(event)
+    def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
+        self.receive(self._own_copy(node, message))
+
+    def receive(self, copy: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
+        thread = self.processes.threads[copy.receiver.id]
+        thread.inbox.append(copy)
         if thread.asleep:
             self._wake(thread)
 
@@ -196,35 +184,33 @@ class _ProcessInbound(Inbound):
                 self._queue.at(thread.stored_ns, self._wake, core.ready.popleft())
             elif not thread.inbox:
                 core.ready.popleft().asleep = True
-            elif (event := thread.inbox.popleft()).life != event.receiver.life:
-                self._transport.lose(event, "receiver_down")
+            elif (copy := thread.inbox.popleft()).life != copy.receiver.life:
+                self._accounts.lose(copy, "receiver_down")
             else:
-                done_ns = self._processes.work(
-                    event.receiver, self._cost_ns(thread, event.transmission)
+                done_ns = self.processes.work(
+                    copy.receiver, self._cost_ns(thread, copy.transmission)
                 )
-                self._queue.at(done_ns, self._done, event)
+                self._queue.at(done_ns, self._done, copy)
                 return
 
-    def _done(self, event: QueuedCopy) -> None:
-        self.hand_over(event)
-        self._run(self._processes.threads[event.receiver.id].core)
+    def _done(self, copy: QueuedCopy) -> None:
+        self.hand_over(copy)
+        self._run(self.processes.threads[copy.receiver.id].core)
 
     def _cost_ns(self, thread: _Thread, sent: Transmission) -> int:
-        process = self._processes.costs
-        costs = self._transport.costs
+        process = self.processes.costs
+        costs = self._costs
         known = thread.verified
         work_ns = process.receive_ns + (process.block_ns if proposed_block(sent.message) else 0)
-        if sent.flow is self._transport.own_flow:
+        if sent.flow is self._accounts.own_flow:
             return work_ns
         checks: list[tuple[Any, int]]
-        if self._transport.aggregate_ns is None:
+        if self._aggregate_ns is None:
             work_ns += costs.decode_ns(sent.size_bytes)
             checks = [(each[:2], 0) for each in signed_statements(sent.message)]
         else:
             work_ns += sent.work_ns
-            checks = [
-                (key, signers * self._transport.aggregate_ns) for key, signers in sent.certificates
-            ]
+            checks = [(key, signers * self._aggregate_ns) for key, signers in sent.certificates]
         for key, more_ns in checks:
             if key not in known:
                 remember(known, key, None, KEPT_A_VALIDATOR * len(self._nodes))

@@ -15,8 +15,8 @@ from sim.engine.build import build
 from sim.engine.events.loop import Loop
 from sim.engine.lifecycle.pickling import read_image, write_image
 from sim.engine.probe import Probe
+from sim.engine.transport.accounts import MessageTrace
 from sim.engine.transport.draws import FEW
-from sim.engine.transport.message_trace import MessageTrace
 from sim.engine.transport.pacing import Pacing
 from sim.engine.validators.peer_limits import limits_of
 from sim.record.tables.recorder import NullRecorder
@@ -92,7 +92,7 @@ def probed(folder: Path, sections: dict[str, Any], *, in_bulk: bool) -> tuple[Pr
     probe = Probe(scenario(folder, duration="1200 ms", validators=FAR_APART, **sections))
     world, buffered = probe.world, [0]
     if not in_bulk:
-        world.transport.trace = MessageTrace(world.rows, 0, -1)
+        world.transport.accounts.trace = MessageTrace(world.rows, 0, -1)
 
     def look(_: object) -> None:
         buffered.append(sum(buffer.size() for node in world.nodes for buffer in node.buffers))

@@ -6,9 +6,9 @@ from operator import itemgetter
 import pytest
 
 from sim.engine.probe import Probe
+from sim.engine.transport.accounts import MessageTrace
 from sim.engine.transport.draws import FEW
-from sim.engine.transport.message_trace import MessageTrace
-from sim.engine.transport.ties import drawn_order
+from sim.engine.transport.order import drawn_order
 from tests.engine.worlds import crash, ran, scenario
 
 EVEN = {
@@ -53,9 +53,9 @@ def test_messages_in_bulk_draw_the_same_order_as_single_events(tmp_path):
     )
     bulk = Probe(asked)
     single = Probe(asked)
-    single.world.transport.trace = MessageTrace(single.world.rows, 0, -1)
+    single.world.transport.accounts.trace = MessageTrace(single.world.rows, 0, -1)
     undrawn = Probe(asked)
-    undrawn.world.transport.tie_key = None
+    undrawn.world.transport.inbound.ties.key = None
     assert bulk.run().table_digests == single.run().table_digests
     assert bulk.table_digests != undrawn.run().table_digests
 
@@ -63,7 +63,7 @@ def test_messages_in_bulk_draw_the_same_order_as_single_events(tmp_path):
 def test_a_run_without_ties_is_not_changed(tmp_path):
     asked = scenario(tmp_path, duration="300 ms")
     undrawn = Probe(asked)
-    undrawn.world.transport.tie_key = None
+    undrawn.world.transport.inbound.ties.key = None
     assert Probe(asked).run().digest == undrawn.run().digest
 
 

@@ -1,1 +1,1 @@
-"""The connections between validators: whether they are open, their order and their windows."""
+"""The connections between validators: outages, congestion windows and retransmission."""

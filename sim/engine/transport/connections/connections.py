@@ -10,33 +10,49 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from sim.engine.events.event_queue import EventQueue
+from sim.engine.links.transfers import is_long
+from sim.engine.transport.accounts import MessageAccounts
 from sim.engine.transport.connections.outages import ConnectionOutages
+from sim.engine.transport.connections.repeats import Repeats
 from sim.engine.transport.connections.windows import Windows
-from sim.engine.transport.copies import Departure
+from sim.engine.transport.copies import Departure, DepartureHandler
 from sim.engine.transport.node import Node
+from sim.engine.transport.paths import NetworkPaths
+from sim.engine.transport.transmission import Transmission
+from sim.engine.transport.wire import Wire
 from sim.scenario.sections.connections import ConnectionSettings
 from sim.world.network.tcp import TIMEOUT_MARGIN_NS
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
 
 RECEIVER_DOWN: Final = "receiver_down"
 BLOCKED: Final = "link_rule"
 
 
-class Connections:
+class Connections(DepartureHandler):
     """The connections between all validators."""
 
-    def __init__(self, transport: Transport, stated: ConnectionSettings) -> None:
-        self._transport = transport
-        self._queue = transport.queue
-        self._nodes = transport.nodes
-        self._paths = transport.paths
-        self.outages = ConnectionOutages(transport, stated) if stated.backs_off else None
-        self.windows = Windows(transport, stated) if stated.has_windows else None
-        self.are_plain = stated.are_plain
+    def __init__(
+        self,
+        queue: EventQueue,
+        paths: NetworkPaths,
+        accounts: MessageAccounts,
+        wire: Wire,
+        settings: ConnectionSettings,
+    ) -> None:
+        self._queue = queue
+        self._paths = paths
+        self._accounts = accounts
+        self._wire = wire
+        self._nodes = paths.nodes
+        windows = Windows(queue, paths, accounts, wire, settings) if settings.has_windows else None
+        self.windows = windows
+        self.outages: ConnectionOutages | None = None
+        if settings.backs_off:
+            self.outages = ConnectionOutages(queue, paths, windows, self._retransmit, settings)
+        self.repeats = Repeats(queue, self._nodes, self.outages)
+        self.are_plain = settings.are_plain
         self._conditions: object = None
         """The link rules and the validators that were up when the links were last looked at."""
         self._paths.listeners.append(self._links_changed)
@@ -63,17 +79,42 @@ class Connections:
             departure.leave_out(reasons)
         return bool(departure.targets)
 
+    def departure(self, source: Node, sent: Transmission, to: int) -> Departure:
+        """Return one copy for the uplink. A long one is no faster than its receiver's downlink."""
+        departure = Departure(self, source, sent, [to])
+        if is_long(sent.size_bytes, source.uplink, self._nodes[to].downlink, to):
+            departure.far_lane = self._nodes[to].downlink
+            self.repeats.follow(departure)
+        return departure
+
     def submit(self, departure: Departure, ready_ns: int) -> None:
         """Put those copies of a message on the uplink whose connections are open."""
         if self.is_open_for_some(departure):
             departure.source.uplink.submit(departure, ready_ns)
 
+    def _retransmit(self, kept: Departure, is_probe: bool) -> None:
+        copy = self.departure(kept.source, kept.sent, kept.targets[0])
+        copy.queued_ns = kept.queued_ns
+        copy.sequence = kept.sequence
+        if is_probe or self.is_open_for_some(copy):
+            copy.source.uplink.submit(copy, 0)
+
+    def on_first_bit(self, departure: Departure) -> None:
+        self._wire.send_first_bit(departure)
+
+    def on_last_bit(self, departure: Departure) -> None:
+        self._accounts.sliced_bytes -= departure.sent.size_bytes - departure.size_bytes
+        if self.windows is None:
+            self._wire.launch(departure)
+        else:
+            self.windows.launch(departure)
+
+    def on_abandoned(self, departure: Departure, reason: str) -> None:
+        self._wire.strand(departure, reason)
+
     def refuse(self, copy: Departure, reason: str) -> None:
         """Keep a single copy until its connection resumes, or else lose it."""
-        transport = self._transport
-        to = copy.targets[0]
-        if copy.reception is not None:
-            transport.under_way.cut(copy.reception, self._nodes[to].downlink, reason)
+        self._wire.cut(copy, reason)
         if reason != BLOCKED or self.outages is None or not self.outages.keep(copy):
             copy.abandon(reason)
 
@@ -98,7 +139,7 @@ class Connections:
 
     def _links_changed(self) -> None:
         if self.outages is None:
-            self._transport.under_way.cut_where(self._is_cut)
+            self._wire.cut_blocked()
         elif not self._have_conditions_changed():
             # Only outages have ended, which closes no connection. Thousands end after a partition,
             # so looking at all pairs for each would take far longer than the rest of the run.
@@ -116,13 +157,10 @@ class Connections:
         self._conditions = (self._paths.revision(self._queue.now_ns), up)
         return self._conditions != before
 
-    def _is_cut(self, source: int, to: int) -> bool:
-        return self._paths.is_cut(source, to, self._queue.now_ns)
-
     def _empty_closed(self) -> None:
         """Take what waits for a closed connection out of the windows and the uplinks."""
         if self.windows is not None:
-            self.windows.close()
+            self.windows.close(self.refusal)
         for node in self._nodes:
             if node.up:
                 reasons_for = partial(self.refusals, node.id)

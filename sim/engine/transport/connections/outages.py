@@ -10,14 +10,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import permutations
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from sim.engine.events.event_queue import EventQueue
+from sim.engine.transport.connections.windows import Windows
 from sim.engine.transport.copies import Departure
+from sim.engine.transport.paths import NetworkPaths
 from sim.scenario.sections.connections import ConnectionSettings, Retransmission
 from sim.world.network.tcp import expiry_ns, first_timeout_ns
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
 
 _PROBING: Final = 0
 _BACKING_OFF: Final = 1
@@ -48,17 +48,29 @@ def _oldest_first(copy: Departure) -> tuple[int, int]:
     return copy.queued_ns, copy.sequence
 
 
+Retransmit = Callable[[Departure, bool], None]
+"""Sends a kept copy again. The flag marks a probe, which leaves although the connection stalls."""
+
+
 class ConnectionOutages:
     """The outages of all connections."""
 
-    def __init__(self, transport: Transport, stated: ConnectionSettings) -> None:
-        self._transport = transport
-        self._queue = transport.queue
-        self._nodes = transport.nodes
-        self._paths = transport.paths
+    def __init__(
+        self,
+        queue: EventQueue,
+        paths: NetworkPaths,
+        windows: Windows | None,
+        retransmit: Retransmit,
+        settings: ConnectionSettings,
+    ) -> None:
+        self._queue = queue
+        self._paths = paths
+        self._windows = windows
+        self._retransmit = retransmit
+        self._nodes = paths.nodes
         self._paths.needs_both_ways = True
-        self._timer = stated.retransmission or Retransmission()
-        self._reconnect = stated.reconnect
+        self._timer = settings.retransmission or Retransmission()
+        self._reconnect = settings.reconnect
         self._outages: dict[tuple[int, int], ConnectionOutage] = {}
         self.are_all_busy = False
         """Whether traffic in bulk uses every connection, so that each notices a cut at once."""
@@ -174,25 +186,18 @@ class ConnectionOutages:
         """Send the oldest message, and wait one round trip for the answer."""
         outage.state = _RESUMING
         self._schedule(outage, self._queue.now_ns + max(1, self._round_trip_ns(outage.ends)))
-        if (windows := self._transport.connections.windows) is not None:
-            windows.restart(outage.ends[0], outage.ends[1])
+        if self._windows is not None:
+            self._windows.restart(outage.ends[0], outage.ends[1])
         if outage.kept:
             outage.kept.sort(key=_oldest_first)
             oldest = outage.kept.pop(0)
             outage.kept_bytes -= oldest.sent.size_bytes
-            oldest.source.uplink.submit(self._again(oldest), 0)
+            self._retransmit(oldest, True)
 
     def _resume(self, outage: ConnectionOutage) -> None:
         self._end(outage)
         for copy in sorted(outage.kept, key=_oldest_first):
-            self._transport.connections.submit(self._again(copy), 0)
-
-    def _again(self, copy: Departure) -> Departure:
-        """Return a copy that was kept, for its next attempt."""
-        again = self._transport.outbound.departure(copy.source, copy.sent, copy.targets[0])
-        again.queued_ns = copy.queued_ns
-        again.sequence = copy.sequence
-        return again
+            self._retransmit(copy, False)
 
     def _end(self, outage: ConnectionOutage) -> None:
         (source, to) = outage.ends

@@ -10,19 +10,18 @@ from __future__ import annotations
 
 from collections import deque
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from sim.engine.transport.coding import CodedBlock
+from sim.engine.events.event_queue import EventQueue
+from sim.engine.transport.connections.outages import ConnectionOutages
 from sim.engine.transport.copies import Departure
 from sim.engine.transport.node import Node, core_of
+from sim.engine.transport.relays import CodedBlock
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import BlocksResponse, Message
 from sim.protocol.types import Block
 from sim.protocol.words import Again, Certificate, Word, parts
 from sim.world.recent import Recent
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
 
 _KEPT_PER_VALIDATOR: Final = 2
 _KEPT_BESIDES: Final = 32
@@ -56,9 +55,12 @@ def _contents(message: Message) -> list[Any]:
 class Repeats:
     """The long messages that are on their way to each validator."""
 
-    def __init__(self, transport: Transport) -> None:
-        self._transport = transport
-        self._nodes = transport.nodes
+    def __init__(
+        self, queue: EventQueue, nodes: list[Node], outages: ConnectionOutages | None
+    ) -> None:
+        self._queue = queue
+        self._nodes = nodes
+        self._outages = outages
         kept = _KEPT_BESIDES + _KEPT_PER_VALIDATOR * len(self._nodes)
         self._latest: list[deque[Departure]] = [deque(maxlen=kept) for _ in self._nodes]
         self._for_relays: deque[Departure] = deque(maxlen=kept)
@@ -92,15 +94,17 @@ class Repeats:
                 found += relay.children.get(each, []) if self._passes_on(each) else []
         return found
 
-    def coming_chunks(self, block: CodedBlock, to: int, since_ns: int) -> int:
-        """Return the chunks of a block that honest senders had on their way to a validator."""
+    def will_rebuild(self, block: CodedBlock, to: int, since_ns: int) -> bool:
+        """Return whether honest senders' chunks in transit complete those that `to` holds."""
         chunks = 0
         for copy in (*self._latest[to], *self._for_relays):
             part = copy.sent.part
             is_of_block = part is not None and part.block is block and not part.is_request
             if is_of_block and copy.source.attacked is None and copy.arrives_after(since_ns):
                 chunks |= part.chunks
-        return chunks
+        found = block.collected.get(to)
+        held = found.held if found is not None and found.life == self._nodes[to].life else 0
+        return bool(chunks) and block.can_rebuild(held | chunks)
 
     def asked(self, node: int, peer: int, made_ns: int) -> None:
         """Note that a request reaches validator `node`, which `peer` made at `made_ns`."""
@@ -111,7 +115,7 @@ class Repeats:
         name = _name_of(word)
         if source.attacked is not None or self._said.add((source.id, name)):
             return []
-        now = self._transport.queue.now_ns
+        now = self._queue.now_ns
         return [
             to
             for to, copies in enumerate(self._latest)
@@ -142,7 +146,7 @@ class Repeats:
 
     def _coming(self, source: Node, to: int) -> list[Departure]:
         """Return the copies for a receiver that a sender need not repeat."""
-        asked_ns = self._asked_ns.get((source.id, to), self._transport.queue.now_ns)
+        asked_ns = self._asked_ns.get((source.id, to), self._queue.now_ns)
         trusts_others = isinstance(core_of(source), Replica)
         coming = [
             copy
@@ -151,19 +155,15 @@ class Repeats:
             and copy.arrives_after(asked_ns)
         ]
         coming = self._with_enough_chunks(coming, to, asked_ns)
-        outages = self._transport.connections.outages
-        kept = [] if outages is None else outages.kept(source.id, to)
+        kept = [] if self._outages is None else self._outages.kept(source.id, to)
         return coming + [copy for copy in kept if _is_whole(copy)]
 
     def _with_enough_chunks(
         self, copies: list[Departure], to: int, since_ns: int
     ) -> list[Departure]:
         """Return the whole copies, and one for each coded block that its receiver will rebuild."""
-        coding = self._transport.coding
-        if coding is None:
-            return copies
         coded = {id(copy.sent.part.block): copy for copy in copies if copy.sent.part is not None}
         whole = [copy for copy in copies if copy.sent.part is None]
         return whole + [
-            copy for copy in coded.values() if coding.is_coming(copy.sent.part.block, to, since_ns)
+            copy for copy in coded.values() if self.will_rebuild(copy.sent.part.block, to, since_ns)
         ]

@@ -6,15 +6,17 @@ two times. `sim.world.network.tcp` has the rules of the window.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from typing import Final
 
+from sim.engine.events.event_queue import EventQueue
+from sim.engine.transport.accounts import MessageAccounts
 from sim.engine.transport.copies import Departure
+from sim.engine.transport.paths import NetworkPaths
+from sim.engine.transport.wire import Wire
 from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.protocols import Tcp
 from sim.world.network.tcp import Connection, lossy_window_bytes
-
-if TYPE_CHECKING:
-    from sim.engine.transport.transport import Transport
 
 _WIDE_OPEN: Final = 1 << 40
 """An initial window, in segments, that no message fills."""
@@ -23,11 +25,19 @@ _WIDE_OPEN: Final = 1 << 40
 class Windows:
     """The congestion windows of the connections that carry the protocol's messages."""
 
-    def __init__(self, transport: Transport, stated: ConnectionSettings) -> None:
-        self._transport = transport
-        self._queue = transport.queue
-        self._paths = transport.paths
-        self._stated = stated
+    def __init__(
+        self,
+        queue: EventQueue,
+        paths: NetworkPaths,
+        accounts: MessageAccounts,
+        wire: Wire,
+        settings: ConnectionSettings,
+    ) -> None:
+        self._queue = queue
+        self._paths = paths
+        self._accounts = accounts
+        self._wire = wire
+        self._settings = settings
         self._open: dict[tuple[int, int], dict[int, Connection]] = {}
         """By sender and receiver, and then by `Transmission.connection`."""
         self._waiting: dict[tuple[int, int], dict[Departure, None]] = {}
@@ -38,22 +48,30 @@ class Windows:
         if own is not None:
             most_bytes = min(filter(None, (most_bytes, own.max_window_bytes)), default=None)
             return Connection(own.initial_window, nagle=own.nagle, max_bytes=most_bytes)
-        start = self._stated.slow_start
+        start = self._settings.slow_start
         initial = _WIDE_OPEN if start is None else start.initial_window
         after_idle = start is not None and start.after_idle
         return Connection(initial, nagle=False, max_bytes=most_bytes, after_idle=after_idle)
 
     def _most_bytes(self, source: int, to: int) -> int | None:
         """Return the window that loss allows a connection now, or None if it sets no limit."""
-        if (control := self._stated.congestion_control) is None:
+        if (control := self._settings.congestion_control) is None:
             return None
         nodes = self._paths.nodes
         loss_ppb = int(self._paths.tables.loss_ppb[nodes[source].region, nodes[to].region])
         trip_ns = self._paths.round_trip_ns(source, to, self._queue.now_ns)
         return lossy_window_bytes(loss_ppb, trip_ns, is_cubic=control == "cubic")
 
-    def delays(self, departure: Departure, place: int) -> bool:
-        """Take one copy that has passed the uplink now, or return False if it may leave at once."""
+    def launch(self, departure: Departure) -> None:
+        """Launch the copies that have passed the uplink, each as soon as its window allows."""
+        self._wire.begin_flight(departure)
+        for place in range(len(departure.targets)):
+            if not self._hold_back(departure, place):
+                self._wire.launch_copies(departure, place, place + 1)
+        self._wire.end_flight()
+
+    def _hold_back(self, departure: Departure, place: int) -> bool:
+        """Hold one copy until its window opens, or return False if it may leave at once."""
         source = departure.source.id
         to = departure.targets[place]
         sent = departure.sent
@@ -70,7 +88,7 @@ class Windows:
             return False
         copy = departure.single(place)
         self._waiting.setdefault((source, to), {})[copy] = None
-        self._transport.sliced_bytes += sent.size_bytes
+        self._accounts.sliced_bytes += sent.size_bytes
         self._queue.at(max(now, left_ns), self._let_out, copy)
         return True
 
@@ -82,21 +100,20 @@ class Windows:
         del waiting[copy]
         if not waiting:
             del self._waiting[ends]
-        self._transport.sliced_bytes -= copy.sent.size_bytes
-        self._transport.wire.launch_single(copy)
+        self._accounts.sliced_bytes -= copy.sent.size_bytes
+        self._wire.launch(copy)
 
     def restart(self, source: int, to: int) -> None:
         """Forget the windows from one validator to another, which start slowly again."""
         self._open.pop((source, to), None)
 
-    def close(self) -> None:
-        """Hand the copies that wait for a connection which has closed to `Connections.refuse`."""
-        connections = self._transport.connections
+    def close(self, refusal: Callable[[int, int], str | None]) -> None:
+        """Remove the waiting copies of each connection that `refusal(source, to)` calls closed."""
         for source, to in list(self._waiting):
-            if (reason := connections.refusal(source, to)) is not None:
+            if (reason := refusal(source, to)) is not None:
                 self.restart(source, to)
                 for copy in self._waiting.pop((source, to)):
-                    connections.refuse(copy, reason)
+                    copy.refuse(reason)
 
     def crashed(self, node: int) -> None:
         """Forget the windows of a validator that crashes now, and lose what it had not let out."""

@@ -131,7 +131,7 @@ class SimPyQueue:
     def has_simultaneous(self) -> bool:
         """Return whether the next event has normal priority and the present time."""
         heap = self._heap
-        return bool(heap) and heap[0][0] == self.now_ns and heap[0][1] == NORMAL
+        return heap[0][0] == self.now_ns and heap[0][1] == NORMAL if heap else False
 
     def take_simultaneous(self) -> list[EngineEvent]:
         """Remove the engine's events that `has_simultaneous` would find.

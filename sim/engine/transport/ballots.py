@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from sim.compiled.arrays import append, i64, vec
+from sim.compiled.arrays import IS_PACKED, append, i64, vec
 from sim.engine.events.event_queue import EventQueue
 from sim.engine.transport.transmission import BallotGroup, Transmission
 from sim.protocol.hosting.gate import is_plain
@@ -35,8 +35,9 @@ _BUFFERS: Final = 8
 """The most buffers of one validator, since each of its events visits all of them."""
 _MARKS: Final = 3
 """The numbers that a buffer keeps per ballot: when it is verified, its turn, and its origin."""
-_SIGNER_BITS: Final = 24
-_SIGNER_MASK: Final = (1 << _SIGNER_BITS) - 1
+_SIGNER_BITS: Final = 20
+_PER_PAIR: Final = 1 << _SIGNER_BITS
+_SIGNER_MASK: Final = _PER_PAIR - 1
 """The origin of a ballot is its signer in these bits, and its region pair above them."""
 _EVENT: Final = -1
 """Replaces the origin of a ballot that is in the event queue."""
@@ -133,13 +134,17 @@ class BallotBuffer:
         if done_ns < self._last_ns:
             return False
         self._last_ns = done_ns
-        origin = i64(pair) << _SIGNER_BITS | signer
+        origin = pair * _PER_PAIR + signer
         if not self._has_event:
             self._weight += self._weights[signer]
             if self._weight >= self._room:
                 origin = _EVENT
                 self._has_event = True
-        self._marks = append(append(append(self._marks, done_ns), turn), origin)
+        if IS_PACKED:
+            self._marks = append(append(append(self._marks, done_ns), turn), origin)
+        else:
+            marks: Any = self._marks
+            marks += done_ns, turn, origin
         return origin != _EVENT
 
     def take_verified(self, queue: EventQueue) -> list[Any]:
@@ -154,13 +159,14 @@ class BallotBuffer:
         size_bytes = group.size_bytes
         matter = self._room != UNLIMITED
         ballots: list[Any] = []
-        while at < len(marks) and queue.has_passed(marks[at], marks[at + 1]):
+        end = len(marks)
+        while at < end and (marks[at] < queue.now_ns or queue.has_passed(marks[at], marks[at + 1])):
             origin = marks[at + 2]
             at += _MARKS
             if origin != _EVENT:
                 flow.deliver(origin >> _SIGNER_BITS, size_bytes)
                 if matter:
-                    ballots.append(group.ballots[int(origin & _SIGNER_MASK)])
+                    ballots.append(group.ballots[origin & _SIGNER_MASK])
         self._first = at
         return ballots
 
@@ -184,7 +190,7 @@ class BallotBuffer:
             if marks[at + 2] == _EVENT:
                 return -1, 0, 0, 0
             if self._room > 0:
-                self._weight += self._weights[int(marks[at + 2] & _SIGNER_MASK)]
+                self._weight += self._weights[marks[at + 2] & _SIGNER_MASK]
             if self._weight >= self._room:
                 return self._as_event(at)
         self._has_event = False

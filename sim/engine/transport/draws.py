@@ -24,6 +24,8 @@ from sim.world.network.tables import QUANTILE_MASK, QUANTILE_SHIFT, NetworkTable
 
 _AHEAD: Final = 256
 """How many sequence numbers `star` draws for at once among `FEW` validators."""
+_COPIES_AHEAD: Final = 3_000
+"""Among more validators, it draws for this many copies, to spread NumPy's cost per call."""
 FEW: Final = 24
 """With up to this many validators, the draws for broadcast votes are made ahead by `star`."""
 LOSS_BITS: Final = 30
@@ -49,7 +51,7 @@ class SenderDraws:
         self._sign_key: i64 = as_word(self._keys[0])
         self._delay_key: i64 = as_word(self._keys[1])
         self._order_key: i64 = as_word(self._keys[2])
-        self._ahead = _AHEAD if len(regions) <= FEW else 1
+        self._ahead = _AHEAD if len(regions) <= FEW else max(1, _COPIES_AHEAD // len(regions))
         self._fixed_ns = costs.sign_fixed_ns
         self._attempt_ns = costs.sign_attempt_ns
         self._pairs: Any = begin_array(self._keys[1], me << 32 | np.arange(len(regions))).data
@@ -99,7 +101,7 @@ class SenderDraws:
             numbers: Any = number + np.arange(self._ahead)[:, None]
             others: Any = np.delete(np.arange(len(regions)), me)
             ranks = mix_array(self._keys[2], others, me << 32 | numbers)
-            order = others[np.argsort(ranks, kind="stable")]
+            order = others[ranks.argsort()]
             bits = mix_array(self._keys[1], me << 32 | order, numbers + 1)
             delays = self._tables.delay_array(regions[me], regions[order], bits)
             self._stars = np.stack([order, bits, delays], 1, dtype=np.uint64, casting="unsafe")

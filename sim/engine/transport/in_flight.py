@@ -9,9 +9,12 @@ from sim.engine.events.event_queue import EventQueue, QueuedEvent
 from sim.engine.transport.copies import ARRIVING, BUFFERED, ArrivalHandler, Departure, QueuedCopy
 from sim.engine.transport.node import Node
 
-_ID_BITS: Final = 14
-_ID_MASK: Final = (1 << _ID_BITS) - 1
-_LONGEST_FLIGHT_NS: Final = 1 << 62 - 2 * _ID_BITS
+_PER_TURN: Final = 1 << 14
+_ID_MASK: Final = _PER_TURN - 1
+_TIME_SHIFT: Final = 28
+_PER_NS: Final = 1 << _TIME_SHIFT
+_TURN_AND_ID: Final = _PER_NS - 1
+_LONGEST_FLIGHT_NS: Final = 1 << 62 - _TIME_SHIFT
 """A copy that takes longer than this (17 s) does not fit the key of a `CopiesInFlight`."""
 
 
@@ -71,31 +74,29 @@ class CopiesInFlight(QueuedEvent):
 
     def add(self, to: int, arrives_ns: int) -> bool:
         """Take the copy for validator `to`, or return False if it must be scheduled by itself."""
-        flight_ns = arrives_ns - int(self._sent_ns)
+        sent_ns: int = self._sent_ns
+        flight_ns = arrives_ns - sent_ns
         turn = self._queue.take_turn() - self._first_turn
-        if flight_ns >= _LONGEST_FLIGHT_NS or (turn | to) > _ID_MASK:
+        if flight_ns >= _LONGEST_FLIGHT_NS or turn > _ID_MASK or to > _ID_MASK:
             return False
-        self._keys = append(self._keys, (i64(flight_ns) << _ID_BITS | turn) << _ID_BITS | to)
+        self._keys = append(self._keys, flight_ns * _PER_NS + (turn * _PER_TURN + to))
         return True
 
     def launch(self) -> None:
         """Schedule the first arrival, after the last copy has been added."""
-        if len(self._keys):
-            self._keys = in_order(self._keys)
-            self._schedule()
+        self._keys = in_order(self._keys)
+        self._schedule_next()
 
-    def _schedule(self) -> None:
-        key = self._keys[self._next] >> _ID_BITS
-        when_ns = self._sent_ns + (key >> _ID_BITS)
-        turn = self._first_turn + (key & _ID_MASK)
-        self._queue.insert(when_ns, turn, self)
+    def _schedule_next(self) -> None:
+        if self._next < len(self._keys):
+            key = self._keys[self._next]
+            turn = self._first_turn + (key & _TURN_AND_ID) // _PER_TURN
+            self._queue.insert(self._sent_ns + (key >> _TIME_SHIFT), turn, self)
 
     def run(self) -> None:
-        to = self._keys[self._next] & _ID_MASK
-        self._next += 1
-        if self._next < len(self._keys):
-            self._schedule()
-        self._handler.arrive(self._copy(to))
+        copy = self._take_next()
+        self._schedule_next()
+        self._handler.arrive(copy)
 
     def take_due(self) -> list[QueuedCopy]:
         """Return the copies that arrive now, with their turns, and schedule the others again."""
@@ -103,16 +104,18 @@ class CopiesInFlight(QueuedEvent):
         copies: list[QueuedCopy] = []
         while self._next < len(self._keys):
             key = self._keys[self._next]
-            if key >> 2 * _ID_BITS != flight_ns:
-                self._schedule()
+            if key >> _TIME_SHIFT != flight_ns:
+                self._schedule_next()
                 break
-            self._next += 1
-            copy = self._copy(key & _ID_MASK)
-            copy.turn = self._first_turn + (key >> _ID_BITS & _ID_MASK)
+            copy = self._take_next()
+            copy.turn = self._first_turn + (key & _TURN_AND_ID) // _PER_TURN
             copies.append(copy)
         return copies
 
-    def _copy(self, to: i64) -> QueuedCopy:
+    def _take_next(self) -> QueuedCopy:
+        """Remove the earliest key, and return its copy."""
+        to = self._keys[self._next] & _ID_MASK
+        self._next += 1
         then = self._then
         pair = self._first_pair + then.regions[to]
         copy = self._latest

@@ -232,6 +232,8 @@ class Inbound(Verifier):
             self.forwarder.relay(node, sent)
         if self._fair_cpus:
             self._fair_cpus[node.id].submit(sender, sent, sent.work_ns + fresh, copy)
+        elif sent.refusal is None:
+            self.receive(copy, fresh)
         else:
             self.check(copy, fresh)
 

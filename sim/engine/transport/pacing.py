@@ -33,6 +33,8 @@ class Pacing:
         self._share_ppm = vec[i64]([limits.share_ppm * each for each in servers])
         self._ready_ns = vec[i64]([-limits.burst_ns] * (self._peers * self._peers))
         """For each peer and validator, the time from which further work may start."""
+        self._last_work_ns = self._last_share_ppm = self._debt_ns = 0
+        """The latest charge, cached because all votes cost the same."""
         self._queue = queue
         self._large_bytes = limits.block
         self._resume = resume
@@ -47,8 +49,12 @@ class Pacing:
         place = self._peers * peer + node
         ready: int = self._ready_ns[place]
         share: int = self._share_ppm[node]
+        if work_ns != self._last_work_ns or share != self._last_share_ppm:
+            self._last_work_ns = work_ns
+            self._last_share_ppm = share
+            self._debt_ns = (work_ns * PPM + share - 1) // share
         idle = now_ns - self._burst_ns
-        ready = (ready if ready > idle else idle) + (work_ns * PPM + share - 1) // share
+        ready = (ready if ready > idle else idle) + self._debt_ns
         self._ready_ns[place] = ready if ready < _LATEST_NS else _LATEST_NS
 
     def hold(self, node: int, peer: int, size_bytes: int, item: Any) -> bool:

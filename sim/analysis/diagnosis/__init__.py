@@ -5,7 +5,8 @@ how. The terminal, cards, reports and the viewer quote its sentences. `README.md
 describes the method.
 """
 
+from sim.analysis.diagnosis.causes import Cause
 from sim.analysis.diagnosis.incidents import Diagnosis, diagnose
-from sim.analysis.diagnosis.wording import Cause, Incident
+from sim.analysis.diagnosis.wording import Incident
 
 __all__ = ["Cause", "Diagnosis", "Incident", "diagnose"]

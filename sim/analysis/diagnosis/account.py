@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Literal, NamedTuple, TypeAlias
 
-from sim.analysis.diagnosis.wording import Cause
+from sim.analysis.diagnosis.causes import Cause
 
 Role: TypeAlias = Literal["leader", "vote collector"]
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from sim.analysis.diagnosis.account import Absence, Account, FailedView, FailureKind, Hindrance
+from sim.analysis.diagnosis.causes import Cause
 from sim.analysis.diagnosis.wording import (
-    Cause,
     instant_text,
     listed,
     named_validators,

@@ -5,23 +5,25 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from sim.analysis.diagnosis.experiments import Obstacle
-from sim.analysis.diagnosis.removal import Finding
-from sim.analysis.diagnosis.wording import (
+from sim.analysis.diagnosis.causes import (
     ADAPTIVE_QUORUM,
     CONGESTION_CONTROL,
     FIREWALL,
     FLOW_LIMIT,
     GRAPH,
-    INHERENT,
     KEY_SERVICE,
     PATH_LIMITS,
-    RELIEF,
     SLOW_START,
     TUNNELS,
-    UNKNOWN,
     VIEW_TIMER,
     Cause,
+)
+from sim.analysis.diagnosis.experiments import Obstacle
+from sim.analysis.diagnosis.removal import Finding
+from sim.analysis.diagnosis.wording import (
+    INHERENT,
+    RELIEF,
+    UNKNOWN,
     Certainty,
     Incident,
     IncidentKind,

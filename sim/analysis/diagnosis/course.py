@@ -16,9 +16,9 @@ import numpy as np
 import polars as pl
 from numpy.typing import NDArray
 
+from sim.analysis.diagnosis.causes import FIREWALL, Cause, fault_cause
 from sim.analysis.diagnosis.recorded import Recorded
 from sim.analysis.diagnosis.views import views_of
-from sim.analysis.diagnosis.wording import FIREWALL, Cause, fault_cause
 from sim.analysis.stats.intervals import F64
 from sim.attacks.base import EVERYTHING
 from sim.engine.attacks.sybils import with_numbered_attackers

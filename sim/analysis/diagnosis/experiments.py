@@ -19,10 +19,11 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
 import polars as pl
 from pydantic import TypeAdapter, ValidationError
 
+from sim.analysis.diagnosis.causes import ADAPTIVE_QUORUM, Cause, entries_of
 from sim.analysis.diagnosis.effects import Effect, Gap, Halt, Shortfall
 from sim.analysis.diagnosis.recorded import Recorded
 from sim.analysis.diagnosis.removal import Entries, Finding, RemovalSearch, in_order
-from sim.analysis.diagnosis.wording import ADAPTIVE_QUORUM, Cause, entries_of, instant_text, listed
+from sim.analysis.diagnosis.wording import instant_text, listed
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, RunError
 from sim.record.folder.store import write_json

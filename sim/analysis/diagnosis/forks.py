@@ -6,15 +6,10 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
+from sim.analysis.diagnosis.causes import Cause, entries_of
 from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.stalls import stake_text
-from sim.analysis.diagnosis.wording import (
-    Cause,
-    entries_of,
-    sentence,
-    shares_text,
-    validators_text,
-)
+from sim.analysis.diagnosis.wording import sentence, shares_text, validators_text
 from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
 from sim.faults.effects import FaultEffect

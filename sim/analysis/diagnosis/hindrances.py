@@ -9,8 +9,8 @@ from __future__ import annotations
 import numpy as np
 
 from sim.analysis.diagnosis.account import FailureKind, Hindrance
+from sim.analysis.diagnosis.causes import Cause
 from sim.analysis.diagnosis.situation import ROUNDING, Situation
-from sim.analysis.diagnosis.wording import Cause
 from sim.faults.effects import NOT_SIGNING, FaultEffect
 
 _STOPS = {

@@ -11,21 +11,15 @@ from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 
+from sim.analysis.diagnosis.causes import GRAPH, Cause, entries_of
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.diagnosis.recorded import Recorded, shortest_pause_ns, stop_of
-from sim.analysis.diagnosis.service import user_troubles
-from sim.analysis.diagnosis.wording import (
-    GRAPH,
-    Cause,
-    Incident,
-    ReasonForm,
-    entries_of,
-    instant_text,
-    sentence,
-)
+from sim.analysis.diagnosis.service import ServiceEvidence
+from sim.analysis.diagnosis.wording import Incident, ReasonForm, instant_text, sentence
 from sim.analysis.formatting import DIGITS, capitalised, plural, time_text
 from sim.analysis.load.judgement import LoadJudgement
 from sim.analysis.replicate import RunData
+from sim.analysis.story.agent_outages import has_stranded, stranded_text
 from sim.escapes import command_line
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
@@ -280,11 +274,7 @@ class Diagnosis:
 
         due_ns = from_ns if kind == "pause" else self._due_ns(from_ns)
         evidence = StallEvidence(
-            self.course,
-            due_ns,
-            to_ns,
-            lambda start, end: self.limits.full_between(start, end),
-            is_halt=kind == "halt",
+            self.course, due_ns, to_ns, self.limits.full_between, is_halt=kind == "halt"
         )
         found = self._answered(self._question(kind, due_ns, to_ns, evidence), evidence.suspects)
         part = evidence.situation(found.causes)
@@ -391,12 +381,22 @@ class Diagnosis:
             return []
         from sim.analysis.diagnosis.shortfalls import missed_expectations
 
-        return [*filter(None, [self.unserved]), *missed_expectations(self, self._conclusion)]
+        found = [self.unserved] if self.unserved else []
+        return [*found, *missed_expectations(self.recorded, self.incidents, self._conclusion)]
 
     @cached_property
     def user_troubles(self) -> list[tuple[str, str]]:
         """The lines `stranded`, `unserved` and `overloaded`, from the records alone."""
-        return list(user_troubles(self))
+        if not has_stranded(self.result.metrics):
+            return self.load_troubles()
+        stranded = stranded_text(self.run, self.scenario, self.result)
+        return [("stranded", stranded), *self.load_troubles()]
+
+    def load_troubles(self) -> list[tuple[str, str]]:
+        """Return the lines `unserved` and `overloaded`, as far as they apply."""
+        found = ServiceEvidence(self.run, self.result, self.limits, lambda: self.course)
+        lines = {"unserved": found.unserved_text(), "overloaded": found.overload_text(self.load)}
+        return [(label, text) for label, text in lines.items() if text]
 
     @cached_property
     def unserved(self) -> Incident | None:
@@ -406,8 +406,9 @@ class Diagnosis:
             return None
         from sim.analysis.diagnosis.shortfalls import unserved_users
 
-        has_trouble = any(text != self.limits.overload for _, text in self.user_troubles)
-        return unserved_users(self, self._conclusion) if has_trouble else None
+        if all(text == self.limits.overload for _, text in self.user_troubles):
+            return None
+        return unserved_users(self.course, self.result.metrics, self._conclusion)
 
     def _outlook(self, kind: str, since_ns: int, *, may_resume: bool) -> str:
         """Return how the weight that can sign compares with the quorum, and what follows."""

@@ -10,8 +10,7 @@ from collections.abc import Iterator
 import numpy as np
 from scipy.sparse.csgraph import shortest_path
 
-from sim.analysis.diagnosis.course import RunCourse
-from sim.analysis.diagnosis.wording import (
+from sim.analysis.diagnosis.causes import (
     CONGESTION_CONTROL,
     DOWNLINK,
     FLOW_LIMIT,
@@ -23,6 +22,7 @@ from sim.analysis.diagnosis.wording import (
     UPLINK,
     Cause,
 )
+from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.formatting import DIGITS, time_text
 from sim.analysis.results import metric_of
 from sim.engine.validators.servers import Servers

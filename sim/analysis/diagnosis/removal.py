@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Literal, TypeAlias
 
-from sim.analysis.diagnosis.wording import Cause
+from sim.analysis.diagnosis.causes import Cause
 
 Entries: TypeAlias = frozenset[Cause]
 OTHER_SEEDS = 3

@@ -7,9 +7,7 @@ from dataclasses import replace
 from functools import reduce
 from typing import Any, TypeAlias
 
-from sim.analysis.diagnosis.effects import FAILED, Effect, Halt, Observed, Shortfall
-from sim.analysis.diagnosis.removal import Entries
-from sim.analysis.diagnosis.wording import (
+from sim.analysis.diagnosis.causes import (
     ADAPTIVE_QUORUM,
     CONGESTION_CONTROL,
     FIREWALL,
@@ -17,13 +15,15 @@ from sim.analysis.diagnosis.wording import (
     GRAPH,
     KEY_SERVICE,
     PATH_LIMITS,
-    RELIEF,
     SLOW_START,
     TUNNELS,
     VIEW_TIMER,
     Cause,
     entries_of,
 )
+from sim.analysis.diagnosis.effects import FAILED, Effect, Halt, Observed, Shortfall
+from sim.analysis.diagnosis.removal import Entries
+from sim.analysis.diagnosis.wording import RELIEF
 from sim.attacks.base import ValidatorAttack
 from sim.engine.build import Replicate
 from sim.engine.judging.halts import may_be_silenced_for_good, standing

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TypeAlias
 
+from sim.analysis.diagnosis.causes import Cause, entries_of
 from sim.analysis.diagnosis.conclusions import Conclusion
+from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.effects import FAILED, STRANDED, Effect, Shortfall, unserved_count
+from sim.analysis.diagnosis.recorded import Recorded
+from sim.analysis.diagnosis.service import Metrics
 from sim.analysis.diagnosis.unserved import absence_text, absent_at_the_end, worst_served
-from sim.analysis.diagnosis.wording import Cause, Incident, entries_of
+from sim.analysis.diagnosis.wording import Incident
 from sim.analysis.formatting import capitalised, in_words, plural
+from sim.analysis.replicate import RunData
 from sim.record.folder.runs import RunError, read_result
 from sim.scenario.sections.checks import Check, LivenessCheck, MetricCheck, Safety
-
-if TYPE_CHECKING:
-    from sim.analysis.diagnosis.incidents import Diagnosis
 
 Conclude: TypeAlias = Callable[[Effect, Sequence[Cause]], Conclusion]
 _MOST_EXPECTATIONS = 3
@@ -27,19 +29,18 @@ _OF_STALLS = ("longest_commit_gap", "halted_since", "stalled_since")
 """The metrics that only restate a time without a commit."""
 
 
-def unserved_users(diagnosis: Diagnosis, conclude: Conclude) -> Incident | None:
+def unserved_users(course: RunCourse, metrics: Metrics, conclude: Conclude) -> Incident | None:
     """Return the users that fared worst, with the cause; None if all were served."""
-    subject = worst_served(diagnosis.result.metrics)
-    count = unserved_count(diagnosis.result.metrics, subject)
+    subject = worst_served(metrics)
+    count = unserved_count(metrics, subject)
     if not count:
         return None
-    end_ns = diagnosis.recorded.end_ns
-    absent = absent_at_the_end(diagnosis.course)
-    names = diagnosis.recorded.names
-    entries = entries_of(diagnosis.scenario, before_ns=end_ns)
-    found = conclude(
-        Shortfall(subject, end_ns, count), sorted(entries, key=lambda e: e not in absent)
-    )
+    end_ns = course.recorded.end_ns
+    absent = absent_at_the_end(course)
+    names = course.recorded.names
+    entries = entries_of(course.recorded.scenario, before_ns=end_ns)
+    entries.sort(key=lambda entry: entry not in absent)
+    found = conclude(Shortfall(subject, end_ns, count), entries)
     what = f"{count:,} {subject} of honest users were not served"
     if subject == STRANDED:
         what = f"{plural(count, 'agent')} had no gateway"
@@ -57,14 +58,16 @@ def unserved_users(diagnosis: Diagnosis, conclude: Conclude) -> Incident | None:
     )
 
 
-def missed_expectations(diagnosis: Diagnosis, conclude: Conclude) -> Iterator[Incident]:
+def missed_expectations(
+    recorded: Recorded, incidents: Sequence[Incident], conclude: Conclude
+) -> Iterator[Incident]:
     """Yield the first expectations that failed, except those that only restate an incident."""
-    end_ns = diagnosis.recorded.end_ns
+    end_ns = recorded.end_ns
     # What has caused an incident is the most likely cause of a failed expectation too.
-    likely = [e for each in diagnosis.incidents for e in (*each.causes, *each.suspects[:1])]
-    entries = entries_of(diagnosis.scenario, before_ns=end_ns)
+    likely = [e for each in incidents for e in (*each.causes, *each.suspects[:1])]
+    entries = entries_of(recorded.scenario, before_ns=end_ns)
     entries.sort(key=lambda entry: entry not in likely)
-    for expectation, outcome, seen in _failed(diagnosis)[:_MOST_EXPECTATIONS]:
+    for expectation, outcome, seen in _failed_lines(recorded.data, incidents)[:_MOST_EXPECTATIONS]:
         found = conclude(Shortfall(expectation, end_ns), entries)
         what = f"the run {outcome} “{in_words(expectation)}”"
         yield found.incident(
@@ -79,9 +82,9 @@ def missed_expectations(diagnosis: Diagnosis, conclude: Conclude) -> Iterator[In
         )
 
 
-def _failed(diagnosis: Diagnosis) -> list[tuple[str, str, str]]:
+def _failed_lines(data: RunData, incidents: Sequence[Incident]) -> list[tuple[str, str, str]]:
     """Return the failed lines of the verdict, which begins with one line for each expectation."""
-    kinds = {each.kind for each in diagnosis.incidents}
+    kinds = {each.kind for each in incidents}
     has_forked = bool(kinds & {"fork", "conflict"})
     has_waited = bool(kinds & {"halt", "stall", "pause"})
 
@@ -92,11 +95,10 @@ def _failed(diagnosis: Diagnosis) -> list[tuple[str, str, str]]:
             return has_waited
         return has_forked and (isinstance(check, Safety) or words in _OF_FORKS)
 
-    result = diagnosis.result
     with suppress(RunError):
-        stored = read_result(diagnosis.run.folder(result.point, result.replicate))
+        stored = read_result(data.run.folder(data.point, data.replicate))
         lines = () if stored is None else stored.lines
-        checks = dict(enumerate(diagnosis.scenario.expect))
+        checks = dict(enumerate(data.scenario.expect))
         return [
             line
             for index, line in enumerate(lines)

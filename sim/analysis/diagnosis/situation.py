@@ -15,8 +15,9 @@ import polars as pl
 from scipy.sparse.csgraph import connected_components
 
 from sim.analysis.diagnosis.activity import MISSING, ValidatorActivity
+from sim.analysis.diagnosis.causes import Cause
 from sim.analysis.diagnosis.course import ActivePeriod, EffectOnLinks, Mask, RunCourse
-from sim.analysis.diagnosis.wording import Cause, instant_text, shares_text, validators_text
+from sim.analysis.diagnosis.wording import instant_text, shares_text, validators_text
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.stats.intervals import F64
 from sim.faults.effects import FaultEffect

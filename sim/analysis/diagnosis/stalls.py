@@ -15,10 +15,7 @@ from sim.analysis.diagnosis.account import Account, FailureKind
 from sim.analysis.diagnosis.account_text import account_sentences, predicate, views_text
 from sim.analysis.diagnosis.accounting import account_of, recovery_ns
 from sim.analysis.diagnosis.activity import ValidatorActivity
-from sim.analysis.diagnosis.course import RunCourse
-from sim.analysis.diagnosis.network_limits import network_suspects
-from sim.analysis.diagnosis.situation import ROUNDING, Observation, Situation
-from sim.analysis.diagnosis.wording import (
+from sim.analysis.diagnosis.causes import (
     ADAPTIVE_QUORUM,
     DOWNLINK,
     FIREWALL,
@@ -27,6 +24,11 @@ from sim.analysis.diagnosis.wording import (
     VIEW_TIMER,
     Cause,
     entries_of,
+)
+from sim.analysis.diagnosis.course import RunCourse
+from sim.analysis.diagnosis.network_limits import network_suspects
+from sim.analysis.diagnosis.situation import ROUNDING, Observation, Situation
+from sim.analysis.diagnosis.wording import (
     instant_text,
     listed,
     named_validators,

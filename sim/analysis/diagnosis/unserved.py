@@ -8,10 +8,10 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.diagnosis.activity import ValidatorActivity
+from sim.analysis.diagnosis.causes import Cause
 from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.effects import STRANDED, unserved_count
 from sim.analysis.diagnosis.situation import ROUNDING, Situation
-from sim.analysis.diagnosis.wording import Cause
 from sim.faults.effects import FaultEffect
 from sim.record.metrics.outcomes import GROUPS, few
 from sim.scenario.names import Names

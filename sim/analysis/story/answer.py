@@ -9,7 +9,8 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 
 from sim.analysis.diagnosis.account_text import views_text
-from sim.analysis.diagnosis.wording import INHERENT, Incident, fault_text, instant_text
+from sim.analysis.diagnosis.causes import fault_text
+from sim.analysis.diagnosis.wording import INHERENT, Incident, instant_text
 from sim.analysis.formatting import capitalised, deadline_text, in_words, join, plural, time_text
 from sim.analysis.results import point_label, readable_scenario, shown_replicate, stored_results
 from sim.analysis.story.agent_outages import limit_on_failover

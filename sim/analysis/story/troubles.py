@@ -12,7 +12,7 @@ from contextlib import suppress
 
 from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.recorded import stop_of
-from sim.analysis.diagnosis.service import may_be_overloaded, overload_text, unserved_text
+from sim.analysis.diagnosis.service import may_be_overloaded
 from sim.analysis.diagnosis.wording import UNKNOWN
 from sim.analysis.results import results_of
 from sim.analysis.story.agent_outages import has_stranded
@@ -55,8 +55,8 @@ def study_troubles(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
             found["stranded"].append(place)
         if may_be_overloaded(result.metrics):
             diagnosis = Diagnosis(run, points[result.point].scenario, result)
-            for label, describe in (("unserved", unserved_text), ("overloaded", overload_text)):
-                found[label] += [place] if describe(diagnosis) else []
+            for label, _ in diagnosis.load_troubles():
+                found[label].append(place)
     return [
         (label, f"in {len(places):,} of {len(results):,} runs{_where(run, places)}")
         for label, places in found.items()

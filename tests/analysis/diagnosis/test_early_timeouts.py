@@ -3,8 +3,8 @@
 import pytest
 
 import sim
+from sim.analysis.diagnosis.causes import Cause
 from sim.analysis.diagnosis.stalls import StallEvidence
-from sim.analysis.diagnosis.wording import Cause
 
 NETWORK = {
     "duration": "2 s",

@@ -7,7 +7,7 @@ import yaml
 
 import sim
 from sim.analysis.diagnosis import diagnose
-from sim.analysis.diagnosis.wording import (
+from sim.analysis.diagnosis.causes import (
     CONGESTION_CONTROL,
     DOWNLINK,
     FLOW_LIMIT,

@@ -136,8 +136,7 @@ class MonthlyCosts(Displayed):
         """Return the prices that the bill uses as a price table. A missing price is null."""
         rows: dict[tuple[object, ...], None] = {}
         for line in self.lines:
-            kind = line.detail.partition(",")[0].rpartition(":")[2] * (line.priced_as == "machine")
-            place = (line.priced_as, kind, line.region, line.to)
+            place = (line.priced_as, line.machine_type, line.region, line.to)
             missing = [(0.0, None, "", "", "")]
             for figures in [astuple(tier)[4:] for tier in line.tiers] or missing:
                 rows[(*place, *figures)] = None

@@ -77,6 +77,7 @@ class BillLine:
     priced_as: str
     tiers: Tiers
     to: str = ""
+    machine_type: str = ""
 
     @property
     def unit(self) -> str:
@@ -143,9 +144,10 @@ def _machine_line(
 ) -> BillLine:
     machine = group.machine
     hours = group.count * HOURS_PER_MONTH
-    tiers = prices.find("machine", region, type=machine.type) if machine else ()
-    detail = (machine.name if machine else "unknown type") + role
-    return BillLine(item, region, detail, hours, mean_usd(tiers, hours), "machine", tiers)
+    name, kind = (machine.name, machine.type) if machine else ("unknown type",) * 2
+    tiers = prices.find("machine", region, type=kind) if machine else ()
+    usd = mean_usd(tiers, hours)
+    return BillLine(item, region, name + role, hours, usd, "machine", tiers, machine_type=kind)
 
 
 def edge_lines(scenario: Scenario, prices: Prices) -> Iterator[BillLine]:

@@ -31,7 +31,7 @@ from sim.analysis.diagnosis.hindrances import (
     silence,
 )
 from sim.analysis.diagnosis.situation import Situation
-from sim.analysis.diagnosis.views import ViewKey, scheduled_leaders
+from sim.analysis.diagnosis.views import ViewKey, leaders_of
 from sim.faults.effects import FaultEffect
 from sim.scenario.sections import protocols
 
@@ -179,7 +179,7 @@ class _ViewFailures:
         self._views = {view.key: view for view in map(_View._make, rows.iter_rows())}
         self.failed = list(filter(self._has_failed, self._views.values()))
         wanted = {key for each in self.failed for key in (each.key, each.next_key)}
-        self._scheduled = scheduled_leaders(course.recorded, course.views, wanted)
+        self._scheduled = leaders_of(course.recorded, course.views, wanted)
         self._proposals = rows.select("leader", "proposed_ns")
 
     def _has_failed(self, view: _View) -> bool:

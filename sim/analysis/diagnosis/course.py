@@ -25,8 +25,8 @@ from sim.engine.attacks.sybils import with_numbered_attackers
 from sim.engine.faults.resolve import fault_injections, fault_key, link_rules
 from sim.engine.genesis import census_of, validator_regions
 from sim.faults.base import Injection
-from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffect
-from sim.faults.kinds import Incidents, LinkFault, Outage, Partition
+from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffect, stated_effects
+from sim.faults.kinds import Incidents
 from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.metrics.outcomes import few
 from sim.scenario.geography import network_tables, peers_of
@@ -240,11 +240,11 @@ class RunCourse:
         recorded = set(begun.select("index", "time_ns").iter_rows())
         for index, fault in enumerate(self.scenario.faults):
             # Each is resolved alone, under the name of its random draws, so that no other one runs.
-            if isinstance(fault, LinkFault | Partition | Outage):
+            if isinstance(fault, Incidents):
+                alone = replace(self.scenario, faults=(fault,), agents=None)
+            elif stated_effects(fault).link_rules:
                 name = fault_key(self.scenario, index).removeprefix("fault/")
                 alone = replace(self.scenario, faults=(replace(fault, name=name),), agents=None)
-            elif isinstance(fault, Incidents):
-                alone = replace(self.scenario, faults=(fault,), agents=None)
             else:
                 continue
             for each in fault_injections(alone, self._census):
@@ -267,18 +267,22 @@ class RunCourse:
 
     def _periods(self) -> Iterator[ActivePeriod]:
         """Yield the recorded periods of faults and attacks, except those that only affect links."""
-        cutting = (each for each in self._injections if each.fault.link_rules(each))
-        on_links = {(each.index, each.kind, each.target, each.at_ns) for each in cutting}
+        on_links = {
+            (each.index, each.kind, each.target, at_ns)
+            for each in self._injections
+            if each.fault.link_rules(each)
+            for at_ns, begins in each.fault.turns(each, self.recorded.end_ns + 1)
+            if begins
+        }
         promotions = self.recorded.table("recovery").filter(step="promoted")
         promoted = few(promotions.select("node", "time_ns")).rows()
         begun, ended = (
             pl.col("time_ns").filter(pl.col("event") == e).sort().alias(e) for e in ("begin", "end")
         )
-        rows = self._faults.filter(pl.col("kind") != "partition")
-        grouped = rows.group_by("source", "index", "kind", "target", "node").agg(begun, ended)
+        grouped = self._faults.group_by("source", "index", "kind", "target", "node")
         together: dict[ActivePeriod, list[int]] = {}
         recorded_effects = RecordedEffects(self.recorded.table)
-        for row in grouped.iter_rows(named=True):
+        for row in grouped.agg(begun, ended).iter_rows(named=True):
             source, index, kind, target, node, begins, ends = row.values()
             if source == "fault":
                 cause = fault_cause(self.scenario, index)

@@ -15,6 +15,7 @@ from sim.analysis.diagnosis.recorded import Recorded
 from sim.engine.resolved import baseline_schedule
 from sim.protocol.pacemaker import leader, shared_seed, vrf_output
 from sim.protocol.types import EpochParameters, WeightTable
+from sim.record.metrics.outcomes import few
 from sim.scenario.sections.protocols import Creto
 from sim.world.chance import Chance
 
@@ -86,6 +87,20 @@ def _ends_a_reign() -> pl.Expr:
     # A deposed leader's late block may lie between the row and the change of the view.
     next_change = pl.when(is_current).then(entered.fill_null(-1)).shift(-1).backward_fill()
     return is_current & (next_change > pl.col("view"))
+
+
+def leaders_of(
+    recorded: Recorded, views: pl.DataFrame, wanted: Collection[ViewKey]
+) -> dict[ViewKey, int]:
+    """Return the scheduled leaders of some views, computing only those that were not recorded."""
+    known = {}
+    # With leader reputation or after a fork, the table may name others than the schedule does.
+    if wanted and recorded.scenario.consensus.leader_reputation is None and not recorded.fork_ns:
+        rows = recorded.table("failed_views").filter(pl.col("leader") >= 0)
+        for epoch, view, first, second in few(rows.select(*KEY, "leader", "next_leader")).rows():
+            known |= {(epoch, view): first, (epoch, view + 1): second}
+    computed = scheduled_leaders(recorded, views, [key for key in wanted if key not in known])
+    return {key: known[key] for key in wanted if key in known} | computed
 
 
 def scheduled_leaders(

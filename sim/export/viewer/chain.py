@@ -13,7 +13,7 @@ import polars as pl
 
 from sim.analysis.diagnosis import Incident
 from sim.analysis.diagnosis.account_text import failure_text
-from sim.analysis.diagnosis.views import KEY, scheduled_leaders
+from sim.analysis.diagnosis.views import KEY, leaders_of
 from sim.analysis.formatting import plural
 from sim.export.viewer.source import ReplicateWindow, columns, is_near
 from sim.scenario.names import Names
@@ -149,7 +149,7 @@ def view_strip(
         if count == 1
     }
     leaderless = {place: key for place, key in singles.items() if strip["leader"][place] is None}
-    scheduled = scheduled_leaders(source, every_view, leaderless.values())
+    scheduled = leaders_of(source, every_view, leaderless.values())
     for place, key in leaderless.items():
         strip["leader"][place] = scheduled.get(key)
     accounts = (each.account for each in incidents if each.account is not None)

@@ -8,6 +8,7 @@ validator or a schema is built.
 from __future__ import annotations
 
 import re
+import sys
 import typing
 from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
@@ -527,11 +528,7 @@ class ByKind(Choice):
     """In `Annotated[A | B, ByKind()]`, selects the class by the value of the key `kind`."""
 
     def kinds_of(self, union: Any) -> Mapping[str, Any]:
-        return {
-            name: member
-            for member in typing.get_args(union)
-            for name in _names(_kind_annotation(member))
-        }
+        return {name: member for member in typing.get_args(union) for name in _kind_names(member)}
 
     def tag(self, value: Mapping[str, Any], kinds: Iterable[str]) -> Any:
         kind = value.get("kind")
@@ -546,14 +543,9 @@ OWN = "file.py:Class"
 
 
 @cache
-def _kind_annotation(member: Any) -> Any:
-    """Return the annotation of the field `kind`, without evaluating those of all other fields."""
-    hint = member.__dataclass_fields__["kind"].type
-    is_literal = isinstance(hint, str) and hint.startswith("Literal[")
-    return eval(hint, {"Literal": typing.Literal}) if is_literal else members_of(member)["kind"]
-
-
-def _names(kind: Any) -> tuple[str, ...]:
+def _kind_names(member: Any) -> tuple[str, ...]:
+    """Return the values that the field `kind` allows, without evaluating other annotations."""
+    kind = eval(member.__dataclass_fields__["kind"].type, vars(sys.modules[member.__module__]))
     return typing.get_args(kind) if typing.get_origin(kind) is typing.Literal else (OWN,)
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import sim
-from sim.record.machine import source_files
+from sim.record.machine import source_names
 
 PACKAGE = Path(sim.__file__).parent
 
@@ -15,7 +15,7 @@ PACKAGE = Path(sim.__file__).parent
 def test_the_source_digest_covers_all_data_files_of_the_simulation():
     layers = ("protocol", "settings", "world", "scenario", "record", "monitor", "engine")
     files = {path for layer in layers for path in (PACKAGE / layer).rglob("*.*")}
-    left_out = {path.suffix for path in files - set(source_files(PACKAGE))}
+    left_out = {path.suffix for path in files - {PACKAGE / name for name in source_names(PACKAGE)}}
     assert left_out <= {".md", ".pyc", ".code"}
 
 
@@ -24,7 +24,7 @@ def test_a_wheel_has_the_source_files_of_a_checkout(tmp_path):
     for name in [*shared, "scenarios/own/b.py", "compiled-1f/a.json", ".a.py", ".copies/a.py"]:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
-    assert source_files(tmp_path) == [tmp_path / name for name in shared]
+    assert source_names(tmp_path) == shared
 
 
 @pytest.mark.integration

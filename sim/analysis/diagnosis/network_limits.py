@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import numpy as np
-from scipy.sparse.csgraph import shortest_path
 
 from sim.analysis.diagnosis.causes import (
     CONGESTION_CONTROL,
@@ -116,6 +115,8 @@ def _behind_windows(course: RunCourse, size_bytes: int) -> Iterator[tuple[int, C
 
 def _across_graph_ns(course: RunCourse, size_bytes: int) -> int:
     """Return the longest time from one peer to another, by the edges' delays and bandwidths."""
+    from scipy.sparse.csgraph import shortest_path
+
     assert course.graph is not None
     hops_ns = np.zeros(course.edges.shape)
     for sender, receiver, edge in course.graph.edges.data():

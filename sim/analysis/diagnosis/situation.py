@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import numpy as np
 import polars as pl
-from scipy.sparse.csgraph import connected_components
+from numpy.typing import NDArray
 
 from sim.analysis.diagnosis.activity import MISSING, ValidatorActivity
 from sim.analysis.diagnosis.causes import Cause
@@ -148,12 +148,8 @@ class Situation:
         return ~groups[0] if groups else self.down
 
     def _groups_of(self, members: Mask) -> list[Mask]:
-        nodes = np.flatnonzero(members)
-        if not len(nodes):
-            return []
-        is_open = self._course.open_links(self.at_ns)[np.ix_(nodes, nodes)]
-        count, labels = connected_components(is_open, connection="strong")
-        found = [self._mask(nodes[labels == label].tolist()) for label in range(count)]
+        parts = strong_components(self._course.open_links(self.at_ns), members)
+        found = [self._mask(nodes.tolist()) for nodes in parts]
         return sorted(found, key=lambda group: -self.weights[group].sum())
 
     @cached_property
@@ -423,6 +419,21 @@ class Situation:
         if arrives[np.ix_(best == 0, best > 0)].any():
             return []
         return list(np.flatnonzero((best == 0) & (self.weights > 0)).tolist())
+
+
+def strong_components(is_open: Mask, members: Mask) -> list[NDArray[np.intp]]:
+    """Return the groups of `members` that have paths to each other over the open links."""
+    nodes = np.flatnonzero(members)
+    if not len(nodes):
+        return []
+    is_open = is_open[np.ix_(nodes, nodes)]
+    # A plain partition leaves cliques. They need no search, and SciPy is slow to import.
+    labels = is_open.argmax(axis=1)
+    if (is_open != np.equal.outer(labels, labels)).any():
+        from scipy.sparse.csgraph import connected_components
+
+        _, labels = connected_components(is_open, connection="strong")
+    return [nodes[labels == label] for label in np.unique(labels)]
 
 
 def _joined(periods: Sequence[ActivePeriod]) -> list[ActivePeriod]:

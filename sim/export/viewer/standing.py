@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 import numpy as np
 from numpy.typing import NDArray
-from scipy.sparse.csgraph import connected_components
 
 from sim.analysis.diagnosis import Incident
 from sim.analysis.diagnosis.course import ActivePeriod, Mask, RunCourse
+from sim.analysis.diagnosis.situation import strong_components
 from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
 from sim.export.viewer.source import ReplicateWindow
@@ -117,11 +117,8 @@ def _sides(course: RunCourse, now_ns: int, honest: Mask, attacking: Mask) -> lis
     is_open = course.open_links(now_ns)
     if is_open.all() or not honest.any():
         return [honest | attacking]
-    nodes = np.flatnonzero(honest | attacking if course.has_graph else honest)
-    count, labels = connected_components(is_open[np.ix_(nodes, nodes)], connection="strong")
     found = []
-    for label in range(count):
-        inside = nodes[labels == label]
+    for inside in strong_components(is_open, honest | attacking if course.has_graph else honest):
         side = attacking & is_open[inside].any(axis=0) & is_open[:, inside].any(axis=1)
         side[inside] = True
         found.append(side)

@@ -25,16 +25,7 @@ from sim.settings.spellings import unwrapped
 
 Kind = TypeVar("Kind")
 
-UNIT_SUFFIXES = (
-    "_bits_per_s",
-    "_microdegrees",
-    "_micro",
-    "_bytes",
-    "_nhz",
-    "_ns",
-    "_ppm",
-    "_ppb",
-)
+UNIT_SUFFIXES = ("_bits_per_s", "_microdegrees", "_micro", "_bytes", "_nhz", "_ns", "_ppm", "_ppb")
 """A field's YAML key is its name without one of these suffixes, since the value has the unit."""
 
 RENAMED = {

@@ -14,7 +14,7 @@ import pytest
 
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.schema import COMMENT, classes_in, committed_text, schema, schema_text
+from sim.scenario.schema import classes_in, committed_text, schema, schema_text
 from sim.settings.fields import Marker, marker_of, members_of, yaml_key
 
 ROOT = Path(__file__).parents[2]
@@ -43,7 +43,7 @@ def test_loading_reads_no_sources() -> None:
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_every_scenario_names_the_schema_and_loads(path: Path) -> None:
     first = path.read_text(encoding="utf-8").splitlines()[0]
-    assert first == COMMENT
+    assert first == "# yaml-language-server: $schema=../sim/scenario/schema.json"
     target = first.rsplit("=", 1)[1]
     assert (path.parent / target).resolve() == ROOT / "sim" / "scenario" / "schema.json"
     assert len(load_scenario(path).question) > 40

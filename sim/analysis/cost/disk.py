@@ -38,6 +38,11 @@ def _dollars(usd: float) -> str:
     return f"${usd:,.{2 * (usd < 100)}f}"
 
 
+def retention_span(retention: str) -> str:
+    """Return the time span in a `DiskUse.retention`, which stored plans keep only as text."""
+    return retention.rpartition("(")[2].rstrip(")")
+
+
 class BackupGrowth(NamedTuple):
     """What a longer history adds to the monthly price of the backups of all validators.
 

@@ -124,13 +124,13 @@ def scheduled_leaders(
     schedules = {}
     for epoch in epochs & weights.keys() & set(recorded.epochs["epoch"]):
         draw = _draw_of(recorded, epoch, weights)
-        schedule = partial(_drawn, draw, recorded.scenario.consensus.leader)
+        schedule = partial(_leader, draw, recorded.scenario.consensus.leader)
         if _fits(recorded, schedule, views.filter(epoch=epoch)):
             schedules[epoch] = schedule
     return {key: schedules[key[0]](*key) for key in wanted if key[0] in schedules}
 
 
-def _drawn(draw: EpochParameters, kind: str, _epoch: int, view: int) -> int:
+def _leader(draw: EpochParameters, kind: str, _epoch: int, view: int) -> int:
     return leader(draw, view, kind)
 
 

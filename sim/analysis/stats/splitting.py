@@ -153,11 +153,7 @@ def pilot_levels(
 
 
 def _once(
-    process: Process,
-    stages: Sequence[float],
-    steps: int,
-    effort: int,
-    random: np.random.Generator,
+    process: Process, stages: Sequence[float], steps: int, effort: int, random: np.random.Generator
 ) -> float:
     """Return one unbiased estimate."""
     estimate = 1.0

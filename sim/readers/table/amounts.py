@@ -13,12 +13,7 @@ from sim.readers.table import numbers
 from sim.readers.table.cells import Columns
 from sim.readers.table.columns import ColumnTable
 from sim.readers.table.errors import MAX_ERRORS, some
-from sim.readers.table.headers import (
-    choose,
-    folded,
-    is_unit,
-    spellings_of,
-)
+from sim.readers.table.headers import choose, folded, is_unit, spellings_of
 from sim.readers.table.rows import flow_text
 from sim.readers.table.units import (
     BYTE_RATES,

@@ -11,20 +11,10 @@ from sim.readers.table.cells import InputTable
 from sim.readers.table.errors import ErrorList, some
 from sim.readers.table.formats import Grid
 from sim.readers.table.glued_words import separated
-from sim.readers.table.headers import (
-    Roles,
-    choose,
-    folded,
-    spellings_of,
-)
+from sim.readers.table.headers import Roles, choose, folded, spellings_of
 from sim.readers.table.rows import matching
 from sim.readers.table.source import TableFile
-from sim.readers.table.units import (
-    Meanings,
-    Notation,
-    notation,
-    size_of,
-)
+from sim.readers.table.units import Meanings, Notation, notation, size_of
 from sim.settings.quantities import plural
 from sim.settings.spellings import hint
 
@@ -162,10 +152,7 @@ class ColumnTable(InputTable):
             self.note_override(each, self.stated_unit(each))
         columns += dict.fromkeys((*self.remarks, *remarks))
         rows += f"; left out: {', '.join(left)}" if left else ""
-        return (
-            rows,
-            f"columns of {self.source.short_name}: {'; '.join(columns)}",
-        )
+        return (rows, f"columns of {self.source.short_name}: {'; '.join(columns)}")
 
     def note_override(self, text: str, unit: str | None) -> None:
         """Let the account say so if a stated unit contradicts that in a header or a title."""

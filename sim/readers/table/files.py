@@ -21,12 +21,7 @@ from typing import Any, TypeVar
 from sim.readers.table.amounts import CellTable
 from sim.readers.table.errors import MAX_ERRORS, TableErrors, error_at, some
 from sim.readers.table.formats import grid_of
-from sim.readers.table.headers import (
-    Roles,
-    choose,
-    folded,
-    name_counter,
-)
+from sim.readers.table.headers import Roles, choose, folded, name_counter
 from sim.readers.table.json import Recogniser
 from sim.readers.table.source import TableFile
 from sim.settings.errors import Finding, Path

@@ -13,10 +13,7 @@ from sim.readers.table.formats import FIRST_ROWS, Row
 from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import flow_text
 from sim.readers.table.source import TableFile
-from sim.readers.table.units import (
-    BRACKETS,
-    notation,
-)
+from sim.readers.table.units import BRACKETS, notation
 
 Roles: TypeAlias = Mapping[str, Sequence[str]]
 """The usual names of the column of each role, best first."""

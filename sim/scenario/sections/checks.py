@@ -46,8 +46,6 @@ SIZE_METRICS = _metrics("size")
 DURATION_METRICS = _metrics("duration")
 SHARE_METRICS = _metrics("share")
 
-BATCH_METRICS = needing("batches")
-"""Metrics that only `record.batches` counts."""
 AGENT_METRICS = needing("agents", "batches")
 
 UTILISATIONS: Mapping[str, tuple[str, tuple[str, ...]]] = {

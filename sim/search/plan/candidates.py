@@ -29,13 +29,7 @@ from sim.search.plan.connections import ConnectionNeeds, with_ample_edges
 from sim.search.plan.records import Deployment, Rejection, Stage
 from sim.search.plan.runs import PlanBench, TestedPoint
 from sim.search.plan.short_runs import short_pilot
-from sim.search.plan.sizing import (
-    Candidate,
-    MachineNeeds,
-    ample,
-    offers,
-    short_timer_ns,
-)
+from sim.search.plan.sizing import Candidate, MachineNeeds, ample, offers, short_timer_ns
 from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders, with_coded_blocks
 from sim.world.cloud.limits import provider_limit
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from sim.analysis.card import TextTable
 from sim.analysis.cost.bill import dollars
+from sim.analysis.cost.disk import retention_span
 from sim.analysis.formatting import join, time_text
 from sim.export.report.page import filled
 from sim.search.plan import tolerance
@@ -65,18 +66,14 @@ def _tiles(words: Wording, best: Option) -> list[tuple[str, str, str]]:
     )
     usd = best.cost.usd_per_further_day
     further = f"each further day adds {rough(usd)} per month, plus backups" if usd else ""
-    kept = best.cost.history.rpartition("(")[2].rstrip(")")
+    kept = retention_span(best.cost.history)
     return [
         ("per month", money(best.cost), join(spread and f"range {spread}", per_million, by="; ")),
         ("history kept", kept or "not stated", further),
         ("first limit", f"{limit.used * 100:.0f} % in use", first),
         ("machines", f"{sum(best.fleet.values()):,}", fleet_text(best)),
         ("headroom", f"≥ {request.headroom_ppm / 1e4:g} %", carried),
-        (
-            "planned for",
-            survives,
-            live if down else "may halt if any validator is down",
-        ),
+        ("planned for", survives, live if down else "may halt if any validator is down"),
     ]
 
 

@@ -15,15 +15,9 @@ from sim.scenario.sections.checks import Safety
 from sim.search.capacity.resources import at_peaks, checked
 from sim.search.plan import short_runs
 from sim.search.plan.evidence import PointEvidence
-from sim.search.plan.loads import (
-    MachineWork,
-    busiest,
-)
+from sim.search.plan.loads import MachineWork, busiest
 from sim.search.plan.records import Stage, Survive, TestedLoad
-from sim.search.plan.variants import (
-    thinned,
-    with_losses,
-)
+from sim.search.plan.variants import thinned, with_losses
 
 _MOST_STRETCH = 8
 """A run that cannot tell is repeated with twice the length, up to this many times the first."""

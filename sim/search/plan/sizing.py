@@ -30,14 +30,7 @@ from sim.scenario.sizing import fleet, memory_bytes, volumes
 from sim.search.plan.loads import LINKS, MachineWork, gateway_share, memory_needed
 from sim.search.plan.obstacles import WORKLOAD
 from sim.search.plan.records import FULL, Deployment
-from sim.search.plan.variants import (
-    STAGES,
-    agents_of,
-    deployed,
-    round_up,
-    servers_of,
-    shaped,
-)
+from sim.search.plan.variants import STAGES, agents_of, deployed, round_up, servers_of, shaped
 from sim.world.cloud.limits import most_volumes, provider_limit
 from sim.world.cloud.machines import Machine
 from sim.world.cloud.zones import is_offered

@@ -22,12 +22,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered
 from sim.scenario.rules.clouds import placed_regions
 from sim.scenario.sections.chain import LeaderReputation
-from sim.scenario.sections.checks import (
-    DurationCheck,
-    Safety,
-    ShareCheck,
-    traits_of,
-)
+from sim.scenario.sections.checks import DurationCheck, Safety, ShareCheck, traits_of
 from sim.scenario.sections.dissemination import Coded
 from sim.scenario.sections.sweep import Zip
 from sim.scenario.sections.validators import Workers

@@ -16,7 +16,7 @@ from sim.record.metrics.histogram import bucket_of
 from sim.record.metrics.summary import METRICS, ChainState, epoch_levels, metrics_of
 from sim.record.tables.definitions import TABLES
 from sim.record.tables.recorder import Recorder
-from sim.scenario.sections.checks import BATCH_METRICS, COUNT_METRICS, DURATION_METRICS
+from sim.scenario.sections.checks import COUNT_METRICS, DURATION_METRICS, needing
 
 DEFAULTS = {"int": 0, "uint": 0, "id": "0" * 64, "label": ""}
 
@@ -266,7 +266,7 @@ def test_nothing_measured_is_none_or_zero(tmp_path: Path) -> None:
     metrics = metrics_of(small_run(tmp_path, []).table)
     without = {name for name, value in metrics.items() if value is None}
     assert without == {
-        *BATCH_METRICS,
+        *needing("batches"),
         "lost_messages",
         "level_max",
         "level_last",

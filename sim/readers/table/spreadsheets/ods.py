@@ -17,13 +17,7 @@ from sim.readers.table.spreadsheets.number_formats import (
     section_for,
     shown,
 )
-from sim.readers.table.spreadsheets.sheets import (
-    Package,
-    Sheet,
-    Tab,
-    attributes,
-    name_of,
-)
+from sim.readers.table.spreadsheets.sheets import Package, Sheet, Tab, attributes, name_of
 
 CONTENT = "content.xml"
 _CODES = {

@@ -17,13 +17,7 @@ from xml.etree.ElementTree import Element, iterparse
 
 from sim.readers.table.grid import MAX_COLUMNS, UNCALCULATED, check_size, refuse
 from sim.readers.table.spreadsheets.number_formats import EPOCH, format_of, section_for, shown
-from sim.readers.table.spreadsheets.sheets import (
-    Package,
-    Sheet,
-    Tab,
-    attributes,
-    name_of,
-)
+from sim.readers.table.spreadsheets.sheets import Package, Sheet, Tab, attributes, name_of
 
 _BUILT_IN = {
     **dict.fromkeys((5, 6, 7, 8), "$0"),

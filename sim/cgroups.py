@@ -34,11 +34,11 @@ def cores() -> int:
     else:
         counts = [os.cpu_count() or 1]
     for group in _groups("cpu"):
-        words = _words(group / "cpu.max") or (
-            _words(group / "cpu.cfs_quota_us") + _words(group / "cpu.cfs_period_us")
+        fields = _read_fields(group / "cpu.max") or (
+            _read_fields(group / "cpu.cfs_quota_us") + _read_fields(group / "cpu.cfs_period_us")
         )
         with suppress(ValueError):  # The files are missing, or the quota is "max".
-            quota, period = map(int, words)
+            quota, period = map(int, fields)
             if quota > 0 and period > 0:
                 counts.append(-(-quota // period))
     return min(counts)
@@ -61,8 +61,8 @@ def _memory() -> Iterator[tuple[int, int]]:
             limit = _number(group / limit_file)
             if limit is None or limit >= _UNLIMITED_BYTES:
                 continue
-            words = _words(group / "memory.stat")
-            stat = dict(zip(words[::2], words[1::2], strict=False))
+            fields = _read_fields(group / "memory.stat")
+            stat = dict(zip(fields[::2], fields[1::2], strict=False))
             cache = sum(int(stat.get(prefix + key, 0)) for key in ("active_file", "inactive_file"))
             yield limit, max(0, (_number(group / usage_file) or 0) - cache)
 
@@ -91,7 +91,7 @@ def _text(path: Path) -> str:
         return ""
 
 
-def _words(path: Path) -> list[str]:
+def _read_fields(path: Path) -> list[str]:
     return _text(path).split()
 
 

@@ -94,7 +94,7 @@ def read_text(path: str | os.PathLike[str], most: int) -> str:
     with open(handle, "rb") as file:
         content = _first_of_pipe(handle) if stat.S_ISFIFO(mode) else b""
         content += file.read(_WIDEST * (most + 1) + 1)
-    text = decoded(content) if len(content) <= _WIDEST * (most + 1) else None
+    text = decode_text(content) if len(content) <= _WIDEST * (most + 1) else None
     if text is None or len(text) > most:
         raise TextError(TextProblem(1, 1, f"longer than {most} characters"))
     return text
@@ -117,7 +117,7 @@ def _first_of_pipe(handle: int) -> bytes:
     return content
 
 
-def decoded(content: bytes) -> str:
+def decode_text(content: bytes) -> str:
     """Return the text of a file's bytes without its byte-order mark. Raises TextError."""
     marked = (encoding for mark, encoding in MARKS if content.startswith(mark))
     evident = (encoding for begin, encoding in UNMARKED if begin.match(content))
@@ -141,7 +141,7 @@ def python_text(content: bytes) -> str:
     if _CODING.match(content):
         return decode_source(content)
     try:
-        return LINE_END.sub("\n", decoded(content))
+        return LINE_END.sub("\n", decode_text(content))
     except TextError as error:
         flaw = error.flaws[0]
         raise SyntaxError(flaw.message, (None, flaw.line, flaw.column, None)) from None

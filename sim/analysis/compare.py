@@ -29,7 +29,7 @@ from sim.analysis.results import (
     shown_name,
 )
 from sim.record.folder.runs import Run, RunError
-from sim.record.metrics.asked import described
+from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import RunMetric
 from sim.record.metrics.outcomes import FLOODS
 from sim.scenario.formats.filling import unset_text
@@ -148,9 +148,9 @@ class Comparison(Displayed):
         if self.unpaired:
             yield f"{_are(self.unpaired, 'replicate')} complete on one side only and left out"
         where = ("in A only", "in B only") if len(self.runs) == 2 else ("not in all", "not in A")
-        for words, points in zip(where, (self.left_only, self.right_only), strict=True):
+        for text, points in zip(where, (self.left_only, self.right_only), strict=True):
             if points:
-                yield f"{words}: {plural(len(points), 'point')}"
+                yield f"{text}: {plural(len(points), 'point')}"
         if any(row.unmeasured for row in rows):
             yield "(-n): pairs in which one side had nothing to measure; they are left out"
         if any("> " in row.marks for row in rows):
@@ -210,7 +210,7 @@ def _have_same_scenario(left: Run, right: Run) -> bool:
 def changed_settings(a: Scenario, b: Scenario, side: str = "B") -> str:
     """Return a line for each of the first few settings in which two scenarios differ."""
     labels = dict.fromkeys(("name", "title", "question", "defaulted"))
-    changed = _changed("", *(to_plain(each) | labels for each in (a, b)))
+    changed = _changed_settings("", *(to_plain(each) | labels for each in (a, b)))
     found = [
         f"{key}: {_value(a, key, before)} in A, {_value(b, key, after)} in {side}"
         for key, before, after in changed
@@ -219,13 +219,13 @@ def changed_settings(a: Scenario, b: Scenario, side: str = "B") -> str:
     return "\n".join([*found[:_NAMED_CHANGES], *([f"and {rest} more"] if rest > 0 else [])])
 
 
-def _changed(path: str, a: object, b: object) -> Iterator[tuple[str, object, object]]:
+def _changed_settings(path: str, a: object, b: object) -> Iterator[tuple[str, object, object]]:
     """Yield the key and both values of each setting that differs. An absent one is None."""
     if isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
         a, b = dict(enumerate(a)), dict(enumerate(b))
     if isinstance(a, dict) and isinstance(b, dict):
         for key in a | b:
-            yield from _changed(f"{path}.{key}", a.get(key), b.get(key))
+            yield from _changed_settings(f"{path}.{key}", a.get(key), b.get(key))
     elif a != b:
         yield path[1:], a, b
 
@@ -257,7 +257,7 @@ def compare(
     is_flooded = any(results_of(run).has_attack_traffic for run in runs)
     distinct = [each for each in honest_first() if is_flooded or not each.repeats_another]
     chosen = [metric_of(name) for name in metrics] or [*distinct, *_expected_besides(left)]
-    found = [_paired(left, run, side, chosen, confidence) for side, run in _others(runs)]
+    found = [_compare_points(left, run, side, chosen, confidence) for side, run in _others(runs)]
     points = {settings: point for point, settings in enumerate(left.settings)}
     differences = [row for each in found for row in each.differences]
     unchanged = [row for each in found for row in each.unchanged]
@@ -285,11 +285,11 @@ def _expected_besides(run: Run) -> list[RunMetric]:
     """Return the metrics that a run has only because its scenario expects something of them."""
     stored = (name for each in results_of(run).by_place.values() for name in each.result.metrics)
     usual = {each.name for each in honest_first()}
-    found = (described(name) for name in dict.fromkeys(stored) if name not in usual)
+    found = (find_metric(name) for name in dict.fromkeys(stored) if name not in usual)
     return [metric for metric in found if metric]
 
 
-def _paired(
+def _compare_points(
     left: Run, right: Run, side: str, chosen: Sequence[RunMetric], confidence: float
 ) -> Comparison:
     """Compare some metrics at every point that two runs have. `side` is the letter of `right`."""
@@ -385,5 +385,5 @@ def _stops(run: Run, state: str) -> int:
 
 
 def _first(run: Run) -> str:
-    words = ", ".join(f"{path} = {value}" for path, value in run.settings[0])
-    return words or "no sweep"
+    text = ", ".join(f"{path} = {value}" for path, value in run.settings[0])
+    return text or "no sweep"

@@ -15,7 +15,7 @@ import numpy as np
 
 from sim.analysis.bookkeeping import bookkeeping_in
 from sim.engine.genesis import Census
-from sim.settings.labels import folded, label_named
+from sim.settings.labels import fold_label, label_named
 from sim.settings.spellings import hint
 from sim.world.network.paths import NEARBY_KM, nearest
 from sim.world.network.regions import CUSTOM, great_circle_km, known_regions, point_of, provider_of
@@ -100,7 +100,7 @@ def groupings(
     columns = {**{shown: census.labels[n] for shown, n in labels.items()}, **built_in}
     found = {
         name: _grouping(name, labels.get(name), columns[name], census.weights, quorum)
-        for name in [_known(name, columns) for name in by] or columns
+        for name in [_resolve_label(name, columns) for name in by] or columns
     }
     if by:
         return Groupings(list(found.values()), {})
@@ -130,8 +130,8 @@ def _areas(regions: Sequence[str], weights: Sequence[int]) -> list[str]:
         if not is_free[at]:
             continue
         city = places[at].city or (clouds[cloud].city if cloud >= 0 else "")
-        name = city if city and folded(city) not in names else places[at].name
-        names.add(folded(city))
+        name = city if city and fold_label(city) not in names else places[at].name
+        names.add(fold_label(city))
         is_near = is_free & (great_circle_km(north[at], east[at], north, east) <= NEARBY_KM)
         areas |= {places[index].name: name for index in np.flatnonzero(is_near).tolist()}
         is_free &= ~is_near
@@ -143,7 +143,7 @@ def _grouping(
 ) -> Grouping:
     members: dict[object, list[int]] = {}
     for index, value in enumerate(values):
-        members.setdefault(index if by == VALIDATOR else folded(value), []).append(index)
+        members.setdefault(index if by == VALIDATOR else fold_label(value), []).append(index)
     unknown = sum(weights[index] for index in members.pop("", ()))
     groups = sorted(
         (Group(values[m[0]], tuple(m), sum(weights[i] for i in m)) for m in members.values()),
@@ -155,7 +155,7 @@ def _grouping(
     return Grouping(by, label, tuple(groups), tuple(groups[:fewest]), unknown)
 
 
-def _known(name: str, columns: Mapping[str, Sequence[str]]) -> str:
+def _resolve_label(name: str, columns: Mapping[str, Sequence[str]]) -> str:
     found = label_named(name, columns)
     if found is None:
         raise ValueError(f"the validators cannot be grouped by `{name}`; {hint(name, columns)}")
@@ -187,7 +187,7 @@ def _why_left_out(labelled: Grouping, found: Mapping[str, Grouping]) -> str | No
     members = _members(labelled)
     if len(members) < 2 or all(len(each) == 1 for each in members):
         return _AS_UNDIVIDED
-    if set(map(folded, names)) in _FLAGS:
+    if set(map(fold_label, names)) in _FLAGS:
         return _AS_FLAG
     if members == _members(found[REGION]) and _is_of_use(found[REGION], found):
         return _AS_REPEATED

@@ -34,14 +34,14 @@ class ConnectedWeight:
         heaviest = 0
         while left:
             first = left & -left
-            part, weight = self._reached(first, left, self._targets)
+            part, weight = self._reachable(first, left, self._targets)
             if self._has_one_way_links:
-                part, weight = self._reached(first, part, self._sources)
+                part, weight = self._reachable(first, part, self._sources)
             heaviest = max(heaviest, weight)
             left &= ~part
         return heaviest
 
-    def _reached(self, start: int, among: int, links: Sequence[int]) -> tuple[int, int]:
+    def _reachable(self, start: int, among: int, links: Sequence[int]) -> tuple[int, int]:
         """Return the validators that `start` reaches by way of those `among`, and their weight."""
         weights = self.weights
         unvisited = among

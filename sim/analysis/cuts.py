@@ -56,7 +56,7 @@ def smallest_cut(
     if best is None:
         return None
     if len(best) > 1 and max(len(graph), graph.size()) <= _MOST_EDGES:
-        solved, bound = _solved(graph, weights, quorum, of_nodes=of_nodes)
+        solved, bound = _solve_cut(graph, weights, quorum, of_nodes=of_nodes)
         best = solved if len(solved) < len(best) and halts(solved) else best
         # Only if a quorum is above two thirds do the parts always form two sides without one.
         at_least = max(1, bound) if 2 * spare < quorum else 1
@@ -94,7 +94,7 @@ def _until(order: list[int], weights: Sequence[int], limit: int) -> list[int]:
     return order[: 1 + sum(held <= limit for held in accumulate(weights[n] for n in order))]
 
 
-def _solved(
+def _solve_cut(
     graph: Links, weights: Sequence[int], quorum: int, *, of_nodes: bool
 ) -> tuple[list[Any], int]:
     """Return the best cut into two sides without a quorum that HiGHS finds, and its lower bound."""

@@ -35,9 +35,9 @@ def table_state(metrics: Mapping[str, int | None]) -> str | None:
     stale = metrics.get("routing_stale_ppm")
     if short is None or stale is None:
         return None
-    word = "stale" if stale else "under-filled" if short else "converged"
+    status = "stale" if stale else "under-filled" if short else "converged"
     return (
-        f"routing tables {word}: {short / 10_000:.2f} % of the buckets lacked contacts, and "
+        f"routing tables {status}: {short / 10_000:.2f} % of the buckets lacked contacts, and "
         f"{stale / 10_000:.2f} % of the contacts were gone"
     )
 

@@ -46,8 +46,8 @@ def lanes(data: RunData) -> list[EventLane]:
 def event_spans(data: RunData) -> pl.DataFrame:
     """Return one row for each span of a replicate's timeline."""
     rows = [(e.group, e.name, e.nature, *span) for e in lanes(data) for span in e.spans]
-    words = dict.fromkeys(("group", "name", "nature"), pl.String)
-    schema = {**words, "from_ns": pl.Int64, "to_ns": pl.Int64}
+    text_columns = dict.fromkeys(("group", "name", "nature"), pl.String)
+    schema = {**text_columns, "from_ns": pl.Int64, "to_ns": pl.Int64}
     return in_real_units(pl.DataFrame(rows, schema=schema, orient="row"))
 
 
@@ -74,10 +74,10 @@ def active_spans(rows: pl.DataFrame, end_ns: int) -> list[tuple[int, int]]:
         spans += [
             (at, ends[i] if (i := bisect_right(ends, at)) < len(ends) else end_ns) for at in begins
         ]
-    return merged(spans)
+    return merge_spans(spans)
 
 
-def merged(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+def merge_spans(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
     """Return spans of time in order, with overlapping ones merged."""
     found: list[tuple[int, int]] = []
     for at, until in sorted(spans):

@@ -24,7 +24,7 @@ from sim.analysis.results import (
     shown_name,
 )
 from sim.record.folder.runs import Run, RunError
-from sim.record.metrics.asked import described
+from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.tables.definitions import NO_ID, TABLES
@@ -143,11 +143,11 @@ def settings_frame(run: Run) -> pl.DataFrame:
     """
     columns = [pl.Series("point", range(len(run.settings)), pl.Int64)]
     for path in dict(run.settings[0]):
-        columns += _typed(path, [dict(point)[path] for point in run.settings])
+        columns += _typed_columns(path, [dict(point)[path] for point in run.settings])
     return pl.DataFrame(columns)
 
 
-def _typed(path: str, texts: Sequence[str]) -> list[pl.Series]:
+def _typed_columns(path: str, texts: Sequence[str]) -> list[pl.Series]:
     if all(text in ("true", "false") for text in texts):
         return [pl.Series(path, [text == "true" for text in texts])]
     if all(re.fullmatch(r"-?[0-9]{1,18}", text) for text in texts):
@@ -175,7 +175,7 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     if not names:
         measured = (name for each in results.by_place.values() for name in each.result.metrics)
         names = [each.name for each in (honest_first() if results.has_attack_traffic else METRICS)]
-        names += sorted(filter(described, set(measured) - set(names)))
+        names += sorted(filter(find_metric, set(measured) - set(names)))
     states = dict.fromkeys(results.damaged, "incomplete")
     with suppress(RunError):
         listed = run.table("runs").select("point", "replicate", "state").collect()
@@ -187,10 +187,10 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     for (point, number), stored in results.by_place.items():
         values = {name: stored.result.metrics.get(name) for name in names}
         bounds = [shown_name(name) for name in values if isinstance(values[name], AtLeast)]
-        words = {"state": "complete", "verdict": stored.result.verdict}
+        labels = {"state": "complete", "verdict": stored.result.verdict}
         place = {"point": point, "replicate": number}
         doubts = {"lower_bounds": " ".join(bounds) or None, "estimates": _ranges_text(values)}
-        rows.append({**place, **words, **values, **doubts})
+        rows.append({**place, **labels, **values, **doubts})
     schema = {
         **dict.fromkeys(("point", "replicate"), pl.Int64),
         **dict.fromkeys(("state", "verdict"), pl.String),

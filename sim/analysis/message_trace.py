@@ -97,7 +97,7 @@ class Scene:
 def scene(replayed: Run, stretch: Stretch) -> Scene:
     """Read a time window from a run that has recorded its messages in that window."""
     rows = _ReplicateRows(replayed, stretch)
-    found = [*_views(rows), *_statements(rows), *_chain(rows), *_disorder(rows), *_judged(rows)]
+    found = [*_views(rows), *_statements(rows), *_chain(rows), *_disorder(rows), *_offences(rows)]
     order = {kind: rank for rank, kind in enumerate(Kind.__args__)}  # type: ignore[attr-defined]
     found.sort(key=lambda h: (h.time_ns, order[h.kind], h.node, h.epoch, h.view, h.note))
     validators = rows.frame("validators").select(pl.col("validator").max()).item()
@@ -202,7 +202,7 @@ def _disorder(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
         yield ReplayEvent(r["time_ns"], kind, r["node"], note=note)
 
 
-def _judged(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
+def _offences(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
     for r in rows.of("evidence"):
         kind: Kind = "accused" if r["event"] == "accused" else "punished"
         yield ReplayEvent(r["time_ns"], kind, r["offender"], r["epoch"], r["view"], r["kind"])
@@ -294,7 +294,7 @@ def cluster_lines(shown: Scene, nodes: Sequence[int]) -> tuple[ClusterViewLine, 
     """
     cluster = ClusterView(shown.validators)
     lines = []
-    told = dict[tuple[object, ...], None]()
+    reported = dict[tuple[object, ...], None]()
     together: dict[tuple[str, int, str], list[int]] = {}
     for seen in shown.happenings:
         together.setdefault((seen.kind, seen.time_ns, seen.note), []).append(seen.node)
@@ -304,8 +304,8 @@ def cluster_lines(shown: Scene, nodes: Sequence[int]) -> tuple[ClusterViewLine, 
             cluster.take(seen)
         for seen in instant:
             key, text = _event(seen, together[seen.kind, time_ns, seen.note], shown.names)
-            if text and key not in told:
-                told[key] = None
+            if text and key not in reported:
+                reported[key] = None
                 if time_ns >= shown.stretch.from_ns:
                     glyphs = cluster.glyphs(nodes)
                     lines.append(ClusterViewLine(time_ns, cluster.place, glyphs, text))
@@ -325,15 +325,15 @@ def _event(
     place = (seen.kind, seen.epoch, seen.view)
     who = "" if seen.node == NOBODY else f"validator {cited(seen.node, names)} "
     offence = seen.note.replace("_", " ")
-    words = {
+    texts = {
         "proposed": f"{who}proposes",
         "timed_out": f"{who}is the first to time out",
         "certified": f"{who}certifies view {seen.view} with {seen.note}",
         "timeout_certified": f"{who}ends the view with {seen.note}",
         "committed": f"{who}is the first to commit {seen.note}",
     }
-    if seen.kind in words:
-        return place, words[seen.kind]
+    if seen.kind in texts:
+        return place, texts[seen.kind]
     if seen.kind == "entered":
         timed_out = seen.note == "timeout"
         return (*place, seen.note), f"{who}enters the view after a timeout" if timed_out else ""

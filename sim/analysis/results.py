@@ -13,7 +13,7 @@ from sim.analysis.stats.intervals import Interval, mean_interval, measured
 from sim.monitor.verdict import OUTCOMES
 from sim.protocol.units import PPM
 from sim.record.folder.runs import ReplicateResult, Run, RunError, StoredResult, read_result
-from sim.record.metrics.asked import described
+from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import METRICS, RunMetric
 from sim.record.metrics.earlier_shares import with_share_ranges
 from sim.record.metrics.outcomes import FLOODS, GROUPS
@@ -129,7 +129,7 @@ def metric_of(name: str) -> RunMetric:
     for metric in METRICS:
         if name in (metric.name, plain_name(metric), shown_name(metric.name), metric.title):
             return metric
-    if asked := described(name):
+    if asked := find_metric(name):
         return asked
     advice = hint(name, map(plain_name, METRICS), "`creto-sim explain metrics` lists all")
     raise RunError(f"there is no metric {name!r}; {advice}")

@@ -50,7 +50,7 @@ def _steps(data: RunData, **columns: F64 | str) -> pl.DataFrame:
     return pl.DataFrame({"from_s": data.edges[:-1], "to_s": data.edges[1:], **columns})
 
 
-def _stacked(frames: Iterable[pl.DataFrame]) -> pl.DataFrame:
+def _stack_frames(frames: Iterable[pl.DataFrame]) -> pl.DataFrame:
     return pl.concat([pl.DataFrame(), *frames], how="diagonal")
 
 
@@ -103,7 +103,7 @@ def throughput(data: RunData) -> pl.DataFrame:
             columns["attack_per_s"] = rates(everybody.of(kind).entered["served"]) - rates(served)
         if any(column.any() for column in columns.values()):
             frames.append(_steps(data, kind=kind, **columns))
-    return _stacked(frames)
+    return _stack_frames(frames)
 
 
 def quorums(data: RunData) -> pl.DataFrame:
@@ -313,7 +313,7 @@ def bit_rates(data: RunData) -> pl.DataFrame:
         .collect()
         for table, its_scope, its_name in parts
     )
-    return _stacked(
+    return _stack_frames(
         _steps(data, scope=key[0], name=key[1], bit_per_s=8 * data.by_second(part, "bytes"))
         for key, part in rows.sort("scope", "name").group_by("scope", "name", maintain_order=True)
     )
@@ -337,4 +337,4 @@ def registry_load(data: RunData) -> pl.DataFrame:
         if (chosen := rows.filter(event=event))["count"].sum()
     ]
     shares = {"host": [each.node for each in hosts], "share_ppm": [e.share_ppm for e in hosts]}
-    return _stacked([*rates, in_real_units(pl.DataFrame(shares))])
+    return _stack_frames([*rates, in_real_units(pl.DataFrame(shares))])

@@ -52,7 +52,7 @@ class SplittingSearch:
                 examined_up_to = count
             else:
                 candidates = self._likely(members, worst[-1])
-            worst.append(min(candidates, key=lambda ranks: self._left(members, ranks)))
+            worst.append(min(candidates, key=lambda ranks: self._weight_left(members, ranks)))
         losses = tuple(tuple(grouping.groups[rank] for rank in ranks) for ranks in worst)
         halting = losses[-1] if self._halts(members, worst[-1]) else ()
         at_least = examined_up_to + 1 if len(halting) > examined_up_to + 1 else None
@@ -67,11 +67,11 @@ class SplittingSearch:
         light = (rank for rank, group in enumerate(grouping.groups) if group.weight <= spare)
         return tuple(grouping.groups[rank] for rank in light if self._halts(members, (rank,)))
 
-    def _left(self, members: list[int], ranks: Ranks) -> int:
+    def _weight_left(self, members: list[int], ranks: Ranks) -> int:
         return self._graph.without(reduce(or_, (members[rank] for rank in ranks), 0))
 
     def _halts(self, members: list[int], ranks: Ranks) -> bool:
-        return self._left(members, ranks) < self._quorum
+        return self._weight_left(members, ranks) < self._quorum
 
     def _likely(self, members: list[int], smaller: Ranks) -> Iterator[Ranks]:
         """Yield a few losses that have one group more than the worst `smaller` one."""

@@ -351,12 +351,12 @@ def _rules_text(alerts: Rows) -> str:
     return ", ".join(dict.fromkeys(rule for _, rule in ranked))
 
 
-def _usual_gap_ns(commits: list[int], waits: Waits, calm_until_ns: int) -> int | None:
+def _usual_gap_ns(commits: list[int], waits: Waits, first_fault_ns: int) -> int | None:
     """Return the longest wait between commits before a time, or None if there were too few."""
-    if sum(time_ns < calm_until_ns for time_ns in commits) < BASELINE_COMMITS:
+    if sum(time_ns < first_fault_ns for time_ns in commits) < BASELINE_COMMITS:
         return None
-    calm = (to_ns - from_ns for from_ns, to_ns in waits if from_ns and to_ns < calm_until_ns)
-    return max(calm, default=None)
+    baseline = (to_ns - from_ns for from_ns, to_ns in waits if from_ns and to_ns < first_fault_ns)
+    return max(baseline, default=None)
 
 
 def _recovery(
@@ -418,8 +418,8 @@ def timeline_frame(runs: Sequence[Run]) -> pl.DataFrame:
     frames = []
     for run in runs:
         rows = courses(run)
-        words = [", ".join(f"{path}={value}" for path, value in point) for point in run.settings]
-        settings = pl.Series("settings", [words[point] for point in rows["point"]], pl.String)
+        labels = [", ".join(f"{path}={value}" for path, value in point) for point in run.settings]
+        settings = pl.Series("settings", [labels[point] for point in rows["point"]], pl.String)
         name = pl.lit(str(run.manifest["scenario"]["name"])).alias("scenario")
         frames.append(rows.select(name, settings, pl.all()))
     return pl.concat(frames)

@@ -113,10 +113,10 @@ def figures(
             f"({', '.join(sorted(other))}), so its metrics cannot be exported here: see creto-sim "
             "verify"
         )
-    return _arranged(one, shown)
+    return _to_series(one, shown)
 
 
-def _arranged(
+def _to_series(
     scenario: Scenario, shown: Sequence[tuple[int, dict[str, dict[str, int]]]]
 ) -> Figures:
     """Rearrange samples by second into series. A counter is zero until its first sample."""

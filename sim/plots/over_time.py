@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from sim.analysis.events import EventLane, disturbances, lanes, merged
+from sim.analysis.events import EventLane, disturbances, lanes, merge_spans
 from sim.analysis.replicate import RunData
 from sim.plots.style import COLOURS, literal, new_figure, style
 from sim.protocol.units import SECOND_NS
@@ -41,7 +41,7 @@ def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figur
     The times of faults and attacks are shaded, and a strip above the panels names them.
     """
     found = list(disturbances(data))
-    rows = _packed(found, data.edges[-1])
+    rows = _pack_lanes(found, data.edges[-1])
     if len(rows) > _MOST_ROWS:
         rows = rows[: _MOST_ROWS - 1]
         rest = len(found) - sum(map(len, rows))
@@ -55,7 +55,9 @@ def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figur
         _draw_strip(axes.pop(0), rows)
     for nature in ("fault", "attack"):
         look: dict[str, Any] = {"color": EVENT_COLOURS[nature], "alpha": 0.08, "lw": 0, "zorder": 0}
-        for at, until in merged(s for each in found if each.nature == nature for s in each.spans):
+        for at, until in merge_spans(
+            s for each in found if each.nature == nature for s in each.spans
+        ):
             for axis in axes:
                 axis.axvspan(at / SECOND_NS, until / SECOND_NS, **look)
     return figure, axes
@@ -72,7 +74,7 @@ def _draw_strip(strip: Axes, rows: Sequence[Sequence[tuple[EventLane, float]]]) 
             strip.text(left_s, place + 0.5, literal(f" {lane.label}"), fontsize=6, va="center")
 
 
-def _packed(found: Sequence[EventLane], end_s: float) -> list[list[tuple[EventLane, float]]]:
+def _pack_lanes(found: Sequence[EventLane], end_s: float) -> list[list[tuple[EventLane, float]]]:
     """Put lanes into as few rows as their bars and labels allow, each with its label's start."""
     rows: list[list[tuple[EventLane, float]]] = []
     ends: list[float] = []
@@ -106,7 +108,7 @@ def events(data: RunData, ax: Axes | None = None) -> Figure | None:
     figure, (axis,) = new_figure(data.caption, size=size, ax=ax)
     least_ns = round(data.scenario.duration_ns * _SHORTEST_BAR)
     for place, lane in enumerate(shown):
-        spans = merged((at, max(at + least_ns, to)) for at, to in lane.spans)
+        spans = merge_spans((at, max(at + least_ns, to)) for at, to in lane.spans)
         bars = [(at / SECOND_NS, (to - at) / SECOND_NS) for at, to in spans]
         axis.broken_barh(bars, (place - 0.36, 0.72), color=EVENT_COLOURS[lane.nature], linewidth=0)
         if place and lane.group != shown[place - 1].group:

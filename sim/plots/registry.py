@@ -9,7 +9,7 @@ import numpy as np
 from sim.analysis.formatting import thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.series import REGISTRY_EVENTS, registry_load
-from sim.plots.style import COLOURS, legend_beside, literal, new_figure, shortened, style
+from sim.plots.style import COLOURS, legend_beside, literal, new_figure, shorten_name, style
 from sim.scenario.names import Names
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ def registry(data: RunData, ax: Axes | None = None) -> Figure | None:
     hosts = rows.drop_nulls("host")
     share = hosts["share_percent"].to_numpy()
     host = hosts["host"][0]
-    who = shortened(Names(data.scenario).own(host)) or f"validator {host}"
+    who = shorten_name(Names(data.scenario).own(host)) or f"validator {host}"
     label = literal(f"busiest: {who},\n{share[0]:.2f} %")
     bottom.bar(np.arange(1, share.size + 1), share, 1.0, color=COLOURS[6], lw=0, label=label)
     bottom.axhline(100 / share.size, color=COLOURS[0], lw=0.8, linestyle="--", label="equal shares")

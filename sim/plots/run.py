@@ -25,7 +25,7 @@ from sim.plots.style import (
     legend_beside,
     literal,
     new_figure,
-    shortened,
+    shorten_name,
     style,
 )
 from sim.scenario.names import Names, place_text, place_texts
@@ -245,7 +245,7 @@ def stations(data: RunData, ax: Axes | None = None) -> Figure | None:
     names = Names(data.scenario)
     for place, load in zip(places, loads.iter_rows(named=True), strict=True):
         region = place_text(load["region"]).split(":")[-1]
-        who = shortened(names.own(load["validator"])) or f"no. {load['validator']}"
+        who = shorten_name(names.own(load["validator"])) or f"no. {load['validator']}"
         axis.annotate(
             literal(f"{load['sustained_percent']:.1f} %, {who}, {region}"),
             (1, place), (3, 0), xycoords=("axes fraction", "data"), textcoords="offset points",

@@ -10,7 +10,7 @@ import polars as pl
 from sim.analysis.formatting import thousands
 from sim.analysis.message_trace import NOBODY, ReplayEvent, Scene
 from sim.monitor.base import kind_of
-from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, shortened, style
+from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, shorten_name, style
 from sim.protocol.messages import Message
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ def draw(
     _rules(axis, shown.inside())
     step = max(1, len(nodes) // 30)
     names = [
-        literal(f"{node} {shortened(shown.names.get(node, ''))}".strip())
+        literal(f"{node} {shorten_name(shown.names.get(node, ''))}".strip())
         + (" (attacker)" if node in shown.attackers else "")
         for node in nodes
     ]
@@ -253,6 +253,6 @@ def _legend(rows: pl.DataFrame, events: Sequence[ReplayEvent]) -> list[Line2D]:
     if (rows["outcome"] == "dropped").any():
         look: dict[str, Any] = {"ls": "--", "marker": "x", "ms": 4, "lw": 0.8}
         handles.append(Line2D([], [], color=OTHER, label="lost", **look))
-    for marker, colour, words in dict.fromkeys(filter(None, map(_look, events))):
-        handles.append(Line2D([], [], color=colour, marker=marker, ls="", ms=5, label=words))
+    for marker, colour, label in dict.fromkeys(filter(None, map(_look, events))):
+        handles.append(Line2D([], [], color=colour, marker=marker, ls="", ms=5, label=label))
     return handles

@@ -30,7 +30,7 @@ from sim.plots.style import (
     make_room,
     new_figure,
     style,
-    wrapped,
+    wrap_label,
 )
 from sim.record.metrics.catalogue import RunMetric
 from sim.settings.quantities import AtLeast
@@ -89,7 +89,7 @@ def curves(
         label = None
         if across is not None:
             ranks[order[1]] = rank
-            label = wrapped(across.texts[rank])
+            label = wrap_label(across.texts[rank])
         points = []
         shift = dodge * (look - (len(shown) - 1) / 2)
         for step, place in enumerate(places):
@@ -118,13 +118,13 @@ def curves(
         axes.plot([at, at], span, marker=_UP, markevery=[1], color=colour, **_OPEN)
     if bounds:
         axes.plot([], [], marker=_UP, color=COLOURS[6], ls="none", label="lower bound")
-    notes = _held(study, order, point)
+    notes = _fixed_settings(study, order, point)
     if across is not None and len(across.texts) > MOST_LINES:
         notes.append(f"first {MOST_LINES} of {len(across.texts)} curves")
-    axes.set_title(_noted(_title(metric), notes))
+    axes.set_title(_with_notes(_title(metric), notes))
     if across is not None or bounds:
         legend_beside(axes, None if across is None else across.name)
-    return _finished(figure, ax)
+    return _finish_figure(figure, ax)
 
 
 def _mean(study: Study, point: int, metric: RunMetric) -> tuple[Interval | None, bool]:
@@ -133,17 +133,17 @@ def _mean(study: Study, point: int, metric: RunMetric) -> tuple[Interval | None,
     return mean, study.results.is_lower_bound(point, metric.name)
 
 
-def _held(study: Study, order: Sequence[int], point: int) -> list[str]:
+def _fixed_settings(study: Study, order: Sequence[int], point: int) -> list[str]:
     """Name the values at `point` of the settings for which a figure has no room."""
     ranks = study.ranks(point)
     return [f"{study.axes[at].name} {study.axes[at].texts[ranks[at]]}" for at in order[2:]]
 
 
-def _noted(title: str, notes: Sequence[str]) -> str:
-    return "\n".join([title, *(wrapped(f"({note})") for note in notes)])
+def _with_notes(title: str, notes: Sequence[str]) -> str:
+    return "\n".join([title, *(wrap_label(f"({note})") for note in notes)])
 
 
-def _finished(figure: Figure, ax: Axes | None) -> Figure:
+def _finish_figure(figure: Figure, ax: Axes | None) -> Figure:
     """Return a figure with room for its texts. The size of the caller's own figure stays."""
     if ax is None:
         make_room(figure)
@@ -202,11 +202,11 @@ def heat_map(
     digits = ",.0f" if np.nanmax(np.abs(grid)) / scale >= 100 else ".3g"
     draw_heat_map(figure, axes, grid / scale, digits, "lower", bounds)
     _name_ticks(axes, along)
-    axes.set_yticks(range(len(down.texts)), [wrapped(down.texts[rank]) for rank in down.ranks])
+    axes.set_yticks(range(len(down.texts)), [wrap_label(down.texts[rank]) for rank in down.ranks])
     axes.set(xlabel=literal(along.name), ylabel=literal(down.name))
-    notes = _held(study, order, point) + (["hatched: lower bounds"] if bounds else [])
-    axes.set_title(_noted(_label(metric, unit, _title(metric)), notes))
-    return _finished(figure, ax)
+    notes = _fixed_settings(study, order, point) + (["hatched: lower bounds"] if bounds else [])
+    axes.set_title(_with_notes(_label(metric, unit, _title(metric)), notes))
+    return _finish_figure(figure, ax)
 
 
 @style()
@@ -218,7 +218,7 @@ def met(study: Study, ax: Axes | None = None) -> Figure | None:
     rows = [_Row(point, share, COLOURS[0]) for point, share in shares.items()]
     figure, axes = _points(study, rows, "Verdicts", 0.01, ax)
     axes.set(xlim=(-3, 103), xlabel="runs that met the expectations (%)")
-    return _finished(figure, ax)
+    return _finish_figure(figure, ax)
 
 
 @style()
@@ -233,10 +233,10 @@ def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
         for each in found
     ]
     figure, axes = _points(study, rows, _title(metric), scale, ax, with_zero=True)
-    first = wrapped(study.point_names()[1][0])
+    first = wrap_label(study.point_names()[1][0])
     axes.set_xlabel(f"{_label(metric, unit, 'paired difference')} to the first point:\n{first}")
     axes.locator_params(axis="x", nbins=5)
-    return _finished(figure, ax)
+    return _finish_figure(figure, ax)
 
 
 @style()
@@ -258,7 +258,7 @@ def replicates(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figur
 
     figure, axes = _points(study, rows, _title(metric), scale, ax, beside=draw_values)
     axes.set_xlabel(f"{_label(metric, unit)}\ndot: mean, ticks: replicates")
-    return _finished(figure, ax)
+    return _finish_figure(figure, ax)
 
 
 class _Row(NamedTuple):
@@ -287,7 +287,7 @@ def _points(
     notes = [f"first {MOST_BARS} of {len(rows)} rows"] if len(rows) > MOST_BARS else []
     rows = rows[:MOST_BARS]
     settings, names = study.point_names()
-    labels = [wrapped(names[row.point]) for row in rows]
+    labels = [wrap_label(names[row.point]) for row in rows]
     lines = 1 + max(label.count("\n") for label in labels)
     height = max(2.2, 1.1 + (0.09 + 0.11 * lines) * len(rows))
     figure, (axes,) = new_figure(study.caption, size=(4.7, height), ax=ax)
@@ -307,8 +307,8 @@ def _points(
         _draw_open_ends(axes, rows, places, scale)
         notes.append("arrows: only a bound is known")
     axes.set_yticks(places, labels, fontsize=6.5)
-    axes.set_ylabel(wrapped(settings), fontsize=6.5)
-    axes.set(ylim=(-0.7, len(rows) - 0.3), title=_noted(title, notes))
+    axes.set_ylabel(wrap_label(settings), fontsize=6.5)
+    axes.set(ylim=(-0.7, len(rows) - 0.3), title=_with_notes(title, notes))
     return figure, axes
 
 
@@ -365,7 +365,7 @@ def draw_indices(
         xlabel="share of the variance", title=literal(f"What matters for {metric_label(metric)}")
     )
     legend_beside(axes)
-    return _finished(figure, ax)
+    return _finish_figure(figure, ax)
 
 
 def _label_x_axis(axes: Axes, axis: Axis, places: Sequence[float]) -> None:
@@ -391,7 +391,7 @@ def _name_ticks(axes: Axes, axis: Axis) -> None:
     """Write the values of an axis below the places 0, 1 and so on; slanted if they are long."""
     slant = 30 if max(len(text) for text in axis.texts) * len(axis.texts) > 40 else 0
     side = "right" if slant else "center"
-    labels = [wrapped(axis.texts[rank]) for rank in axis.ranks]
+    labels = [wrap_label(axis.texts[rank]) for rank in axis.ranks]
     axes.set_xticks(range(len(labels)), labels, rotation=slant, ha=side, rotation_mode="anchor")
 
 

@@ -82,12 +82,12 @@ def literal(text: str) -> str:
     return " " * text.startswith("_") + text.replace("$", r"\$")
 
 
-def shortened(name: str) -> str:
+def shorten_name(name: str) -> str:
     """Cut a name that would crowd out its figure, such as the address of a validator."""
     return name if len(name) <= _LONGEST_NAME else f"{name[: _LONGEST_NAME - 3]}..."
 
 
-def wrapped(text: str) -> str:
+def wrap_label(text: str) -> str:
     """Return a user's text as a `literal` label, in several lines if it is long."""
     return literal(fill(text, _LABEL_CHARACTERS, break_on_hyphens=False))
 

@@ -113,7 +113,7 @@ def mean_flows(scenario: Scenario) -> dict[str, tuple[float, float]]:
 
 def peak_factor(busy: Scenario, usual: Scenario) -> float:
     """Return by how much a region's traffic at the peak of `busy` exceeds the mean of `usual`."""
-    peak = spikes.at_peak(_held(busy, _highest_nhz))
+    peak = spikes.at_peak(_hold_arrivals(busy, _highest_nhz))
     mean = at_mean(usual)
     factors = []
     for region in usual.agents.placement.regions if usual.agents else ("",):
@@ -125,8 +125,8 @@ def peak_factor(busy: Scenario, usual: Scenario) -> float:
 
 def rates_as_in(scenario: Scenario, region: str) -> dict[str, float]:
     """Return the `rates` that all agents would have with the spikes of one region."""
-    calm = rates(replace(scenario, faults=()))
-    return {kind: rate * spikes.run_factor(scenario, kind, region) for kind, rate in calm.items()}
+    usual = rates(replace(scenario, faults=()))
+    return {kind: rate * spikes.run_factor(scenario, kind, region) for kind, rate in usual.items()}
 
 
 def _highest_nhz(arrivals: Varying) -> float:
@@ -137,7 +137,7 @@ def _highest_nhz(arrivals: Varying) -> float:
     return arrivals.rate_nhz * (PPM + arrivals.amplitude_ppm) // PPM
 
 
-def _held(scenario: Scenario, hold: Callable[[Varying], float | Diurnal]) -> Scenario:
+def _hold_arrivals(scenario: Scenario, hold: Callable[[Varying], float | Diurnal]) -> Scenario:
     """Replace all varying arrivals. `hold` gives nanohertz, of all senders for a table."""
     if not (changing := varying(scenario)):
         return scenario
@@ -179,7 +179,7 @@ def at_mean(scenario: Scenario) -> Scenario:
             return mean_rate_per_s(arrivals, scenario) * 1e9
         return arrivals.rate_nhz
 
-    return spikes.at_mean(_held(scenario, mean))
+    return spikes.at_mean(_hold_arrivals(scenario, mean))
 
 
 def at_fullest(scenario: Scenario, span_ns: int) -> Scenario:
@@ -199,7 +199,7 @@ def at_fullest(scenario: Scenario, span_ns: int) -> Scenario:
         angle = math.pi * span_ns / arrivals.period_ns
         return arrivals.rate_nhz * (1 + arrivals.amplitude_ppm / PPM * abs(math.sin(angle)) / angle)
 
-    return _held(scenario, mean)
+    return _hold_arrivals(scenario, mean)
 
 
 def busiest_times(scenario: Scenario) -> list[BusiestTime]:
@@ -247,7 +247,7 @@ def _at_peak(scenario: Scenario, angle: float) -> Scenario:
         peak_ns = round(angle / math.tau * _SLOWEST_CYCLE_NS / SECOND_NS) * SECOND_NS
         return replace(arrivals, period_ns=_SLOWEST_CYCLE_NS, peak_ns=peak_ns % _SLOWEST_CYCLE_NS)
 
-    return _held(scenario, peak)
+    return _hold_arrivals(scenario, peak)
 
 
 def _when(arrivals: Varying, angle: float) -> str:
@@ -257,16 +257,16 @@ def _when(arrivals: Varying, angle: float) -> str:
         load = read_load(arrivals)
         at_ns = load.edges_ns[load.rates_nhz.index(max(load.rates_nhz))]
         at_ns = at_ns * (arrivals.speed_micro or PPM) // PPM
-        return f"{_elapsed(at_ns)} into the window of {arrivals.short_name}"
+        return f"{_elapsed_text(at_ns)} into the window of {arrivals.short_name}"
     ahead_ns = round(angle / math.tau * arrivals.period_ns) if arrivals.clock else 0
     at_ns = (arrivals.peak_ns - ahead_ns) % arrivals.period_ns
     if arrivals.period_ns != _DAY_NS:
-        return f"{_elapsed(at_ns)} into each cycle"
+        return f"{_elapsed_text(at_ns)} into each cycle"
     hours, minutes = divmod(at_ns // (60 * SECOND_NS), 60)
     return f"at {hours:02}:{minutes:02}{' UTC' if arrivals.clock else ''}"
 
 
-def _elapsed(time_ns: int) -> str:
+def _elapsed_text(time_ns: int) -> str:
     hours = time_ns / SECOND_NS / 3600
     return f"{round(hours, 1):g} h" if hours >= 1 else DURATION.approximate(time_ns, 3)
 

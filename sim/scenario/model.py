@@ -206,7 +206,7 @@ class Scenario:
     def plain_points(self) -> list[dict[str, Any]]:
         """Return the plain YAML values of each point, unchecked."""
         base = _base_of_points(self)
-        return [_changed(base, values)[0] for values in _values_by_point(self)]
+        return [_with_values(base, values)[0] for values in _values_by_point(self)]
 
     def points(self) -> tuple[Point, ...]:
         """Return one scenario for each point of the sweep, or this scenario if there is no sweep.
@@ -262,13 +262,13 @@ def checked_points(scenario: Scenario) -> _Checked:
     whole = _base_of_points(scenario)
     base = {key: section for key, section in whole.items() if key in varied}
     for index, values in enumerate(_values_by_point(scenario)):
-        plain, paths = _changed(base if is_first_format else whole, values)
+        plain, paths = _with_values(base if is_first_format else whole, values)
         if not is_first_format:
             valid, findings = validate(plain)
         elif varied <= plain.keys():
             valid, findings = validate(plain, rest)
         else:  # The point leaves out a whole section, which `rest` would supply again.
-            valid, findings = validate(_changed(whole, values)[0])
+            valid, findings = validate(_with_values(whole, values)[0])
         if valid is None:
             wrong.append(WrongPoint(index, paths, findings))
         else:
@@ -292,9 +292,11 @@ def _values_by_point(scenario: Scenario) -> list[dict[str, Any]]:
     return [{}] if sweep is None else [values_at(sweep, ranks) for ranks in sweep.indices()]
 
 
-def _changed(base: dict[str, Any], values: Mapping[str, Any]) -> tuple[dict[str, Any], list[Path]]:
+def _with_values(
+    base: dict[str, Any], values: Mapping[str, Any]
+) -> tuple[dict[str, Any], list[Path]]:
     """Return a copy of plain values that is changed at some paths, and these paths."""
-    plain = _copied(base)
+    plain = _copy_plain(base)
     for path, kind in values.items():
         *section, last = path.split(".")
         for key in stale_defaults(Scenario, base, section, kind) if last == "kind" else ():
@@ -302,15 +304,15 @@ def _changed(base: dict[str, Any], values: Mapping[str, Any]) -> tuple[dict[str,
     paths = []
     for path, value in values.items():
         is_off = value == LEFT_OUT and filling.is_switch(base.get("schema"), path)
-        paths.append(set_path(plain, path, None if is_off else _copied(value)))
+        paths.append(set_path(plain, path, None if is_off else _copy_plain(value)))
     return plain, paths
 
 
-def _copied(plain: Any) -> Any:
+def _copy_plain(plain: Any) -> Any:
     """Copy the maps and lists of plain values; several times as fast as `copy.deepcopy`."""
     if isinstance(plain, dict):
-        return {key: _copied(value) for key, value in plain.items()}
-    return [_copied(item) for item in plain] if isinstance(plain, list) else plain
+        return {key: _copy_plain(value) for key, value in plain.items()}
+    return [_copy_plain(item) for item in plain] if isinstance(plain, list) else plain
 
 
 def validate(

@@ -62,13 +62,13 @@ class Names:
         """The name of each validator that has one. A name that several share gets the number."""
         given = {
             node: " ".join(name.split())
-            for node, name in enumerate(self._given())
-            if name.strip() not in ("", str(node)) and node not in self._replaced
+            for node, name in enumerate(self._given_names())
+            if name.strip() not in ("", str(node)) and node not in self._replaced_seats
         }
         uses = Counter(given.values())
         return {node: f"{name} #{node}" if uses[name] > 1 else name for node, name in given.items()}
 
-    def _given(self) -> Sequence[str]:
+    def _given_names(self) -> Sequence[str]:
         validators = self._scenario.validators
         how = self._scenario.consensus.dissemination
         if "name" in validators.labels or not isinstance(peer_source(how), GraphFile):
@@ -78,7 +78,7 @@ class Names:
         return [str(peers.nodes[node]["name"]) for node in range(len(peers))]
 
     @cached_property
-    def _replaced(self) -> frozenset[int]:
+    def _replaced_seats(self) -> frozenset[int]:
         """The seats that an attacker's identities may hold. Their owners did not attack."""
         validators = self._scenario.validators
         groups = groups_of(self._scenario.adversaries)
@@ -91,7 +91,7 @@ class Names:
     def _selecting_label(self, nodes: Sequence[int]) -> str:
         """Return the labels by which a fault or an attack selects exactly these validators."""
         scenario = self._scenario
-        if self._replaced.intersection(nodes):
+        if self._replaced_seats.intersection(nodes):
             return ""
         for entry in (*scenario.faults, *scenario.adversaries):
             selection = getattr(entry, "nodes", None)

@@ -228,7 +228,7 @@ def exceeded(uses: Iterable[ProviderUse]) -> list[str]:
     return [f"{use.region} needs {use.used * 100:.0f} % of the {use.name}" for use in over.values()]
 
 
-def crowded(scenario: Scenario) -> list[str]:
+def crowding_notes(scenario: Scenario) -> list[str]:
     """Name the limits on connections that the online agents exceed even if no gateway fails."""
     if (agents := scenario.agents) is None:
         return []
@@ -291,7 +291,7 @@ def fleet(scenario: Scenario) -> list[MachineGroup]:
         machine = simulated.machine
         is_assumed = machine is None or not runs_in(machine, provider)
         if is_assumed:
-            machine = _assumed(types, provider, simulated, memory)
+            machine = _default_type(types, provider, simulated, memory)
         groups.append(MachineGroup(region, machine, is_assumed, simulated, count))
     return groups
 
@@ -324,16 +324,16 @@ def edge_hardware(bits_per_s: int, servers: int, edges: int) -> Hardware:
 
 def edge_machine(types: Mapping[str, Machine], region: str, needed: Hardware) -> Machine | None:
     """Return the type that is assumed for an edge gateway."""
-    return _assumed(types, region.partition(":")[0], needed, BASE_MEMORY_BYTES)
+    return _default_type(types, region.partition(":")[0], needed, BASE_MEMORY_BYTES)
 
 
-def moved(scenario: Scenario, group: MachineGroup, region: str) -> MachineGroup:
+def move_group(scenario: Scenario, group: MachineGroup, region: str) -> MachineGroup:
     """Return the machines that the same validators would have in another region."""
     provider = region.partition(":")[0]
     if group.machine is not None and runs_in(group.machine, provider):
         return replace(group, region=region)
     types = machine_types(scenario.validators.machine_types)
-    machine = _assumed(types, provider, group.simulated, memory_bytes(scenario))
+    machine = _default_type(types, provider, group.simulated, memory_bytes(scenario))
     return replace(group, region=region, machine=machine, is_assumed=True)
 
 
@@ -342,7 +342,7 @@ def runs_in(machine: Machine, provider: str) -> bool:
     return machine.provider == provider if machine.provider else provider not in ("aws", "az")
 
 
-def _assumed(
+def _default_type(
     types: Mapping[str, Machine], provider: str, simulated: Hardware, memory: int
 ) -> Machine | None:
     """Return a provider's smallest type that suffices, or else its fastest.
@@ -393,7 +393,7 @@ def shortfalls(scenario: Scenario) -> list[str]:
     ]
     sites = scenario.clouds.recovery.sites if scenario.clouds else {}
     standbys = [
-        moved(scenario, each, sites[each.region]) for each in groups if each.region in sites
+        move_group(scenario, each, sites[each.region]) for each in groups if each.region in sites
     ]
     found += [
         f"{group.region} does not offer the machine type {group.machine.type}, so it cannot be "
@@ -440,7 +440,7 @@ def machine_warnings(scenario: Scenario) -> list[str]:
                 f"the table has no bandwidth for {machine.name}; `network.bandwidth` applies"
             )
     if named:
-        found += shortfalls(scenario) + crowded(scenario)
+        found += shortfalls(scenario) + crowding_notes(scenario)
     found = [f"validators.machine: {text}" for text in found]
     return found + [f"validators.disk: {text}" for text in full_disk(scenario)]
 

@@ -107,7 +107,7 @@ def run_factor(scenario: Scenario, kind: str, region: str | None = None) -> floa
     return factor
 
 
-def _held(scenario: Scenario, extra_of: Callable[[list[OverloadBurst]], float]) -> Scenario:
+def _flatten(scenario: Scenario, extra_of: Callable[[list[OverloadBurst]], float]) -> Scenario:
     """Replace the spikes by lasting ones. `extra_of` gives what some spikes add to a load of 1."""
     if scenario.agents is None or not spikes_of(scenario):
         return scenario
@@ -136,7 +136,7 @@ def _held(scenario: Scenario, extra_of: Callable[[list[OverloadBurst]], float]) 
 
 def at_mean(scenario: Scenario) -> Scenario:
     """Return the scenario with its spikes spread evenly over a month."""
-    return _held(scenario, lambda spikes: sum(_extra(s) * _share(s, MONTH_NS) for s in spikes))
+    return _flatten(scenario, lambda spikes: sum(_extra(s) * _share(s, MONTH_NS) for s in spikes))
 
 
 def at_fullest(scenario: Scenario, span_ns: float) -> Scenario:
@@ -152,7 +152,7 @@ def at_fullest(scenario: Scenario, span_ns: float) -> Scenario:
     def extra(spikes: list[OverloadBurst]) -> float:
         return min(_highest(spikes), sum(_extra(spike) * share(spike) for spike in spikes))
 
-    return _held(scenario, extra)
+    return _flatten(scenario, extra)
 
 
 def _highest(spikes: list[OverloadBurst]) -> float:
@@ -164,10 +164,10 @@ def _highest(spikes: list[OverloadBurst]) -> float:
 
 def at_peak(scenario: Scenario) -> Scenario:
     """Return the scenario in which each kind of request stays at each region's highest spike."""
-    return _held(scenario, _highest)
+    return _flatten(scenario, _highest)
 
 
-def spike_words(scenario: Scenario) -> Iterator[str]:
+def spike_texts(scenario: Scenario) -> Iterator[str]:
     """Yield each spike in words, with how often a month has it."""
     for spike in spikes_of(scenario):
         what = " and ".join(spike.kinds).replace("_", " ") or "load"

@@ -167,7 +167,7 @@ def read_document(
     if len(text) > (most := scale * MAX_CHARACTERS):
         errors.append(ScenarioError(file, 1, 1, f"longer than {most} characters"))
         return None
-    prepared = _prepared(text, file, errors)
+    prepared = _preprocess(text, file, errors)
     return None if prepared is None else _read(prepared, file, 1, 0, errors, scale)
 
 
@@ -226,7 +226,7 @@ def refuse_unsettled(root: YamlNode, errors: list[ScenarioError], advice: str = 
             line = item.place.line
 
 
-def _prepared(text: str, file: str, errors: list[ScenarioError]) -> str | None:
+def _preprocess(text: str, file: str, errors: list[ScenarioError]) -> str | None:
     """Return the text without `%YAML`, JSON comments and harmless tabs, or None after errors."""
     found = len(errors)
     lines = LINE_END.split(text)

@@ -21,7 +21,7 @@ from typing import Any, TypeVar, dataclass_transform
 from sim.settings import quantities, spellings
 from sim.settings.document import AmbiguousScalar, Scalar
 from sim.settings.quantities import Dimension, QuantityError
-from sim.settings.spellings import unwrapped
+from sim.settings.spellings import unquote
 
 Kind = TypeVar("Kind")
 
@@ -89,7 +89,7 @@ class Marker:
         return self.json_schema()
 
 
-def _bounded(marker: Quantity | Count | FixedPoint, number: int, written: object) -> int:
+def _check_bounds(marker: Quantity | Count | FixedPoint, number: int, written: object) -> int:
     """Return `number`, or raise QuantityError if it is outside the marker's bounds."""
     if number < marker.minimum:
         limit = marker.plain(marker.minimum)
@@ -122,7 +122,7 @@ class Quantity(Marker):
         return value
 
     def parse(self, value: object) -> int:
-        return _bounded(self, self.dimension.parse(value), value)
+        return _check_bounds(self, self.dimension.parse(value), value)
 
     def plain(self, value: int) -> str:
         return self.dimension.format(value)
@@ -192,7 +192,7 @@ class Count(Marker):
     def parse(self, value: object) -> int:
         if isinstance(value, bool) or not isinstance(value, int):
             raise QuantityError(f"expected a whole number from {self.minimum} to {self.maximum}")
-        return _bounded(self, value, value)
+        return _check_bounds(self, value, value)
 
     def json_schema(self) -> dict[str, Any]:
         return {"type": "integer", "minimum": self.minimum, "maximum": self.maximum}
@@ -211,7 +211,7 @@ class FixedPoint(Marker):
         return value if number is None else spellings.plain_decimal(number)
 
     def parse(self, value: object) -> int:
-        return _bounded(self, quantities.parse_decimal(value, self.scale), value)
+        return _check_bounds(self, quantities.parse_decimal(value, self.scale), value)
 
     def plain(self, value: int) -> Decimal | int:
         text = quantities.format_decimal(value, self.scale)
@@ -267,7 +267,7 @@ class Text(Marker):
             return str(value) if value.is_text else value
         if not isinstance(value, str) or not self.pattern or re.fullmatch(self.pattern, value):
             return value
-        return unwrapped(value)
+        return unquote(value)
 
     def parse(self, value: object) -> str:
         if not isinstance(value, str):

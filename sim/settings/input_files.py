@@ -16,7 +16,7 @@ from datetime import timedelta
 from pathlib import Path, PurePosixPath
 from typing import Any, TypeVar
 
-from sim.text import LINE_END, TextError, decoded
+from sim.text import LINE_END, TextError, decode_text
 
 Named = TypeVar("Named", bound=str)
 
@@ -113,7 +113,7 @@ def frame_input(frame: Any) -> InputPath | None:
         text = cells.to_csv(index=not is_numbered, lineterminator="\n")
     else:
         return None
-    return _generated("frame-{}.csv", text.encode())
+    return _generated_input("frame-{}.csv", text.encode())
 
 
 def graph_input(graph: Any) -> InputPath | None:
@@ -137,10 +137,10 @@ def graph_input(graph: Any) -> InputPath | None:
     plain.graph.update(texts(own))
     plain.add_nodes_from((node, texts(it)) for node, it in graph.nodes.data())
     plain.add_edges_from((a, b, texts(it)) for a, b, it in graph.edges.data())
-    return _generated("graph-{}.graphml", "\n".join(nx.generate_graphml(plain)).encode())
+    return _generated_input("graph-{}.graphml", "\n".join(nx.generate_graphml(plain)).encode())
 
 
-def _generated(name: str, content: bytes) -> InputPath:
+def _generated_input(name: str, content: bytes) -> InputPath:
     path = InputPath(name.format(hashlib.sha256(content).hexdigest()[:12]))
     path.origin = Path(path).absolute()
     if len(content) > MAX_BYTES:
@@ -160,7 +160,7 @@ def copy_name(text: str) -> str:
     return f"inputs/{digest}-{last}".rstrip("-")
 
 
-def renamed(found: Named, text: str) -> Named:
+def rename_input(found: Named, text: str) -> Named:
     """Return an input, or a user's class, under another name and with the same files."""
     other = type(found)(text)
     vars(other).update(vars(found))
@@ -178,7 +178,7 @@ def input_text(path: str) -> str:
     if found.content is None:
         raise ValueError(f"`{path}`: {found.problem or 'a folder, not a file'}")
     try:
-        return LINE_END.sub("\n", decoded(found.content))
+        return LINE_END.sub("\n", decode_text(found.content))
     except TextError as error:
         flaw = error.flaws[0]
         raise ValueError(f"{path}:{flaw.line}:{flaw.column}: {flaw.message}") from None

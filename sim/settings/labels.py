@@ -63,7 +63,7 @@ def _text(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def folded(value: str) -> str:
+def fold_label(value: str) -> str:
     """Return the form in which two values of a label are compared."""
     return " ".join(unicodedata.normalize("NFKC", value).casefold().split()).removesuffix(".")
 
@@ -72,7 +72,7 @@ def label_named(name: str, labels: LabelColumns) -> str | None:
     """Return the label that `name` refers to, as the file spells it, or None if there is none."""
 
     def bare(text: str) -> str:
-        return re.sub(r"[ _-]", "", folded(text))
+        return re.sub(r"[ _-]", "", fold_label(text))
 
     return name if name in labels else next((n for n in labels if bare(n) == bare(name)), None)
 
@@ -81,9 +81,9 @@ def labelled(wanted: Wanted, labels: LabelColumns) -> list[int]:
     """Return the validators that have one of the wanted values of every wanted label, ascending."""
     chosen: set[int] | None = None
     for name, values in wanted:
-        accepted = set(map(folded, values))
+        accepted = set(map(fold_label, values))
         column = labels.get(label_named(name, labels) or "", ())
-        found = {index for index, value in enumerate(column) if folded(value) in accepted}
+        found = {index for index, value in enumerate(column) if fold_label(value) in accepted}
         chosen = found if chosen is None else chosen & found
     return sorted(chosen or ())
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from sim.settings.distributions import Instant
 from sim.settings.fields import is_settings, kinds_of, members_of, without_none
-from sim.settings.spellings import folded, hint
+from sim.settings.spellings import fold_word, hint
 
 TIME_KEYS = {"at": "start", "start": "at", "until": "end", "end": "until"}
 """Faults and attacks have different keys for their start and end. Each maps to the other's."""
@@ -67,7 +67,7 @@ def time_aliases(kind: Any) -> dict[str, str]:
 def key_hint(kind: Any, word: str) -> str:
     """Return what somebody may have meant by a key that a class of settings does not have."""
     known = members_of(kind)
-    usual = [key for key, words in _USUAL_WORDS.items() if folded(word) in _folded_words(words)]
+    usual = [key for key, words in _USUAL_WORDS.items() if fold_word(word) in _folded_words(words)]
     here = [key for key in usual if key in known]
     meant = here[:1] or _one_level_down(kind, usual) or _one_level_down(kind, [word])
     if 0 < len(meant) <= _MOST_HINTS:
@@ -76,7 +76,7 @@ def key_hint(kind: Any, word: str) -> str:
 
 
 def _folded_words(words: str) -> list[str]:
-    return [folded(word) for word in words.split()]
+    return [fold_word(word) for word in words.split()]
 
 
 def _one_level_down(kind: Any, keys: list[str]) -> list[str]:

@@ -92,9 +92,9 @@ class Dimension:
 
         An estimate that is not known to so many digits is given as its range.
         """
-        return " to ".join(self._rounded(each, digits) for each in shown_values(value, digits))
+        return " to ".join(self._rounded_text(each, digits) for each in shown_values(value, digits))
 
-    def _rounded(self, value: int, digits: int) -> str:
+    def _rounded_text(self, value: int, digits: int) -> str:
         rounded = round(value, min(0, digits - len(str(abs(value)))))
         scales = [
             (scale, unit) for unit, scale in self.units.items() if set(str(scale)) <= set("01/")
@@ -146,7 +146,7 @@ def _decimal(value: Fraction) -> str | None:
     return f"{digits[:-places]}.{digits[-places:]}" if places else digits
 
 
-def _words(**words: str) -> dict[str, str]:
+def _unit_spellings(**words: str) -> dict[str, str]:
     """Return the unit for each word, given the words for each unit."""
     return {word: unit for unit, listed in words.items() for word in listed.split()}
 
@@ -162,7 +162,7 @@ DURATION = Dimension(
         **_table(s=10**9, ms=10**6, us=10**3, ns=1),
     },
     "80 ms",
-    spellings=_words(
+    spellings=_unit_spellings(
         d="d day days",
         h="h hr hrs hour hours",
         min="min mins minute minutes",
@@ -182,7 +182,7 @@ SIZE = Dimension(
         **_table(GB=10**9, MB=10**6, kB=10**3, B=1),
     },
     "256 KiB",
-    spellings=_words(GiB="gib", MiB="mib", KiB="kib", B="byte bytes"),
+    spellings=_unit_spellings(GiB="gib", MiB="mib", KiB="kib", B="byte bytes"),
     unclear={
         **dict.fromkeys(("KB", "K", "k"), "1000 bytes are `kB`, 1024 are `KiB`"),
         "M": "1000**2 bytes are `MB`, 1024**2 are `MiB`",

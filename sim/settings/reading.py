@@ -52,7 +52,7 @@ def read_fields(
     """
     from pydantic import ValidationError
 
-    plain = _completed(plain, kind)
+    plain = _fill_defaults(plain, kind)
     findings = [_unknown_key(kind, (key,)) for key in plain if key not in members_of(kind)]
     valid: dict[str, Any] = {}
     for item in dataclasses.fields(kind):
@@ -62,7 +62,7 @@ def read_fields(
                 valid[key] = _reader(kind, key).validate_python(plain[key])
             except ValidationError as errors:
                 for error in errors.errors():
-                    findings += _in_words(kind, (key, *error["loc"]), error)
+                    findings += _error_findings(kind, (key, *error["loc"]), error)
         elif rest is not None:
             valid[key] = getattr(rest, item.name)
         elif item.default is not dataclasses.MISSING:
@@ -72,7 +72,7 @@ def read_fields(
     return valid, findings
 
 
-def _completed(plain: Mapping[str, Any], kind: Any) -> dict[str, Any]:
+def _fill_defaults(plain: Mapping[str, Any], kind: Any) -> dict[str, Any]:
     """Complete each nested map of settings from the default of the field that holds it.
 
     For a field whose default is a batch of 2,000 items, `{age: 1 s}` keeps the 2,000 items rather
@@ -81,7 +81,7 @@ def _completed(plain: Mapping[str, Any], kind: Any) -> dict[str, Any]:
     completed = dict(plain)
     for key, (inner, default) in _inner_settings(kind).items():
         if isinstance(given := completed.get(key), Mapping):
-            completed[key] = _completed({**default, **given}, inner)
+            completed[key] = _fill_defaults({**default, **given}, inner)
     return completed
 
 
@@ -96,7 +96,7 @@ def _inner_settings(kind: Any) -> dict[str, tuple[Any, dict[str, Any]]]:
     return found
 
 
-def _in_words(kind: Any, location: tuple[str | int, ...], error: Any) -> list[Finding]:
+def _error_findings(kind: Any, location: tuple[str | int, ...], error: Any) -> list[Finding]:
     path = tuple(step for step in location if not _is_tag(step))
     given = error["input"]
     context = error.get("ctx", {})

@@ -57,7 +57,7 @@ def _with_plain_quotes(match: re.Match[str]) -> str:
     return f'{before}"{match["text"]}"'
 
 
-def unwrapped(text: str) -> str:
+def unquote(text: str) -> str:
     """Return a word, a name or a number without surrounding spaces and quotes."""
     text = _INVISIBLE.sub("", _ODD_BLANK.sub(" ", text)).translate(_LOOKS).strip()
     if len(text) > 2 and text[0] in _QUOTES and text[-1] in _QUOTES:
@@ -103,9 +103,9 @@ SHORT_COUNT = rf"^[0-9]+(\.[0-9]+)? ?({'|'.join(_MULTIPLES)})$"
 """The pattern of a count such as `2.5M`, for the JSON Schema."""
 
 
-def folded(word: str) -> str:
+def fold_word(word: str) -> str:
     """Return a word in lower case, without hyphens, underscores and spaces."""
-    return re.sub(r"[-_ ]", "", unwrapped(word).casefold())
+    return re.sub(r"[-_ ]", "", unquote(word).casefold())
 
 
 def one_of(word: str, names: Iterable[str]) -> str:
@@ -113,7 +113,7 @@ def one_of(word: str, names: Iterable[str]) -> str:
     names = list(names)
     if word in names:
         return word
-    meant = [name for name in names if folded(name) == folded(word)]
+    meant = [name for name in names if fold_word(name) == fold_word(word)]
     return meant[0] if len(meant) == 1 else word
 
 
@@ -131,7 +131,7 @@ def hint(
 
 def flag(word: str) -> bool | None:
     """Return the boolean that a word stands for, or None."""
-    word = unwrapped(word).lower()
+    word = unquote(word).lower()
     if word in YES:
         return True
     return False if word in NO else None
@@ -139,11 +139,11 @@ def flag(word: str) -> bool | None:
 
 def number(text: str) -> Decimal | None:
     """Return the number that a text spells, or None. Raises QuantityError if it is ambiguous."""
-    text = unwrapped(text)
+    text = unquote(text)
     if len(text) > MAX_LENGTH:
         return None
     sign, digits = (text[0], text[1:]) if text[:1] in ("-", "+") else ("", text)
-    found = _unsigned(digits)
+    found = _parse_unsigned(digits)
     if found is None:
         return None
     return -found if sign == "-" else found
@@ -154,7 +154,7 @@ def short_count(text: str) -> int | None:
 
     Raises QuantityError if it is ambiguous, or not a whole number.
     """
-    typed = unwrapped(text)
+    typed = unquote(text)
     parts = _PARTS.fullmatch(typed) if len(typed) <= MAX_LENGTH else None
     if parts is None or parts["unit"] not in (*_MULTIPLES, "m"):
         return None
@@ -183,7 +183,7 @@ def count(value: int | str) -> int:
     return int(found)
 
 
-def _unsigned(text: str) -> Decimal | None:
+def _parse_unsigned(text: str) -> Decimal | None:
     if _PLAIN.fullmatch(text):
         # A leading zero means octal in YAML 1.1.
         return None if re.match(r"0[0-9]", text) else Decimal(text)
@@ -222,7 +222,7 @@ def quantity(text: str, dimension: Dimension) -> str | Decimal | int:
 
     Raises QuantityError if the number or the unit is ambiguous.
     """
-    typed = unwrapped(text)
+    typed = unquote(text)
     if len(typed) > MAX_LENGTH:
         return text
     clock = _CLOCK.fullmatch(typed)

@@ -46,7 +46,7 @@ def tree_of(
         if value is None and path and str(path[0]).partition(".")[0] == "sweep":
             return YamlNode(place, NullValue("None"))
         if isinstance(value, type):
-            value = _named(value, place, path)
+            value = _class_value(value, place, path)
         elif (file := frame_input(value)) is not None:
             value = file
         elif (file := graph_input(value)) is not None:
@@ -75,7 +75,7 @@ def tree_of(
     return node(value, path)
 
 
-def _named(given: type, place: SourcePlace, path: Path) -> object:
+def _class_value(given: type, place: SourcePlace, path: Path) -> object:
     """Return what a file says for a class: its name as a `kind`, or a section with that kind."""
     try:
         kind = kind_of(given)

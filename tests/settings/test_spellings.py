@@ -11,7 +11,7 @@ import pytest
 from sim.scenario.model import Scenario
 from sim.scenario.schema import classes_in
 from sim.settings.fields import members_of, without_none
-from sim.settings.spellings import folded
+from sim.settings.spellings import fold_word
 
 Load = Callable[..., Scenario]
 Errors = Callable[..., list[str]]
@@ -233,10 +233,10 @@ def test_text_that_loads_as_it_stands_is_taken_as_it_stands(loaded: Load, minima
 
 def test_no_two_keys_or_words_are_spelled_alike() -> None:
     for kind in classes_in(Scenario):
-        keys = [folded(key) for key in members_of(kind)]
+        keys = [fold_word(key) for key in members_of(kind)]
         assert len(set(keys)) == len(keys), kind
         for annotation in members_of(kind).values():
             annotation = without_none(annotation)
             if typing.get_origin(annotation) is typing.Literal:
-                words = [folded(word) for word in typing.get_args(annotation)]
+                words = [fold_word(word) for word in typing.get_args(annotation)]
                 assert len(set(words)) == len(words), kind

@@ -15,7 +15,7 @@ from sim.analysis.cost.disk import DiskUse, disk_use
 from sim.analysis.cost.lines import EGRESS, ITEMS, MONTH_S, TRAFFIC, BillLine
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
 from sim.analysis.cost.prices import PriceSource as PriceSource
-from sim.analysis.cost.usage import Usage, complete_replicates, measured
+from sim.analysis.cost.usage import Usage, complete_replicates, usage_of
 from sim.analysis.diagnosis.limits import RunLimits, with_effect
 from sim.analysis.formatting import capitalised, plural, rounded
 from sim.analysis.frames import check_place
@@ -27,7 +27,7 @@ from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names, place_texts
 from sim.scenario.sizing import MachineGroup
-from sim.scenario.spikes import spike_words, spikes_of
+from sim.scenario.spikes import spike_texts, spikes_of
 from sim.world.cloud.limits import beyond_quota, tunnel_units
 
 GROUPINGS: dict[str, Callable[[BillLine], str]] = {
@@ -174,7 +174,7 @@ class MonthlyCosts(Displayed):
                 "The load changes with time, and the bill is for its mean. The machines must carry "
                 f"the peak of {peak}."
             )
-        if spikes := "; ".join(spike_words(self.scenario)).replace(" %", "%"):
+        if spikes := "; ".join(spike_texts(self.scenario)).replace(" %", "%"):
             notes.append(f"The month of this bill has {spikes}.")
         if self.disk.growth_bytes_per_day:
             kept = f"The bill is for keeping only {self.disk.retention} of the chain."
@@ -251,7 +251,7 @@ def _quantity(lines: Sequence[BillLine]) -> str:
     return f"{rounded(total / 1024, 3)} TiB" if total >= 1024 else f"{rounded(total, 3)} GiB"
 
 
-def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> MonthlyCosts:
+def price_usage(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> MonthlyCosts:
     """Return the bill of a scenario at some usage, which need not come from a run of it."""
     table = price_table(prices)
     groups = sizing.fleet(scenario)
@@ -269,7 +269,7 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Mont
     disk = disk_use(scenario, groups, usage.growth, table)
     warnings = [
         *_missing(lines, [*groups, *sizing.edge_fleet(scenario)]),
-        *_unused(table, scenario, lines),
+        *_unused_prices(table, scenario, lines),
         *(f"{text}." for text in sizing.shortfalls(scenario)),
         *too_few_cores(scenario, groups, usage.busy_cores),
         *_beyond_limits(scenario, usage),
@@ -308,7 +308,7 @@ def _missing(lines: Sequence[BillLine], groups: Sequence[MachineGroup]) -> Itera
         )
 
 
-def _unused(prices: Prices, scenario: Scenario, lines: Sequence[BillLine]) -> Iterator[str]:
+def _unused_prices(prices: Prices, scenario: Scenario, lines: Sequence[BillLine]) -> Iterator[str]:
     """Report the rows of a user's table with unknown names, and a table that changes nothing."""
     if unknown := unknown_names(prices, scenario):
         yield (
@@ -394,7 +394,7 @@ def bill(
         raise RunError(f"{run.path.name}: this is a sweep; choose a point from 0 to {last}")
     check_place(run, point := point or 0, replicate)
     scenario = stored_scenario(run).points()[point].scenario
-    found = priced(scenario, measured(run, point, replicate), table)
+    found = price_usage(scenario, usage_of(run, point, replicate), table)
     results = results_of(run).of_point(point)
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     verdicts = [results[n].verdict for n in numbers if n in results and results[n].verdict != "met"]

@@ -102,13 +102,13 @@ class DiskUse:
         backups = self.backups
         whole = _dollars(usd + backups.usd_per_day)
         items = "volumes and backups" if backups.usd_per_day else "volumes"
-        words = f"Each further day of history adds {whole} per month in {items}."
+        text = f"Each further day of history adds {whole} per month in {items}."
         if backups.usd_until_interval >= 0.01:
-            words += (
+            text += (
                 f" Backups first grow faster, by {_dollars(backups.usd_until_interval)} in all, "
                 f"until the history covers the {span_text(backups.interval_s)} between two of them."
             )
-        return words
+        return text
 
     def warnings(self) -> Iterator[str]:
         """Yield a sentence if the disk is too small for the retention."""

@@ -128,7 +128,7 @@ def _with_standbys(
         if (
             site := recovery.sites.get(group.region) if recovery.sites else group.region
         ) is not None:
-            yield site, sizing.moved(scenario, group, site), True
+            yield site, sizing.move_group(scenario, group, site), True
 
 
 def machine_lines(

@@ -204,7 +204,7 @@ def price_table(file: PriceSource = None) -> Prices:
         raise TableErrors([ScenarioError("prices", 0, 0, problem) for problem in problems])
     path = frame_input(keys["file"]) or os.fspath(keys["file"])
     own, account = _own_prices(replace(TableFile(**valid), file=path))
-    return Prices((_indexed(own), _built_in()), account)
+    return Prices((_index_prices(own), _built_in()), account)
 
 
 def candidates(scenario: Scenario, region: str, prices: Prices | None = None) -> list[Machine]:
@@ -219,7 +219,7 @@ def candidates(scenario: Scenario, region: str, prices: Prices | None = None) ->
     return [machine for _, machine in sorted(priced, key=lambda pair: pair[0])]
 
 
-def _indexed(prices: Iterable[Price]) -> _Rows:
+def _index_prices(prices: Iterable[Price]) -> _Rows:
     rows: dict[tuple[str, str, str, str], Tiers] = {}
     for price in sorted(prices, key=lambda price: price.above_gib):
         key = (price.item, price.type.lower(), price.origin, price.destination)
@@ -231,7 +231,7 @@ def _indexed(prices: Iterable[Price]) -> _Rows:
 def _built_in() -> _Rows:
     with _BUILT_IN.open(encoding="utf-8", newline="") as file:
         rows = list(csv.reader(file))[1:]
-    return _indexed(
+    return _index_prices(
         Price(item, kind, origin, to, float(above or 0), float(usd), *rest)
         for item, kind, origin, to, above, usd, *rest in rows
     )
@@ -262,12 +262,12 @@ def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
         item = texts["item"][row].lower() or implied
         to = "" if to.lower() == "internet" else _place(to)
         key = Price(item, kind.rpartition(":")[2], _place(origin), to, above[row], 0)
-        told = {role: texts[role][row] for role in ("source", "date", "note")}
-        if told["source"].lower() in (*NO_VALUE, "assumed", "assumption", "guess", "tbd"):
-            told["source"] = ""
+        provenance = {role: texts[role][row] for role in ("source", "date", "note")}
+        if provenance["source"].lower() in (*NO_VALUE, "assumed", "assumption", "guess", "tbd"):
+            provenance["source"] = ""
         if (usd := _usd(table, row, usd_column, item, *cell)) is None:
             continue
-        price = replace(key, usd=usd, **told)  # type: ignore[arg-type]
+        price = replace(key, usd=usd, **provenance)  # type: ignore[arg-type]
         for role, problem in _problems(price):
             table.complain(row, table.find(role) or usd_column, problem)
         if key in found and abs(found[key][1].usd - usd) > 1e-9 * abs(usd):
@@ -296,7 +296,7 @@ def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
 
 
 def _usd(
-    table: CellTable, row: int, column: str, item: str, amount: Decimal, said: Notation
+    table: CellTable, row: int, column: str, item: str, amount: Decimal, stated: Notation
 ) -> float | None:
     """Return a price in dollars for the unit of its item, or note an error."""
     hour = DURATION.units["h"]
@@ -309,28 +309,28 @@ def _usd(
     usual = {kind: size for kind, size in usual.items() if has[kind]}
     usual |= dict.fromkeys((item, "unit", *(["instance"] * (item == "machine"))), Fraction(1))
     usual |= dict.fromkeys(("signature", "request"), Fraction(10**4)) if item == "signature" else {}
-    terms = (*said.of, *said.per)
+    terms = (*stated.of, *stated.per)
     kinds = [kind for kind, _ in terms if kind]
     # `price (NOK)` and `price (3 year term)` say something that is not understood.
     remarks = "" if table.stated_unit(column) else " ".join(BRACKETS.findall(column))
     is_clear = not (
-        said.unclear
-        or said.nouns
+        stated.unclear
+        or stated.nouns
         or notation(remarks).nouns
-        or (said.of and re.search("[0-9]", column))
+        or (stated.of and re.search("[0-9]", column))
     )
     is_clear &= len(kinds) == len(set(kinds)) and set(kinds) <= usual.keys()
     is_clear &= item != "signature" or not terms or bool({"signature", "request"} & set(kinds))
-    if said.currency not in ("", "$", "USD"):
-        advice = f"give its value in dollars, as in `units: {{{said.currency}: RATE USD}}`"
-        table.complain(row, column, f"the price is in {said.currency}; {advice}")
-    elif (word := said.unclear or table.heading(column, _AS_BILLED).unclear) in _BITS_OR_BYTES:
+    if stated.currency not in ("", "$", "USD"):
+        advice = f"give its value in dollars, as in `units: {{{stated.currency}: RATE USD}}`"
+        table.complain(row, column, f"the price is in {stated.currency}; {advice}")
+    elif (word := stated.unclear or table.heading(column, _AS_BILLED).unclear) in _BITS_OR_BYTES:
         advice = f"`units: {{{word}: {word[0]}iB}}` or `units: {{{word}: 0.125 {word[0]}B}}`"
         table.complain(row, column, f"`{word}` may mean bytes or bits; add {advice}")
     elif not is_clear and item in UNITS:
         advice = f"add `units: {{usd: CURRENCY per UNIT}}`, such as USD per {UNITS[item]}"
-        if said.nouns:
-            advice = f"say what the word means, as in `units: {{{said.nouns[0]}: RATE USD}}`"
+        if stated.nouns:
+            advice = f"say what the word means, as in `units: {{{stated.nouns[0]}: RATE USD}}`"
         table.complain(row, column, f"this may not be dollars for one {item}; {advice}")
     else:
         sizes = size_of(tuple((kind, usual.get(kind, Fraction(1))) for kind in kinds))
@@ -341,7 +341,7 @@ def _usd(
 def _volumes_gib(table: CellTable, column: str) -> list[float]:
     """Return the volumes at which tiers begin. They are in GiB unless another unit is written."""
     volumes = [0.0] * len(table)
-    for row, cell in enumerate(table.written(column, lambda said: False, _AS_BILLED)):
+    for row, cell in enumerate(table.written(column, lambda stated: False, _AS_BILLED)):
         if cell and (cell[1].nouns or cell[1].unclear or any(k != "data" for k, _ in cell[1].of)):
             table.complain(row, column, "expected a volume, such as `10 TiB`")
         elif cell:

@@ -65,7 +65,7 @@ class Usage:
         return {pair: VOLUME_MARGIN * rate for pair, rate in self.peak_rates().items()}
 
 
-def measured(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
+def usage_of(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
     """Return the usage of a replicate, or the mean over the complete replicates of a point.
 
     Raises RunError if there is no such replicate, and for a run of real validators.
@@ -119,10 +119,10 @@ def _of_replicate(data: RunData) -> Usage:
     seconds = end_ns / SECOND_NS - first
     settled = pl.col("second").is_between(first, (end_ns - 1) // SECOND_NS)
     traffic = data.table("traffic").filter(settled)
-    offered = _offered(data.scenario, traffic, first, end_ns)
-    load = MeanLoad(data.scenario, _carried(data, offered, first, end_ns))
-    count, size, payload, transactions = _committed(data, first * SECOND_NS, end_ns)
-    lacking = _unrecorded(data, traffic, payload, seconds)
+    offered = _offered_rates(data.scenario, traffic, first, end_ns)
+    load = MeanLoad(data.scenario, _sustained_rates(data, offered, first, end_ns))
+    count, size, payload, transactions = _commit_rates(data, first * SECOND_NS, end_ns)
+    lacking = _estimate_batches(data, traffic, payload, seconds)
     flows = _flows(data.scenario, traffic, seconds, load)
     more = load.factor("batches")
     for (lane, source, target), rate in lacking.items():
@@ -151,7 +151,7 @@ def _of_replicate(data: RunData) -> Usage:
     )
 
 
-def _offered(
+def _offered_rates(
     scenario: Scenario, traffic: pl.LazyFrame, first: int, end_ns: int
 ) -> dict[tuple[str, str], float]:
     """Return the requests per second from the second `first` to `end_ns`, by kind and region."""
@@ -163,7 +163,7 @@ def _offered(
     return _sums(asked, "messages", seconds, "kind", "source_region")
 
 
-def _carried(
+def _sustained_rates(
     data: RunData, offered: dict[tuple[str, str], float], first: int, end_ns: int
 ) -> dict[tuple[str, str], float]:
     """Reduce the offered rates by the part of a spike that was refused, or that still waits."""
@@ -208,7 +208,7 @@ def _answers(traffic: pl.LazyFrame, answer_bytes: int) -> pl.LazyFrame:
     )
 
 
-def _committed(data: RunData, first_ns: int, end_ns: int) -> list[float]:
+def _commit_rates(data: RunData, first_ns: int, end_ns: int) -> list[float]:
     """Return the committed blocks, their bytes, their payload and their transactions per second.
 
     The rates are measured from one proposal to another, so that neither the commit latency nor a
@@ -228,7 +228,7 @@ def _committed(data: RunData, first_ns: int, end_ns: int) -> list[float]:
     return [total * SECOND_NS / span_ns for total in totals.row(0)]
 
 
-def _unrecorded(
+def _estimate_batches(
     data: RunData, traffic: pl.LazyFrame, payload: float, seconds: float
 ) -> dict[tuple[str, str, str], float]:
     """Estimate the batches between validators, for a run of a release that did not record them.

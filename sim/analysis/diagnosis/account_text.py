@@ -20,7 +20,7 @@ from sim.analysis.formatting import DIGITS, plural, time_text
 from sim.scenario.names import Names
 from sim.settings.quantities import SIZE
 
-_WORDS = {
+_PHRASES = {
     FailureKind.DOWN: ("{} down", "due to"),
     FailureKind.FROZEN: ("{} frozen", "due to"),
     FailureKind.CANNOT_SIGN: ("could not sign", "due to"),
@@ -122,8 +122,8 @@ def _reason(views: Sequence[FailedView], causes: Sequence[Cause], names: Names) 
 
 def predicate(failure: FailureKind, causes: Sequence[Cause], validators: int) -> str:
     """Return how validators failed a view, as a predicate such as `were down due to ...`."""
-    words, link = _WORDS[failure]
-    deed = words.format("were" if validators > 1 else "was")
+    phrase, link = _PHRASES[failure]
+    deed = phrase.format("were" if validators > 1 else "was")
     return f"{deed} {link} {listed(each.name for each in causes)}" if causes else deed
 
 

@@ -83,10 +83,10 @@ def account_of(
 ) -> Account:
     """Return the account of a period. `parts` divides it where the faults and attacks change."""
     lost = {each: part for each, part in sorted(parts.items()) if part.lacks_quorum}
-    without_quorum = _joined(list(lost))
+    without_quorum = _join_adjacent(list(lost))
     has_views = _has_views(course)
     views = _ViewFailures(course, period, without_quorum, situation_at)
-    failed = {each.place: views.explained(each) for each in views.failed if has_views}
+    failed = {each.place: views.explain_view(each) for each in views.failed if has_views}
     places = [place for place, each in failed.items() if each.failure != FailureKind.NO_QUORUM]
     return Account(
         *period,
@@ -122,7 +122,7 @@ def _has_views(course: RunCourse) -> bool:
     return has_rows or (is_pbft and "rounds" not in course.recorded.damaged)
 
 
-def _joined(periods: Sequence[Period]) -> list[Period]:
+def _join_adjacent(periods: Sequence[Period]) -> list[Period]:
     """Join the periods of an ordered list that follow each other without a gap."""
     found: list[Period] = []
     for start_ns, end_ns in periods:
@@ -136,13 +136,13 @@ def _absences(parts: Sequence[Situation]) -> list[Absence]:
     """Return who could not vote at some times, the heaviest group first."""
     shares: dict[Hindrance, dict[int, float]] = {}
     for part in parts:
-        for node, found in _hindered(part):
+        for node, found in _hindered_voters(part):
             shares.setdefault(found, {})[node] = float(part.weights[node])
     groups = (Absence(*why, tuple(sorted(who)), sum(who.values())) for why, who in shares.items())
     return sorted(groups, key=lambda each: -each.share)
 
 
-def _hindered(part: Situation) -> Iterator[tuple[int, Hindrance]]:
+def _hindered_voters(part: Situation) -> Iterator[tuple[int, Hindrance]]:
     """Yield the members that could not vote and, if a quorum could, those that were slow."""
     is_missing = (part.down | part.silent | part.is_cut_off) & (part.weights > 0)
     for node in np.flatnonzero(is_missing).tolist():
@@ -191,7 +191,7 @@ class _ViewFailures:
         # A user's protocol may pace its views in any way, so its last one may not be overdue.
         return is_last and is_overdue and not isinstance(self._protocol, protocols.OwnProtocol)
 
-    def explained(self, view: _View) -> FailedView:
+    def explain_view(self, view: _View) -> FailedView:
         """Return a failed view with the first thing that the tables show to have hindered it."""
         place = (*view.key, view.from_ns, view.to_ns)
         if any(start < view.to_ns and view.from_ns < end for start, end in self._without_quorum):

@@ -69,10 +69,10 @@ class NamedFault(Cause):
 
 def fault_text(kind: str, given_name: str | None) -> str:
     """Return a fault as a noun, by the name that its user gave it or else by its kind."""
-    words = kind.replace("_", " ")
+    noun = kind.replace("_", " ")
     if given_name in (None, kind):
-        return f"the fault “{words}”"
-    return f"the {words} “{given_name}”"
+        return f"the fault “{noun}”"
+    return f"the {noun} “{given_name}”"
 
 
 def fault_cause(scenario: Scenario, index: int) -> Cause:

@@ -22,8 +22,8 @@ from sim.analysis.diagnosis.experiments import Obstacle
 from sim.analysis.diagnosis.removal import Finding
 from sim.analysis.diagnosis.wording import (
     INHERENT,
-    RELIEF,
     UNKNOWN,
+    UPGRADE_FACTOR,
     Certainty,
     Incident,
     IncidentKind,
@@ -53,7 +53,7 @@ _DOUBTS = {
 }
 _CHANGES = {
     ADAPTIVE_QUORUM: "a fixed quorum",
-    VIEW_TIMER: f"a view timer {RELIEF} times as long",
+    VIEW_TIMER: f"a view timer {UPGRADE_FACTOR} times as long",
     FIREWALL: "an open firewall",
     GRAPH: "direct links between all validators",
     FLOW_LIMIT: "unlimited flows",
@@ -154,7 +154,7 @@ class Conclusion:
         doubt = "probably " if self.answer.doubt else ""
         if not self.causes:
             return f"{doubt}{INHERENT}" if self.entries else UNKNOWN
-        text = listed(_named(c, clause(c)) for c in self.causes if c != ADAPTIVE_QUORUM)
+        text = listed(_cause_clause(c, clause(c)) for c in self.causes if c != ADAPTIVE_QUORUM)
         if ADAPTIVE_QUORUM in self.causes:
             text += f"{', after' if text else ''} the quorum had risen ({ADAPTIVE_QUORUM})"
         text = text.strip() + (f", so {so}" if so else "")
@@ -237,8 +237,8 @@ class Conclusion:
 
 def _change_text(setting: Cause) -> str:
     part = "links" if setting.is_link else "CPUs"
-    return _CHANGES.get(setting, f"{part} {RELIEF} times as fast")
+    return _CHANGES.get(setting, f"{part} {UPGRADE_FACTOR} times as fast")
 
 
-def _named(cause: Cause, clause: str) -> str:
+def _cause_clause(cause: Cause, clause: str) -> str:
     return cause.behind(clause) if clause else f"{cause.name} took effect"

@@ -123,11 +123,11 @@ class Experiments:
         """Return the stored or a new finding, or the reason why there is none."""
         if not question.suspects and not question.settings:
             return Finding("inherent")
-        finding = self._known(question)
+        finding = self._stored_finding(question)
         is_open = finding is None or (self._test and not _is_settled(finding))
         if is_open:
             name = repr(question.effect)
-            self._costs_s = self._stored().costs_s | self._costs_s | {name: 0.0}
+            self._costs_s = self._stored_answers().costs_s | self._costs_s | {name: 0.0}
             self._spent_s = others_s = sum(self._costs_s.values())
             if obstacle := self._obstacle(question.effect):
                 return finding or obstacle
@@ -241,7 +241,7 @@ class Experiments:
 
     def _search(self, question: Question) -> Finding:
         try:
-            question = self._sharpened(question)
+            question = self._refine_question(question)
             finding = self._of_lost_quorum(question) or self._of_the_whole_effect(question)
         except Exception as error:
             # A user's code or a missing input must not keep the rest of the run from being shown.
@@ -251,7 +251,7 @@ class Experiments:
             finding = Finding("unrepeatable")
         return replace(finding, was_requested=bool(self._test))
 
-    def _sharpened(self, question: Question) -> Question:
+    def _refine_question(self, question: Question) -> Question:
         """Ask about a halt instead of a final stall, if the chain stays silent in a longer run.
 
         A few failed leaders can imitate a stall that the end of the run cuts short, but no halt.
@@ -419,7 +419,7 @@ class Experiments:
 
     # -- storage ------------------------------------------------------------------------------
 
-    def _stored(self) -> _Stored:
+    def _stored_answers(self) -> _Stored:
         """Return what the file holds, or nothing if it is damaged or of another run."""
         with suppress(OSError, ValueError, KeyError, TypeError):
             content = json.loads(self._file.read_text("utf-8"))
@@ -428,10 +428,10 @@ class Experiments:
                 return _Stored(dict(content["findings"]), {k: abs(float(s)) for k, s in costs})
         return _Stored({}, {})
 
-    def _known(self, question: Question) -> Finding | None:
+    def _stored_finding(self, question: Question) -> Finding | None:
         if remembered := _REMEMBERED.get(self._key(question.effect)):
             return remembered
-        stored = self._stored().findings.get(repr(question.effect))
+        stored = self._stored_answers().findings.get(repr(question.effect))
         if stored is None:
             return None
         try:
@@ -460,7 +460,7 @@ class Experiments:
         """Store a finding. Merely reading a run of another version writes nothing into it."""
         _REMEMBERED[self._key(effect)] = finding
         if self._test or self._is_of_this_version:
-            findings = self._stored().findings | {repr(effect): asdict(finding)}
+            findings = self._stored_answers().findings | {repr(effect): asdict(finding)}
             content = {"format": _FORMAT, "digest": self._result.digest, "findings": findings}
             content["costs_s"] = self._costs_s
             with suppress(OSError):

@@ -14,7 +14,7 @@ from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
 from sim.faults.effects import FaultEffect
 
-_WORDS = {
+_PHRASES = {
     "twins": "signed on both sides",
     "long_range": "signed a second history",
     "double_vote": "voted twice",
@@ -65,11 +65,11 @@ class ForkEvidence:
         if nodes := self._nodes(cause):
             who = validators_text(nodes, self._weights[nodes].sum(), self._course.recorded.names)
             if cause.section == "adversaries":
-                return f"{who} {_WORDS.get(cause.kind, 'departed from the protocol')}"
+                return f"{who} {_PHRASES.get(cause.kind, 'departed from the protocol')}"
             effects = [e for each in self._periods if each.cause == cause for e in each.effects]
-            for effect, words in _OF_FAULTS.items():
+            for effect, phrase in _OF_FAULTS.items():
                 if effect in effects:
-                    return f"{who} {words}"
+                    return f"{who} {phrase}"
         is_cut = cause in self._links and not self._links[cause].passes.all()
         return "links between validators were cut" if is_cut else ""
 

@@ -276,7 +276,7 @@ class Diagnosis:
         evidence = StallEvidence(
             self.course, due_ns, to_ns, self.limits.full_between, is_halt=kind == "halt"
         )
-        found = self._answered(self._question(kind, due_ns, to_ns, evidence), evidence.suspects)
+        found = self._conclude(self._question(kind, due_ns, to_ns, evidence), evidence.suspects)
         part = evidence.situation(found.causes)
         is_by_fork = kind != "pause" and self._has_stopped_at_a_fork
         of_fork = self.fork.causes if is_by_fork and self.fork is not None else ()
@@ -294,7 +294,7 @@ class Diagnosis:
             sentences = (sentence(_STOPPED_AT_A_FORK), *evidence.descriptions(others))
             if not (others and of_fork):
                 reason, form = _STOPPED_AT_A_FORK, "clause"
-        title, when, event = _stall_words(kind, from_ns, to_ns)
+        title, when, event = _stall_texts(kind, from_ns, to_ns)
         what = f"no commit for {time_text(to_ns - from_ns)}"
         if kind != "pause":
             what = self._outlook(kind, from_ns, may_resume=not is_by_fork)
@@ -353,9 +353,9 @@ class Diagnosis:
 
         acting = self.course.acting_between(0, effect.to_ns)
         begun = [each for each in suspects if each in acting]
-        return self._answered(Question(effect, suspects), begun)
+        return self._conclude(Question(effect, suspects), begun)
 
-    def _answered(self, question: Question, likely: Sequence[Cause]) -> Conclusion:
+    def _conclude(self, question: Question, likely: Sequence[Cause]) -> Conclusion:
         """Return the causes that repetitions find. Without any, `likely` gives the suspects."""
         from sim.analysis.diagnosis.conclusions import Conclusion
 
@@ -428,7 +428,7 @@ class Diagnosis:
         )
         if kind == "stall":
             return f"{waited}; {lack}, but the run ended too soon to tell whether that is final"
-        return f"{lack}; nothing scheduled can change that{_remedy(self.scenario, signing)}"
+        return f"{lack}; nothing scheduled can change that{_setting_hint(self.scenario, signing)}"
 
 
 def in_time(incidents: Sequence[Incident]) -> list[Incident]:
@@ -441,7 +441,7 @@ def _untested_how(incident: Incident) -> tuple[str, ...]:
     return () if incident.causes else incident.how
 
 
-def _stall_words(kind: str, from_ns: int, to_ns: int) -> tuple[str, str, str]:
+def _stall_texts(kind: str, from_ns: int, to_ns: int) -> tuple[str, str, str]:
     """Return the title, the time and the event of a time without a commit."""
     began = instant_text(from_ns)
     if kind == "pause":
@@ -453,7 +453,7 @@ def _stall_words(kind: str, from_ns: int, to_ns: int) -> tuple[str, str, str]:
     return f"No commit after {began}", f"since {began}", event
 
 
-def _remedy(scenario: Scenario, signing_ppm: int) -> str:
+def _setting_hint(scenario: Scenario, signing_ppm: int) -> str:
     """Name, in parentheses, the setting that may have caused a halt; empty if there is none."""
     numerator, denominator = LEVELS[0]
     raised = scenario.protocol.kind == "creto" and signing_ppm * denominator >= numerator * PPM

@@ -216,7 +216,7 @@ class RunLimits:
         found = []
         for load in sorted(loads, key=lambda load: -load.peak_ppm - load.sustained_ppm)[:most]:
             shares = self.account.series(load.station, load.lane)
-            found.append((load.resource, shares if load.lane == WHOLE else _capped(shares)))
+            found.append((load.resource, shares if load.lane == WHOLE else _cap_shares(shares)))
         return found
 
     @property
@@ -326,7 +326,7 @@ def _may_slow_blocks(load: ClassLoad) -> bool:
     return not _is_space(load) and load.sustained_ppm >= least_ppm
 
 
-def _capped(shares: list[float]) -> list[float]:
+def _cap_shares(shares: list[float]) -> list[float]:
     """Cap utilisations at 100 %: a service counts fully in the step in which it began."""
     return [min(1.0, share) for share in shares]
 
@@ -355,8 +355,8 @@ def unlimited_link(scenario: Scenario, bits_per_s: float, when: str = "") -> str
     *others, last = dict.fromkeys(_CLOUDS.get(name, name) for name, colon, _ in places if colon)
     rate = BANDWIDTH.approximate(round(bits_per_s), DIGITS)
     # Only the main protocol can have tunnels.
-    remedy = "; `clouds.tunnels` limits it" if scenario.protocol.kind == "creto" else ""
+    advice = "; `clouds.tunnels` limits it" if scenario.protocol.kind == "creto" else ""
     return (
         f"The link between {', '.join(others)} and {last} is assumed to be unlimited, and must "
-        f"carry {rate} one way{when}{remedy}."
+        f"carry {rate} one way{when}{advice}."
     )

@@ -119,7 +119,7 @@ class RemovalSearch:
         if len(self._lucks) > 1:
             return Finding(
                 "found",
-                sets=_ordered(sets),
+                sets=_sort_sets(sets),
                 doubt="" if is_complete else "more",
                 runs=len(self._known),
                 seeds=OTHER_SEEDS,
@@ -129,11 +129,11 @@ class RemovalSearch:
         fits = len(self._known) + wanted <= self._most_with_seeds
         if is_complete and fits and (has_pairs or not is_certain):
             with suppress(OutOfRuns):
-                return self._confirmed(sets)
+                return self._confirm_sets(sets)
         doubt: Literal["", "one seed", "more"] = "one seed" if has_pairs else ""
         return Finding(
             "found",
-            sets=_ordered(sets),
+            sets=_sort_sets(sets),
             doubt=doubt if is_complete else "more",
             runs=len(self._known),
         )
@@ -225,7 +225,7 @@ class RemovalSearch:
     def _times_shown(self, kept: Entries) -> int:
         return sum(self._shows(kept, luck) for luck in range(1, OTHER_SEEDS + 1))
 
-    def _confirmed(self, sets: list[Entries]) -> Finding:
+    def _confirm_sets(self, sets: list[Entries]) -> Finding:
         """Check the sets with other seeds, and drop the members that only changed the luck."""
         kept = {self._without_bystanders(each) for each in sets}
         smallest = [each for each in kept if not any(other < each for other in kept)]
@@ -233,7 +233,7 @@ class RemovalSearch:
         named = _NOTHING.union(*smallest)
         return Finding(
             "found" if named else "inherent",
-            sets=_ordered(smallest) if named else (),
+            sets=_sort_sets(smallest) if named else (),
             bystanders=in_order(_NOTHING.union(*sets) - named),
             doubt="" if is_sure else "luck",
             runs=len(self._known),
@@ -255,7 +255,7 @@ class RemovalSearch:
         return len(entries) == 1 or self._times_shown(entries) == OTHER_SEEDS
 
 
-def _ordered(sets: Iterable[Entries]) -> tuple[tuple[Cause, ...], ...]:
+def _sort_sets(sets: Iterable[Entries]) -> tuple[tuple[Cause, ...], ...]:
     def places(entries: tuple[Cause, ...]) -> list[tuple[int, int]]:
         return [(_SECTIONS.index(each.section), each.index) for each in entries]
 

@@ -23,7 +23,7 @@ from sim.analysis.diagnosis.causes import (
 )
 from sim.analysis.diagnosis.effects import FAILED, Effect, Halt, Observed, Shortfall
 from sim.analysis.diagnosis.removal import Entries
-from sim.analysis.diagnosis.wording import RELIEF
+from sim.analysis.diagnosis.wording import UPGRADE_FACTOR
 from sim.attacks.base import ValidatorAttack
 from sim.engine.build import Replicate
 from sim.engine.judging.halts import may_be_silenced_for_good, standing
@@ -98,7 +98,7 @@ class Repetitions:
         return [(section, index) for index in (place, *parts)]
 
     def _run(self, effect: Effect, variation: Variation, changed: Changes) -> Observed:
-        scenario = reduce(_relaxed, changed, self._scenario)
+        scenario = reduce(_relax_setting, changed, self._scenario)
         scenario = replace(scenario, duration_ns=max(scenario.duration_ns, effect.horizon_ns))
         is_judged = isinstance(effect, Shortfall)
         # Without tables, agents would wait a minute for their kernels to be compiled.
@@ -124,22 +124,22 @@ class Repetitions:
 class _RepetitionWatch:
     """Follows a running replicate through its monitors."""
 
-    def __init__(self, world: Replicate, effect: Effect) -> None:
+    def __init__(self, replicate: Replicate, effect: Effect) -> None:
         self.seen = Observed()
         self._effect = effect
         self._checked_ns = 0
-        world.chain_rows.commit_times = self.seen.commits_ns
-        world.chain_rows.certificate_times = self.seen.certificates_ns
+        replicate.chain_rows.commit_times = self.seen.commits_ns
+        replicate.chain_rows.certificate_times = self.seen.certificates_ns
 
-    def is_decided(self, world: Replicate) -> bool:
+    def is_decided(self, replicate: Replicate) -> bool:
         seen = self.seen
-        seen.now_ns = world.now_ns
-        seen.broken = frozenset(each.name for each in world.monitors.active if each.violation)
-        is_idle = world.chain_rows.is_idle
+        seen.now_ns = replicate.now_ns
+        seen.broken = frozenset(each.name for each in replicate.monitors.active if each.violation)
+        is_idle = replicate.chain_rows.is_idle
         if isinstance(self._effect, Halt) and (is_idle or self._is_check_due(self._effect)):
             self._checked_ns = seen.now_ns
-            seen.has_halted = standing(world).halted_since_ns is not None
-            seen.may_be_silenced = may_be_silenced_for_good(world)
+            seen.has_halted = standing(replicate).halted_since_ns is not None
+            seen.may_be_silenced = may_be_silenced_for_good(replicate)
         if is_idle and not seen.has_halted:
             seen.commits_ns.append(seen.now_ns)  # No commit is due, so this ends a gap too.
         return self._effect.shown_by(seen) is not None
@@ -156,15 +156,15 @@ class _RepetitionWatch:
         return wait_ns >= 2 * max(halt.timer_ns, self._checked_ns - last_ns)
 
 
-def _relaxed(scenario: Scenario, setting: Cause) -> Scenario:
+def _relax_setting(scenario: Scenario, setting: Cause) -> Scenario:
     """Return a scenario in which a setting no longer holds the chain back."""
     if setting == ADAPTIVE_QUORUM:
         return replace(scenario, quorum=replace(scenario.quorum, adaptive=False))
     if setting == VIEW_TIMER:
         consensus = replace(
             scenario.consensus,
-            timer_base_ns=RELIEF * scenario.consensus.timer_base_ns,
-            timer_max_ns=RELIEF * scenario.consensus.longest_timer_ns,
+            timer_base_ns=UPGRADE_FACTOR * scenario.consensus.timer_base_ns,
+            timer_max_ns=UPGRADE_FACTOR * scenario.consensus.longest_timer_ns,
         )
         return replace(scenario, consensus=consensus)
     if setting == FIREWALL and scenario.clouds is not None:
@@ -199,10 +199,10 @@ def _without_limit(scenario: Scenario, setting: Cause) -> Scenario:
     return scenario
 
 
-def _enlarge(world: Replicate, *, is_link: bool) -> None:
+def _enlarge(replicate: Replicate, *, is_link: bool) -> None:
     """Make the links of all validators faster, or else their CPUs."""
-    for node in world.nodes:
+    for node in replicate.nodes:
         if is_link:
-            world.faults.throttle(node.id, RELIEF * PPM, on=True)
+            replicate.faults.throttle(node.id, UPGRADE_FACTOR * PPM, on=True)
         else:
-            world.faults.slow(node.id, PPM // RELIEF, on=True)
+            replicate.faults.slow(node.id, PPM // UPGRADE_FACTOR, on=True)

@@ -88,12 +88,12 @@ def _failed_lines(data: RunData, incidents: Sequence[Incident]) -> list[tuple[st
     has_forked = bool(kinds & {"fork", "conflict"})
     has_waited = bool(kinds & {"halt", "stall", "pause"})
 
-    def is_restated(words: str, check: Check | None) -> bool:
+    def is_restated(expectation: str, check: Check | None) -> bool:
         if isinstance(check, MetricCheck):
             return has_waited and check.metric in _OF_STALLS
         if isinstance(check, LivenessCheck):
             return has_waited
-        return has_forked and (isinstance(check, Safety) or words in _OF_FORKS)
+        return has_forked and (isinstance(check, Safety) or expectation in _OF_FORKS)
 
     with suppress(RunError):
         stored = read_result(data.run.folder(data.point, data.replicate))

@@ -83,7 +83,7 @@ class Situation:
         self.weights: F64 = weights[0]
         self.quorum = float(quorums[0])
         self._timer_ns = course.recorded.timer_ns
-        self._periods = _joined(course.periods_between(at_ns, at_ns))
+        self._periods = _merge_periods(course.periods_between(at_ns, at_ns))
         self.links = course.links(at_ns)
 
     def who(self, nodes: Sequence[int]) -> str:
@@ -102,11 +102,11 @@ class Situation:
     def _observation(
         self,
         nodes: Sequence[int],
-        words: str,
+        text: str,
         period: ActivePeriod | None = None,
         factor: float = 1,
     ) -> Observation:
-        clause = f"{self.who(nodes)} {words.format('were' if nodes[1:] else 'was')}"
+        clause = f"{self.who(nodes)} {text.format('were' if nodes[1:] else 'was')}"
         harm = factor * float(self.weights[list(nodes)].sum())
         return Observation(clause, harm, tuple(nodes), None if period is None else period.span_ns)
 
@@ -260,14 +260,14 @@ class Situation:
         longest_ns = int(waits[what].max())
         if longest_ns < least_ns:
             return None
-        words = WAITS[what]
+        text = WAITS[what]
         if longest_ns > self._course.recorded.end_ns:
-            words = _ENDLESS.get(what, words)
+            text = _ENDLESS.get(what, text)
         slowest = int(waits[what].argmax())
         if any(FaultEffect.THROTTLED in each.effects for each in self.periods_on(slowest)):
-            words = _THROTTLED.get(what, words)
+            text = _THROTTLED.get(what, text)
         nodes = np.flatnonzero(waits[what]).tolist()
-        return what, self._observation(nodes, words.format(time_text(longest_ns)))
+        return what, self._observation(nodes, text.format(time_text(longest_ns)))
 
     # -- one entry ----------------------------------------------------------------------------
 
@@ -281,10 +281,10 @@ class Situation:
         found = [each for period in periods for each in self._absent(period)]
         if cause in self.links:
             found += self._on_links(cause, self.links[cause])
-        periods = periods or _joined(self._earlier(cause))
+        periods = periods or _merge_periods(self._earlier(cause))
         for period in periods:
             # A jailing holds nobody up unless the remaining validators lack a quorum.
-            jailed = list(self._jailed(period))[:1] if self.lacks_quorum else []
+            jailed = list(self._jailings(period))[:1] if self.lacks_quorum else []
             found = found or jailed or self._most_telling(period)
         return found
 
@@ -297,7 +297,7 @@ class Situation:
         if found := self.observations(cause):
             return sum(each.harm for each in found)
         in_force = [period for period in self._periods if period.cause == cause]
-        for period in in_force or _joined(self._earlier(cause)):
+        for period in in_force or _merge_periods(self._earlier(cause)):
             nodes = [node for node in self._members(period) if not self.down[node]]
             if self.sent_too_few(period):
                 return float(self.weights[nodes].sum()) * (1 if in_force else _SLIGHT)
@@ -308,10 +308,10 @@ class Situation:
     def behind_jailings(self) -> set[Cause]:
         """Return the entries whose validators have lost their weight through a punishment."""
         begun = self._course.periods_between(0, self.at_ns)
-        return {each.cause for each in begun if each.is_attack and any(self._jailed(each))}
+        return {each.cause for each in begun if each.is_attack and any(self._jailings(each))}
 
     def _most_telling(self, period: ActivePeriod) -> list[Observation]:
-        found = list(self._measured(period))[:1]
+        found = list(self._anomalies(period))[:1]
         if period.to_ns > self.activity.from_ns:
             return found
         # It was measured after the period, so the times of the period are not its times.
@@ -324,11 +324,11 @@ class Situation:
         return [node for node in period.nodes if self.weights[node]]
 
     def _absent(self, period: ActivePeriod) -> Iterator[Observation]:
-        absences = [words for effect, words in _ABSENCES.items() if effect in period.effects]
+        absences = [text for effect, text in _ABSENCES.items() if effect in period.effects]
         if absences and (nodes := self._members(period)):
             yield self._observation(nodes, absences[0], period)
 
-    def _jailed(self, period: ActivePeriod) -> Iterator[Observation]:
+    def _jailings(self, period: ActivePeriod) -> Iterator[Observation]:
         """Yield the loss of the weight of validators that were punished."""
         punished = self._course.recorded.punished_ns
         nodes = [n for n in period.nodes if n in punished and not self.weights[n]]
@@ -347,7 +347,7 @@ class Situation:
         shares = self._course.weights(before_ns[-2:])[0][:, node]
         return next((float(share) for share in shares[::-1] if share), 0.0)
 
-    def _measured(self, period: ActivePeriod) -> Iterator[Observation]:
+    def _anomalies(self, period: ActivePeriod) -> Iterator[Observation]:
         """Yield what was unusual about the validators of a period, the most telling first."""
         nodes = [node for node in self._members(period) if not self.down[node]]
         if not nodes:
@@ -436,7 +436,7 @@ def strong_components(is_open: Mask, members: Mask) -> list[NDArray[np.intp]]:
     return [nodes[labels == label] for label in np.unique(labels)]
 
 
-def _joined(periods: Sequence[ActivePeriod]) -> list[ActivePeriod]:
+def _merge_periods(periods: Sequence[ActivePeriod]) -> list[ActivePeriod]:
     """Join the periods that differ only in validators and times. Each gets the latest start."""
     found: dict[tuple[object, ...], ActivePeriod] = {}
     for period in periods:

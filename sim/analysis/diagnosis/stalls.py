@@ -265,12 +265,12 @@ class StallEvidence:
         if not nodes:
             return []
         if cause.section == "adversaries":
-            words = "took part" if is_acting else "had earlier taken part"
+            phrase = "took part" if is_acting else "had earlier taken part"
         elif is_acting:
-            words = "were affected" if nodes[1:] else "was affected"
+            phrase = "were affected" if nodes[1:] else "was affected"
         else:
-            words = "had earlier been affected"
-        return [Observation(f"{part.who(nodes)} {words}", 0, tuple(nodes))]
+            phrase = "had earlier been affected"
+        return [Observation(f"{part.who(nodes)} {phrase}", 0, tuple(nodes))]
 
     def _early_timeouts(self, cause: Cause, part: Situation) -> list[Observation]:
         """Return the validators of an attack whose early timeouts cut views short, if any did.
@@ -349,7 +349,7 @@ class StallEvidence:
         yield from self._others_absent(causes)
         yield from self._late_loss()
         yield from self._forerunners(causes)
-        yield from self._backoff()
+        yield from self._backoff_note()
         yield from self._signers(part) if is_open else ()
         wait = part.longest_wait()
         if wait is not None and not any(each.clause == wait[1].clause for each in seen):
@@ -368,9 +368,9 @@ class StallEvidence:
         """Yield when and where each of some causes acted."""
         for cause in causes:
             for observation in self.observations(cause):
-                yield from self._described(cause, observation)
+                yield from self._describe_observation(cause, observation)
 
-    def _described(self, cause: Cause, observation: Observation) -> Iterator[str]:
+    def _describe_observation(self, cause: Cause, observation: Observation) -> Iterator[str]:
         part = self.situation([cause])
         text = cause.behind(observation.clause)
         if observation.span_ns is not None:
@@ -457,7 +457,7 @@ class StallEvidence:
             began = instant_text(began_ns)
             yield f"Commits had stopped before {began}, while {listed(clauses)}."
 
-    def _backoff(self) -> Iterator[str]:
+    def _backoff_note(self) -> Iterator[str]:
         """Yield when the links healed, if connections may have backed off during the stall."""
         cuts = self._course.cuts_backing_off(self._from_ns, self._to_ns)
         healed_ns = max((rule.end_ns for _, rule in cuts), default=self._to_ns)

@@ -93,7 +93,7 @@ def leaders_of(
     recorded: Recorded, views: pl.DataFrame, wanted: Collection[ViewKey]
 ) -> dict[ViewKey, int]:
     """Return the scheduled leaders of some views, computing only those that were not recorded."""
-    known = {}
+    known: dict[ViewKey, int] = {}
     # With leader reputation or after a fork, the table may name others than the schedule does.
     if wanted and recorded.scenario.consensus.leader_reputation is None and not recorded.fork_ns:
         rows = recorded.table("failed_views").filter(pl.col("leader") >= 0)
@@ -114,8 +114,8 @@ def scheduled_leaders(
     if not wanted:
         return {}
     if not isinstance(recorded.scenario.protocol, Creto):
-        chance = Chance(recorded.scenario.seed, recorded.data.replicate)
-        schedule = baseline_schedule(recorded.scenario, chance)
+        streams = Chance(recorded.scenario.seed, recorded.data.replicate)
+        schedule = baseline_schedule(recorded.scenario, streams)
         if schedule is None or not _fits(recorded, schedule, views):
             return {}
         return {key: schedule(*key) for key in wanted}

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 UNKNOWN = "cause unknown"
 INHERENT = "it also happens without any fault or attack"
-RELIEF = 10
+UPGRADE_FACTOR = 10
 """By this factor an experiment enlarges a resource, or lengthens the view timer."""
 _VALIDATORS_NAMED = 5
 IncidentKind: TypeAlias = Literal[

@@ -97,7 +97,7 @@ def after_loss(
     first = min(first, latest)
     judgement = judge_load(RunLimits(account, first), margin=margin, checks=checks)
     if not has_settled:
-        judgement = _doubted(judgement, account.ended_ns)
+        judgement = _mark_doubtful(judgement, account.ended_ns)
     later = max(1, int(offered[first:].sum()))
     retried_share = float(retries[first:].sum() / later)
     failed_share = float(lost[first:].sum() / later)
@@ -180,7 +180,7 @@ def _lacks_capacity(judgement: LoadJudgement) -> bool:
     return grows and judgement.resource is not None
 
 
-def _doubted(judgement: LoadJudgement, end_ns: int) -> LoadJudgement:
+def _mark_doubtful(judgement: LoadJudgement, end_ns: int) -> LoadJudgement:
     """Return the judgement of a period that may still belong to the disturbance."""
     if _lacks_capacity(judgement):
         return judgement

@@ -146,7 +146,7 @@ class _LoadJudge:
         return max((each.sustained_ppm for each in loads), default=0) / PPM
 
     @property
-    def _is_calm(self) -> bool:
+    def _has_headroom(self) -> bool:
         return self._busiest < CALM
 
     def _judge_losses(self, lost: LostRequests) -> None:
@@ -176,7 +176,7 @@ class _LoadJudge:
             self._doubts.append(replace(blank, reason="short"))
         elif share:
             # With room everywhere, a backlog also rises until the first requests are served.
-            is_sure = self._is_long or not self._is_calm or self._are_left_behind(requests)
+            is_sure = self._is_long or not self._has_headroom or self._are_left_behind(requests)
             (self._findings if is_sure else self._doubts).append(replace(blank, share=share))
 
     def _are_left_behind(self, requests: RequestCounts) -> bool:
@@ -194,7 +194,7 @@ class _LoadJudge:
         trend = partial(
             growth,
             offered,
-            calm=self._is_calm,
+            calm=self._has_headroom,
             has_room=self._busiest < ROOMY,
             tolerance=GROWTH + out_of_reach(self._account.scenario, group),
             first=self._first,

@@ -66,14 +66,14 @@ class LoadFinding:
         length = DURATION.format(self.to_ns)
         match self.reason:
             case "backlog":
-                words = f"{part} stays behind over {length}"
+                text = f"{part} stays behind over {length}"
             case "refusals":
-                words = f"{part} is not served over {length}"
+                text = f"{part} is not served over {length}"
             case "failures":
-                words = f"{part} keeps failing, most often as `{self.detail}`"
+                text = f"{part} keeps failing, most often as `{self.detail}`"
             case "queue":
                 rate = f"{self.share * 1_000:.0f} ms per second"
-                words = f"the wait for the {self.detail} grows by {rate}"
+                text = f"the wait for the {self.detail} grows by {rate}"
             case "unsettled":
                 return f"the service had not settled after {length}"
             case "stale":
@@ -86,8 +86,8 @@ class LoadFinding:
             case "expectation" | "undecided":
                 return self.detail
             case _:
-                words = self.detail
-        return f"{NOUNS[self.reason]}: {words}"
+                text = self.detail
+        return f"{NOUNS[self.reason]}: {text}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -79,10 +79,10 @@ def missed_levels(
         # A wait that is still open and within its bound does not count against the run.
         if line.outcome == "missed" or is_too_close(check, value):
             subject = traits_of(check.metric).subject
-            words = f"{line.expectation}: {line.found}"
+            text = f"{line.expectation}: {line.found}"
             setting = key_of(stated, account.scenario)
             reason: LoadReason = "expectation" if line.outcome == "missed" else "undecided"
-            yield LoadFinding(reason, subject, detail=words, setting=setting)
+            yield LoadFinding(reason, subject, detail=text, setting=setting)
 
 
 def key_of(check: Check, scenario: Scenario) -> str:

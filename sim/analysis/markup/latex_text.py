@@ -66,13 +66,13 @@ _DASHES = re.compile(r"-(?=-)")
 
 def latex_text(text: str) -> str:
     """Return a line as ASCII for LaTeX. Each of its `unprintable` letters becomes `[U+4E2D]`."""
-    parts = [_printed(letter) or f"{{[}}{code_of(letter)}{{]}}" for letter in _letters(text)]
+    parts = [_letter_source(letter) or f"{{[}}{code_of(letter)}{{]}}" for letter in _letters(text)]
     return _DASHES.sub("-{}", "".join(parts))
 
 
 def unprintable(text: str) -> list[str]:
     """Return the letters of a line that LaTeX's default fonts lack."""
-    return [letter for letter in _letters(text) if not _printed(letter)]
+    return [letter for letter in _letters(text) if not _letter_source(letter)]
 
 
 def code_of(letter: str) -> str:
@@ -84,13 +84,13 @@ def _letters(text: str) -> list[str]:
     return _LETTER.findall(unicodedata.normalize("NFC", text))
 
 
-def _printed(letter: str) -> str:
+def _letter_source(letter: str) -> str:
     """Return the LaTeX source of a letter, or nothing if LaTeX cannot print it."""
     if letter in _PRINTED or letter.isascii():
         return _PRINTED.get(letter, letter)
     base, *accents = list(unicodedata.normalize("NFD", letter))
     if accents:
-        return _accented(base, accents)
+        return _add_accents(base, accents)
     plain = unicodedata.normalize("NFKC", letter)
     if plain == letter or unprintable(plain):
         return ""
@@ -101,8 +101,8 @@ def _printed(letter: str) -> str:
     return " " * (tag == "<fraction>") + latex_text(plain)
 
 
-def _accented(base: str, accents: list[str]) -> str:
-    text = _printed(base)
+def _add_accents(base: str, accents: list[str]) -> str:
+    text = _letter_source(base)
     if not text or not base.isalpha() or any(accent not in _ACCENTS for accent in accents):
         return ""
     for accent in accents:

@@ -120,10 +120,10 @@ def mean_interval(values: ArrayLike, confidence: float = 0.95) -> Interval:
     A list of metrics as runs store them may hold estimates and lower bounds. The interval then
     covers their ranges too.
     """
-    return bounded_interval(_bounded(values), confidence)
+    return bounded_interval(_as_bounds(values), confidence)
 
 
-def _bounded(values: ArrayLike) -> list[Bounded]:
+def _as_bounds(values: ArrayLike) -> list[Bounded]:
     flat = _flat(values)
     given: Any = values if isinstance(values, list | tuple) else flat.tolist()
     return [Bounded.of(value) for value in given]
@@ -163,8 +163,8 @@ def paired_interval(left: ArrayLike, right: ArrayLike, confidence: float = 0.95)
     Raises ValueError if the lengths differ. Source: Law, "Simulation Modeling and Analysis", 5th
     ed., section 10.2.1.
     """
-    ours = _bounded(left)
-    theirs = _bounded(right)
+    ours = _as_bounds(left)
+    theirs = _as_bounds(right)
     if len(ours) != len(theirs):
         raise ValueError(f"{len(ours)} values cannot be paired with {len(theirs)}")
     return bounded_interval([b.minus(a) for a, b in zip(ours, theirs, strict=True)], confidence)

@@ -59,7 +59,7 @@ def quorum_shortfall(
     Siegmund, "Importance sampling in the Monte Carlo study of sequential tests", Ann. Statist. 4
     (1976).
     """
-    masses, chances = _checked(weights, late)
+    masses, chances = _check_inputs(weights, late)
     checked(confidence)
     if draws < 2:
         raise ValueError(f"an interval takes at least two draws: {draws}")
@@ -69,7 +69,7 @@ def quorum_shortfall(
     shares = masses / scale
     tilt = _tilt(shares, chances, (more_than + 1) / scale)
     log_mass = float(np.logaddexp(_log(1 - chances), _log(chances) + tilt * shares).sum())
-    tilted = _tilted(shares, chances, tilt)
+    tilted = _apply_tilt(shares, chances, tilt)
     random = chance.stream("study/quorum_shortfall")
     total = squares = 0.0
     hits = 0
@@ -95,7 +95,7 @@ def exact_shortfall(weights: ArrayLike, late: ArrayLike, more_than: int) -> floa
     thousandths, but not weights in units of 1e-9. All terms are positive, so a small tail keeps its
     precision.
     """
-    masses, chances = _checked(weights, late)
+    masses, chances = _check_inputs(weights, late)
     if more_than < 0:
         return 1.0
     held = np.zeros(more_than + 1)
@@ -111,7 +111,7 @@ def exact_shortfall(weights: ArrayLike, late: ArrayLike, more_than: int) -> floa
     return over
 
 
-def _checked(weights: ArrayLike, late: ArrayLike) -> tuple[F64, F64]:
+def _check_inputs(weights: ArrayLike, late: ArrayLike) -> tuple[F64, F64]:
     masses = np.asarray(weights, dtype=np.float64)
     chances = np.asarray(late, dtype=np.float64)
     if masses.ndim != 1 or masses.shape != chances.shape or masses.size == 0:
@@ -128,7 +128,7 @@ def _log(chances: F64) -> F64:
         return np.asarray(np.log(chances), dtype=np.float64)
 
 
-def _tilted(shares: F64, chances: F64, tilt: float) -> F64:
+def _apply_tilt(shares: F64, chances: F64, tilt: float) -> F64:
     """Return p e^(tw) / (1 - p + p e^(tw)), computed from the log odds to avoid overflow."""
     from scipy.special import expit
 
@@ -140,7 +140,7 @@ def _tilt(shares: F64, chances: F64, boundary: float) -> float:
     from scipy.optimize import brentq
 
     def excess(tilt: float) -> float:
-        return float((shares * _tilted(shares, chances, tilt)).sum()) - boundary
+        return float((shares * _apply_tilt(shares, chances, tilt)).sum()) - boundary
 
     if excess(0.0) >= 0:
         return 0.0

@@ -77,7 +77,7 @@ def sobol_indices(
     around = np.array([_estimates(blocks[:, pick]) for pick in picks if np.ptp(blocks[:, pick])])
     side = (1 - checked(confidence)) / 2
     low, high = map(_possible, np.quantile(around, [side, 1 - side], axis=0))
-    low, high = _widened(low, high, error / float(flat.std()))
+    low, high = _widen_intervals(low, high, error / float(flat.std()))
     first, total = (
         [
             Interval(float(e), float(a), float(b), confidence, base)
@@ -88,7 +88,7 @@ def sobol_indices(
     return [Sensitivity(*row) for row in zip(paths, first, total, strict=True)]
 
 
-def _widened(low: F64, high: F64, error: float) -> tuple[F64, F64]:
+def _widen_intervals(low: F64, high: F64, error: float) -> tuple[F64, F64]:
     """Widen the intervals of indices for an error, given as a share of the metric's deviation.
 
     The root of an index is the norm of a projection of the metric, divided by its deviation. The

@@ -52,11 +52,11 @@ def stranded_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
             f" in {', '.join(names) if len(names) <= _NAMED_REGIONS else f'{len(names)} regions'}"
         )
     unfinished = "their failover had not succeeded when the run ended"
-    remedy = join(unfinished, limit_on_failover(scenario, result.metrics), by=", and ")
+    advice = join(unfinished, limit_on_failover(scenario, result.metrics), by=", and ")
     if scenario.agents is not None and scenario.agents.failover is None:
-        remedy = "agents move to other gateways only with `agents.failover`"
+        advice = "agents move to other gateways only with `agents.failover`"
     have = "has" if count == 1 else "have"
-    return f"{since}: {plural(count, 'agent')}{where} {have} no working gateway ({remedy})"
+    return f"{since}: {plural(count, 'agent')}{where} {have} no working gateway ({advice})"
 
 
 def availability_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:

@@ -59,7 +59,7 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     found = dict(lines.troubles)
     worst = _worst_incident(lines)
     verdict = _why_collected(stored) if run.is_collected else _why(stored, lines.scenario, found)
-    happened = _sentences(_happened(lines, stored), *_consequences(lines))
+    happened = _sentences(_outcome_text(lines, stored), *_consequences(lines))
     limit = _limit(lines)
     names = lines.diagnosis.recorded.names
     is_met = stored.result.verdict == "met" and not run.is_collected
@@ -141,7 +141,7 @@ def _worst_incident(lines: Headlines) -> Incident | None:
     return min(lines.diagnosis.incidents, key=is_excused, default=None)
 
 
-def _happened(lines: Headlines, stored: StoredResult) -> str:
+def _outcome_text(lines: Headlines, stored: StoredResult) -> str:
     """Return the outcome, and under which faults and attacks if none of them is blamed."""
     diagnosis = lines.diagnosis
     # Where causes or suspects are named, other faults and attacks would only look guilty.
@@ -202,8 +202,8 @@ def _pause(pause: Incident, pauses: int) -> str:
 
 def _reason_for_pause(pause: Incident, names: Names) -> str:
     """Return the cause of a pause. It is only named after failed leaders, or beside others."""
-    has_told_how = pause.form == "explanation" and any(_how(pause, names))
-    if sum(map(len, pause.sufficient)) > 1 or (pause.sufficient and has_told_how):
+    is_explained = pause.form == "explanation" and any(_how(pause, names))
+    if sum(map(len, pause.sufficient)) > 1 or (pause.sufficient and is_explained):
         return f"the chain paused {pause.because_of}"
     return _cause(pause)
 

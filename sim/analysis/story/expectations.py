@@ -66,7 +66,7 @@ def line_text(line: VerdictLine) -> str:
     return f"{in_words(line.expectation)}: {line.found}"
 
 
-def parsed(evidence: Iterable[str]) -> list[VerdictLine]:
+def parse_lines(evidence: Iterable[str]) -> list[VerdictLine]:
     """Return the lines of a verdict from their stored text."""
     lines = []
     for text in evidence:
@@ -81,7 +81,7 @@ def verdict_lines(run: Run) -> list[VerdictLine]:
     with suppress(RunError):
         stored = stored_results(run) if is_single(run) else []
         metrics = stored[0].result.metrics if stored else {}
-        return with_remarks(parsed(run.summary.get("evidence", ())), metrics)
+        return with_remarks(parse_lines(run.summary.get("evidence", ())), metrics)
     return []
 
 

@@ -15,7 +15,7 @@ from sim.analysis.diagnosis.service import honest_outcomes
 from sim.analysis.diagnosis.wording import UNKNOWN
 from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
 from sim.analysis.story.agent_outages import availability_text
-from sim.analysis.story.incidents import told_in_turn
+from sim.analysis.story.incidents import narrate_incidents
 from sim.analysis.story.requests import (
     Metrics,
     attackers_text,
@@ -104,7 +104,7 @@ class Headlines:
             *((label, text.partition("\n")[0]) for label, text in figures),
             self._attackers,
             *([] if all(each.machine for each in hardware) else [self._needs]),
-            *self._unlimited,
+            *self._unlimited_lines,
         ]
         return [line for line in lines if line[1]]
 
@@ -127,7 +127,7 @@ class Headlines:
             ("network", _network(metrics, lasted_ns)),
             ("busiest", self._busiest),
             self._needs,
-            *self._unlimited,
+            *self._unlimited_lines,
             *self._evidence(),
         ]
         return [line for line in lines if line[1]]
@@ -136,7 +136,7 @@ class Headlines:
         """Yield the full explanation of each incident, in the order of time."""
         diagnosis = self.diagnosis
         omitted = diagnosis.omitted_pauses_text(0, diagnosis.recorded.end_ns)
-        for each, sentences in told_in_turn(diagnosis.incidents, diagnosis.shortfalls):
+        for each, sentences in narrate_incidents(diagnosis.incidents, diagnosis.shortfalls):
             text = " ".join([f"{each.title}.", *sentences])
             if omitted and each.kind == "pause":
                 text, omitted = f"{omitted} {text}", ""
@@ -206,7 +206,7 @@ class Headlines:
         return "machine needs", self.diagnosis.limits.needs
 
     @property
-    def _unlimited(self) -> list[Line]:
+    def _unlimited_lines(self) -> list[Line]:
         return [("unlimited", text) for text in self.diagnosis.limits.unlimited]
 
 

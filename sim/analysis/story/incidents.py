@@ -12,14 +12,14 @@ from sim.analysis.diagnosis import Incident
 from sim.analysis.diagnosis.incidents import in_time
 
 
-def told_in_turn(
+def narrate_incidents(
     incidents: Sequence[Incident], shortfalls: Sequence[Incident] = ()
 ) -> list[tuple[Incident, list[str]]]:
     """Return the incidents in the order of time and then the shortfalls, each with its sentences.
 
     One of the same kind, causes and suspects as the one before it keeps only what is new.
     """
-    told: list[tuple[Incident, list[str]]] = []
+    narrative: list[tuple[Incident, list[str]]] = []
     caveats = set[str]()
     previous: Incident | None = None
     for each in (*in_time(incidents), *shortfalls):
@@ -28,10 +28,10 @@ def told_in_turn(
             new = [text for text in sentences if text not in previous.sentences]
             if new != sentences:
                 sentences = [*new, "Otherwise as above."] if new else ["As above."]
-        told.append((each, sentences))
+        narrative.append((each, sentences))
         caveats.add(each.caveat)
         previous = each
-    return told
+    return narrative
 
 
 def _is_alike(one: Incident, other: Incident) -> bool:

@@ -219,8 +219,8 @@ def result_card(run: Run, verdict: str) -> Card:
     scenario = readable_scenario(run)
     warnings = []
     if run.state != "complete":
-        remedy = "; sim.resume_study(result.path) finishes it" if run.state in ENDINGS else ""
-        warnings.append((run.state, f"the run {ENDINGS.get(run.state, 'has not ended')}{remedy}"))
+        advice = "; sim.resume_study(result.path) finishes it" if run.state in ENDINGS else ""
+        warnings.append((run.state, f"the run {ENDINGS.get(run.state, 'has not ended')}{advice}"))
     if "error" in run.manifest:
         warnings.append(("error", str(run.manifest["error"])))
     warnings += [("warning", each) for each in (warnings_of(scenario) if scenario else ())]

@@ -67,7 +67,7 @@ def _rounded_share(share_ppm: int) -> str:
     return f"at least {text}" if isinstance(share_ppm, AtLeast) and share_ppm < PPM else text
 
 
-def counted(count: int, offered: int) -> str:
+def count_text(count: int, offered: int) -> str:
     """Format a count with its share of all offered: `1,200 (3 %)`."""
     return f"{count:,} ({share_text(max(count * PPM // offered, min(count, 1)))})"
 
@@ -118,7 +118,7 @@ def group_text(
         return _of_earlier_release(metrics, group, duration_ns) if was_used else ""
     if not metrics[f"{group}_offered"]:
         return ""
-    return "\n".join([_served(metrics, group, duration_ns), *_counts(metrics, group, requests)])
+    return "\n".join([_rate_text(metrics, group, duration_ns), *_counts(metrics, group, requests)])
 
 
 def expired_text(metrics: Metrics) -> str:
@@ -133,10 +133,10 @@ def expired_text(metrics: Metrics) -> str:
     return f"{share_text(expired * PPM // offered)} of the messages expired while they were held"
 
 
-def _served(metrics: Metrics, group: str, duration_ns: int) -> str:
+def _rate_text(metrics: Metrics, group: str, duration_ns: int) -> str:
     """Return the rate and latency of a group of requests, with the refused share beside it."""
-    word, latency = SERVED[group]
-    text = f"{rate_text(metrics[f'{group}_served'], duration_ns)} {word}"
+    verb, latency = SERVED[group]
+    text = f"{rate_text(metrics[f'{group}_served'], duration_ns)} {verb}"
     if metrics[f"{latency}_p50_ns"] is not None:
         which = "latency by id" if group == "lookups" else "latency"
         text += f", {which} {latency_text(metrics, latency)}"
@@ -156,12 +156,12 @@ def _served(metrics: Metrics, group: str, duration_ns: int) -> str:
 def _counts(metrics: Metrics, group: str, requests: RequestCounts | None) -> list[str]:
     """Return a line for what was offered and served, and one for each other outcome that occurs."""
     offered = metrics[f"{group}_offered"] or 0
-    served = counted(metrics[f"{group}_served"] or 0, offered)
+    served = count_text(metrics[f"{group}_served"] or 0, offered)
     lines = [f"of {offered:,} offered: {served} {SERVED[group][0]}"]
     for outcome in OUTCOMES[1:]:
         if count := metrics.get(f"{group}_{outcome}"):
             note = _will_expire(metrics) if outcome == "held" else _reason(requests, outcome)
-            lines.append(f"{counted(count, offered)} {OUTCOME_WORDS[outcome]}{note}")
+            lines.append(f"{count_text(count, offered)} {OUTCOME_WORDS[outcome]}{note}")
     return lines
 
 
@@ -184,15 +184,15 @@ def _reason(requests: RequestCounts | None, outcome: str) -> str:
 
 def _of_earlier_release(metrics: Metrics, group: str, duration_ns: int) -> str:
     """Describe transactions or messages of an older run, which has no separate outcomes."""
-    word = "committed" if group == "transactions" else "delivered"
+    verb = "committed" if group == "transactions" else "delivered"
     latency = SERVED[group][1]
-    pace = rate_text(metrics.get(f"{group}_{word}"), duration_ns)
+    pace = rate_text(metrics.get(f"{group}_{verb}"), duration_ns)
     share_ppm = metrics.get(latency.replace("latency", "share_ppm"))
     share = f"share {UNRECORDED}" if share_ppm is None else share_text(share_ppm)
     counts = (metrics.get(f"{group}_{state}") for state in ("offered", "pending"))
     offered, pending = (UNRECORDED if count is None else f"{count:,}" for count in counts)
     rest = "waiting or held for offline agents" if group == "messages" else "waiting"
     return (
-        f"{pace} {word} ({share}), latency {latency_text(metrics, latency)}\n"
+        f"{pace} {verb} ({share}), latency {latency_text(metrics, latency)}\n"
         f"offered: {offered}, {rest} at the end: {pending}"
     )

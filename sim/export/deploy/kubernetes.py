@@ -166,7 +166,7 @@ def _manifests(namespace: str, values_text: str, files: Mapping[str, bytes]) -> 
     definitions = _definitions(namespace, values, files)
     storage["parameters"] = {key: each for key, each in storage["parameters"].items() if each}
 
-    def filled(found: re.Match[str]) -> str:
+    def substitute(found: re.Match[str]) -> str:
         if found[2]:
             return json.dumps(definitions[found[2]])
         return json.dumps(reduce(dict.__getitem__, found[1].split("."), values))
@@ -174,7 +174,7 @@ def _manifests(namespace: str, values_text: str, files: Mapping[str, bytes]) -> 
     items = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}]
     for file in sorted(_HERE.glob("chart/templates/*.yaml")):
         text = _CONDITION.sub("", file.read_text(encoding="utf-8"))
-        for item in reader.load_all(_PLACEHOLDER.sub(filled, text)):
+        for item in reader.load_all(_PLACEHOLDER.sub(substitute, text)):
             if item["kind"] != "StorageClass":
                 item["metadata"]["namespace"] = namespace
             items.append(item)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from sim.analysis.cost.bill import too_few_cores
-from sim.analysis.cost.usage import measured
+from sim.analysis.cost.usage import usage_of
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import time_text
 from sim.analysis.results import shown_replicate, stored_scenario
@@ -32,8 +32,8 @@ def pilot_limits(scenario: Scenario) -> RunLimits | None:
     """Return the limits of a short run at the peak and its spikes; None if it would take long."""
     busiest = busiest_times(scenario)[0].scenario
     held = tuple(spikes.spikes_of(spikes.at_peak(busiest)))
-    calm = replace(busiest, faults=held, adversaries=(), monitors=None, sweep=None, expect=())
-    pilot = replace(calm, duration_ns=min(scenario.duration_ns, _PILOT_NS))
+    baseline = replace(busiest, faults=held, adversaries=(), monitors=None, sweep=None, expect=())
+    pilot = replace(baseline, duration_ns=min(scenario.duration_ns, _PILOT_NS))
     cost = estimate(pilot)
     if cost.compiled_s > _MOST_COMPILED_S or cost.interpreted_s > _MOST_INTERPRETED_S:
         return None
@@ -54,7 +54,7 @@ def stored_rates(run: Run) -> RegionRates | None:
     """Return the traffic for which a run's bill buys tunnels, or None if it recorded none."""
     if run.is_collected or (stored := shown_replicate(run)) is None:
         return None
-    return measured(run, stored.result.point).tunnel_rates()
+    return usage_of(run, stored.result.point).tunnel_rates()
 
 
 def measured_use(scenario: Scenario, limits: RunLimits | None) -> dict[str, list[str]]:

@@ -131,7 +131,7 @@ def _machine(
 ) -> tuple[Machine, int]:
     """Return the machine type of a region, the largest if it has several, and the CPUs to ask."""
     there = [group for group in groups if group.region == region]
-    there = there or [sizing.moved(scenario, groups[0], region)]
+    there = there or [sizing.move_group(scenario, groups[0], region)]
     machines = [group.machine for group in there if group.machine is not None]
     machine = max(machines, key=lambda each: (each.cores, each.bandwidth_bits_per_s or 0))
     workers = max(g.simulated.consensus_workers + g.simulated.agent_workers for g in there)
@@ -160,7 +160,7 @@ def sizes(scenario: Scenario) -> dict[str, list[str]]:
     ]
     # The plans always claim a volume, also on machines that have a local disk.
     disk = disk_use(scenario, [replace(g, machine=None) for g in groups], growth, price_table())
-    small = [f"{text}." for text in sizing.shortfalls(scenario) + sizing.crowded(scenario)]
+    small = [f"{text}." for text in sizing.shortfalls(scenario) + sizing.crowding_notes(scenario)]
     if any(sizing.local_disk_bytes(scenario, group.machine) for group in groups):
         small.append("The plans claim volumes, which are billed only with `validators.disk.size`.")
     return {

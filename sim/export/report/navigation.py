@@ -16,7 +16,7 @@ def with_navigation(page: str) -> str:
     links = list[str]()
     taken = set[str]()
 
-    def marked(heading: re.Match[str]) -> str:
+    def add_anchor(heading: re.Match[str]) -> str:
         title = heading[1].strip()
         anchor = "-".join(re.findall(r"[a-z0-9]+", title.lower()))
         if not anchor or anchor in taken:
@@ -25,7 +25,7 @@ def with_navigation(page: str) -> str:
         links.append(f'<a href="#{anchor}">{title}</a>')
         return f'<div class="anchor" id="{anchor}"></div>{heading[0]}'
 
-    with_anchors = _HEADING.sub(marked, page)
+    with_anchors = _HEADING.sub(add_anchor, page)
     if len(links) < _FEWEST_SECTIONS:
         return page
     bar = f'<nav aria-label="Sections"><div><a href="#top">Summary</a>{"".join(links)}</div></nav>'

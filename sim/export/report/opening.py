@@ -16,11 +16,11 @@ from sim.analysis import series
 from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.incidents import MOST_PAUSES
 from sim.analysis.diagnosis.wording import instant_text
-from sim.analysis.events import EventLane, disturbances, merged
+from sim.analysis.events import EventLane, disturbances, merge_spans
 from sim.analysis.formatting import capitalised, rounded, thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.stats.intervals import F64
-from sim.analysis.story.incidents import told_in_turn
+from sim.analysis.story.incidents import narrate_incidents
 from sim.protocol.units import SECOND_NS
 
 MOST_ROWS = 10
@@ -90,7 +90,7 @@ def picture_of(diagnosis: Diagnosis, curves: list[Curve]) -> Picture:
     """Return the course of a replicate: some curves, its incidents, its faults and its attacks."""
     data = diagnosis.recorded.data
     end_ns = data.scenario.duration_ns
-    lanes = _fitted(_by_kind(disturbances(data)))
+    lanes = _fit_lanes(_by_kind(disturbances(data)))
     return Picture(
         curves=curves,
         incidents=_incident_bars(diagnosis),
@@ -106,7 +106,7 @@ def incident_rows(diagnosis: Diagnosis) -> list[IncidentRow]:
     Unserved users and failed expectations follow.
     """
     rows = []
-    for each, sentences in told_in_turn(diagnosis.incidents, diagnosis.shortfalls):
+    for each, sentences in narrate_incidents(diagnosis.incidents, diagnosis.shortfalls):
         # Without tested causes, how it happened says more than a list of suspects.
         how = () if each.causes or not each.suspects else each.how
         why = " ".join(how).removesuffix(".") or capitalised(each.reason)
@@ -175,13 +175,13 @@ def _by_kind(lanes: Iterable[EventLane]) -> list[EventLane]:
         kind = lane.label.rpartition(" ")[0]
         kinds.setdefault((lane.nature, kind), []).append(lane)
     found = [
-        _joined(same, kind if len(same) == 1 else f"{kind} ({len(same)})")
+        _merge_lanes(same, kind if len(same) == 1 else f"{kind} ({len(same)})")
         for (_, kind), same in kinds.items()
     ]
     return sorted(found, key=lambda lane: (lane.nature == "attack", lane.first_ns))
 
 
-def _fitted(lanes: Sequence[EventLane]) -> list[EventLane]:
+def _fit_lanes(lanes: Sequence[EventLane]) -> list[EventLane]:
     """Return at most `MOST_ROWS` lanes, by merging the last kinds of faults and of attacks."""
     faults = [lane for lane in lanes if lane.nature == "fault"]
     attacks = [lane for lane in lanes if lane.nature == "attack"]
@@ -194,18 +194,18 @@ def _at_most(lanes: list[EventLane], rows: int) -> list[EventLane]:
     if len(lanes) <= rows:
         return lanes
     rest = lanes[rows - 1 :]
-    return [*lanes[: rows - 1], _joined(rest, f"{len(rest)} other kinds")]
+    return [*lanes[: rows - 1], _merge_lanes(rest, f"{len(rest)} other kinds")]
 
 
-def _joined(lanes: Sequence[EventLane], name: str) -> EventLane:
-    spans = merged(span for lane in lanes for span in lane.spans)
+def _merge_lanes(lanes: Sequence[EventLane], name: str) -> EventLane:
+    spans = merge_spans(span for lane in lanes for span in lane.spans)
     return replace(lanes[0], name=name, spans=tuple(spans))
 
 
 def _row(lane: EventLane, end_ns: int) -> TimelineRow:
     # Periods that are closer than a pixel or two become one, which bounds the size of the page.
     gap_ns = end_ns // _SAMPLES
-    padded = merged((at, to + gap_ns) for at, to in lane.spans)
+    padded = merge_spans((at, to + gap_ns) for at, to in lane.spans)
     bars = [_bar(lane.label, lane.nature, at, to - gap_ns, end_ns) for at, to in padded]
     return TimelineRow(f"{capitalised(lane.nature)}: {lane.label}", bars)
 

@@ -38,13 +38,13 @@ from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.story.answer import answer
-from sim.analysis.story.expectations import parsed, verdict_lines, with_remarks
+from sim.analysis.story.expectations import parse_lines, verdict_lines, with_remarks
 from sim.analysis.story.headlines import EVIDENCE, Headlines, Line
 from sim.analysis.story.poor_service import reservation_of
 from sim.analysis.story.requests import (
     OUTCOME_WORDS,
     by_attackers,
-    counted,
+    count_text,
     of_honest_users,
     share_text,
 )
@@ -150,7 +150,7 @@ def filled(template: str, values: Mapping[str, Any]) -> str:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters |= {"words": lambda name: name.replace("_", " "), "watched": _watched}
+    environment.filters |= {"words": lambda name: name.replace("_", " "), "watched": _meaning_of}
     return with_navigation(environment.get_template(template).render(values, biases=biases()))
 
 
@@ -193,10 +193,10 @@ def content(run: Run) -> dict[str, Any]:
         "question": scenario.question,
         "state": run.state,
         "verdict": run.verdict,
-        "evidence": _in_words(verdict_lines(run)),
+        "evidence": _verdict_rows(verdict_lines(run)),
         "by_point": tally(summary.get("point_verdicts", ())) if len(run.settings) > 1 else "",
         "tiles_of": of_point,
-        "first_evidence": _in_words(with_remarks(parsed(entry["evidence"]), metrics)),
+        "first_evidence": _verdict_rows(with_remarks(parse_lines(entry["evidence"]), metrics)),
         "tiles": _tiles(run, summary["replicates"], point),
         "of": f"replicate {replicate}{of_point}",
         "replicates": len(places),
@@ -313,14 +313,14 @@ def alert_rows(data: RunData) -> list[dict[str, Any]]:
     return rows.to_dicts()
 
 
-def _watched(name: str) -> str:
+def _meaning_of(name: str) -> str:
     """Return the meaning of a metric that alert rules watch, without its finer points."""
     metric = alerting.METRIC.get(name)
     meaning = name.replace("_", " ") if metric is None else metric.meaning
     return meaning.partition(";")[0].replace("`", "")
 
 
-def _in_words(lines: Sequence[VerdictLine]) -> list[tuple[str, str, str]]:
+def _verdict_rows(lines: Sequence[VerdictLine]) -> list[tuple[str, str, str]]:
     """Return the outcome, the expectation and what was found, for each line of a verdict."""
     rows = []
     for line in lines:
@@ -343,7 +343,7 @@ def _outcomes(metrics: dict[str, int | None]) -> list[tuple[str, list[str]]]:
         for group in GROUPS:
             if f"{group}_served" in figures and (offered := figures[f"{group}_offered"]):
                 counts = (figures.get(f"{group}_{outcome}") for outcome in OUTCOMES)
-                cells = ["-" if n is None else counted(n, offered) if n else "0" for n in counts]
+                cells = ["-" if n is None else count_text(n, offered) if n else "0" for n in counts]
                 rows.append((whose + group, [f"{offered:,}", *cells]))
     return rows
 

@@ -174,7 +174,7 @@ def commit_bands(
         source.note("Commits of single validators are only recorded with --detail blocks.")
         return []
     width_ns = (source.to_ns - source.from_ns) / steps
-    patience_ns = max(width_ns, 3 * source.usual_gap_ns)
+    pause_ns = max(width_ns, 3 * source.usual_gap_ns)
     step = (
         ((pl.col("time_ns") - source.from_ns) / width_ns).floor().cast(pl.Int64).clip(0, steps - 1)
     )
@@ -195,7 +195,7 @@ def commit_bands(
     starts_ns = source.from_ns + np.arange(steps) * width_ns
     own_ns = np.where(times_ns >= starts_ns, times_ns, source.to_ns)
     next_ns = np.minimum.accumulate(own_ns[:, ::-1], axis=1)[:, ::-1]
-    is_brief = next_ns - times_ns <= patience_ns + width_ns
+    is_brief = next_ns - times_ns <= pause_ns + width_ns
     is_committing = (times_ns >= 0) & (is_brief | (times_ns >= starts_ns))
     codes = np.where(is_committing, branches + ord("0"), ord(" ")).astype(np.uint8)
     return [row.tobytes().decode() for row in codes]

@@ -8,7 +8,7 @@ from typing import Any
 
 import polars as pl
 
-from sim.analysis.events import merged
+from sim.analysis.events import merge_spans
 from sim.export.viewer.source import ReplicateWindow, columns, seconds
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.record.tables.definitions import table_of
@@ -46,14 +46,14 @@ def messages_of(source: ReplicateWindow, focus_ns: int) -> dict[str, Any]:
         kept = kept[1:]
     fate = pl.concat_str(pl.col("outcome").cast(pl.String), "reason", separator=" ")
     kept = kept.with_columns(fate=fate.str.strip_chars())
-    words = {name: kept[name].unique().sort().to_list() for name in ("kind", "fate")}
-    numbered = (pl.col(n).cast(pl.Enum(words[n])).to_physical() for n in words)
+    labels = {name: kept[name].unique().sort().to_list() for name in ("kind", "fate")}
+    numbered = (pl.col(n).cast(pl.Enum(labels[n])).to_physical() for n in labels)
     shown = kept.select(*order[:4], "epoch", "view", "size_bytes", *numbered)
     return {
         "rows": columns(shown),
-        "kinds": words["kind"],
-        "fates": words["fate"],
-        "recorded": [list(map(seconds, period)) for period in merged(periods)],
+        "kinds": labels["kind"],
+        "fates": labels["fate"],
+        "recorded": [list(map(seconds, period)) for period in merge_spans(periods)],
         "held": list(map(seconds, held)),
     }
 

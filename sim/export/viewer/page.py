@@ -18,11 +18,11 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from sim.analysis.card import title_of
 from sim.analysis.diagnosis import Diagnosis, Incident, diagnose
 from sim.analysis.diagnosis.service import honest_outcomes
-from sim.analysis.events import EventLane, lanes, merged
+from sim.analysis.events import EventLane, lanes, merge_spans
 from sim.analysis.formatting import in_words, join, plural, time_text
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, point_label, shown_replicate, stored_result
-from sim.analysis.story.incidents import told_in_turn
+from sim.analysis.story.incidents import narrate_incidents
 from sim.analysis.story.poor_service import reservation
 from sim.analysis.story.troubles import troubles_of
 from sim.export.viewer import chain, load
@@ -182,8 +182,8 @@ def content(source: ReplicateWindow) -> dict[str, Any]:
 
 def _findings(incidents: list[Incident]) -> list[tuple[str, float, str]]:
     """Return the title, the time and the text of each incident, in the order of time."""
-    told = told_in_turn(incidents)
-    return [(each.title, seconds(each.at_ns), _plain(" ".join(text))) for each, text in told]
+    narrative = narrate_incidents(incidents)
+    return [(each.title, seconds(each.at_ns), _plain(" ".join(text))) for each, text in narrative]
 
 
 def _plain(text: str) -> str:
@@ -239,7 +239,7 @@ def _lanes(source: ReplicateWindow) -> list[dict[str, Any]]:
         spans = [(a, b) for a, b in lane.spans if b >= source.from_ns and a <= source.to_ns]
         if len(spans) > _MOST_SPANS:
             gap_ns = (source.to_ns - source.from_ns) // _MOST_SPANS
-            spans = [(a, b - gap_ns) for a, b in merged((a, b + gap_ns) for a, b in spans)]
+            spans = [(a, b - gap_ns) for a, b in merge_spans((a, b + gap_ns) for a, b in spans)]
         if spans:
             times = [list(map(seconds, span)) for span in spans]
             found.append({"name": _lane_name(lane, every), "group": lane.group, "spans": times})

@@ -11,7 +11,7 @@ from sim.readers.graph.records import (
     TOO_LARGE,
     GraphRecords,
     Record,
-    placed,
+    text_at,
 )
 from sim.readers.table.grid import refuse
 from sim.readers.table.json import json_value
@@ -56,12 +56,12 @@ def _plain(node: YamlNode) -> Any:
     content = node.content
     if isinstance(content, dict):
         places = {key: (at.line, at.column) for key, at in node.keys.items()}
-        return {placed(key, places.get(key, (0, 0))): _plain(it) for key, it in content.items()}
+        return {text_at(key, places.get(key, (0, 0))): _plain(it) for key, it in content.items()}
     if isinstance(content, list):
         return list(map(_plain, content))
     if isinstance(content, RefusedValue):
         return None
-    return placed(str(content), (node.place.line, node.place.column))
+    return text_at(str(content), (node.place.line, node.place.column))
 
 
 def _text(value: Any) -> str:

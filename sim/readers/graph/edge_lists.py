@@ -65,7 +65,7 @@ def edge_grid(lines: EdgeLines, source: TableFile, roles: Roles) -> tuple[Grid, 
     if header is None:
         header, usual = _without_header(lines.grid, source)
     else:
-        header = _told_apart(header)
+        header = _number_duplicates(header)
         usual = finder.ends_of(header)
     grid = _below(header, lines, first)
     grid.title = ", ".join(filter(None, comments))
@@ -90,7 +90,7 @@ def _without_header(grid: Grid, source: TableFile) -> tuple[list[str], dict[str,
     return header, dict(zip(_BY_POSITION, header, strict=False))
 
 
-def _told_apart(header: list[str]) -> list[str]:
+def _number_duplicates(header: list[str]) -> list[str]:
     """Number two neighbours that are both called `node`, or so."""
     for at, (name, after) in enumerate(pairwise(header)):
         if name == after and folded(name) in map(folded, _NOUNS):

@@ -87,7 +87,7 @@ def read_tables(
     if problems or path.content is None:
         raise TableErrors([error_at(source, 0, 0, problem) for problem in problems])
     try:
-        found = _parsed(_unpacked(path.content), source, edge_roles, snapshot)
+        found = _parse_graph(_decompress(path.content), source, edge_roles, snapshot)
         if snapshot is not None and (isinstance(found, EdgeLines) or not found.is_dynamic):
             refuse("this is not a dynamic graph in GEXF; remove `snapshot`")
         if isinstance(found, EdgeLines):
@@ -98,7 +98,7 @@ def read_tables(
         raise TableErrors(flaws) from None
 
 
-def _unpacked(content: bytes) -> bytes:
+def _decompress(content: bytes) -> bytes:
     packed: zlib._Decompress | lzma.LZMADecompressor | bz2.BZ2Decompressor | None = None
     if content.startswith(b"\x1f\x8b"):
         packed = zlib.decompressobj(31)
@@ -119,7 +119,7 @@ def _unpacked(content: bytes) -> bytes:
     return content
 
 
-def _parsed(
+def _parse_graph(
     content: bytes, source: TableFile, roles: Roles, snapshot: str | None
 ) -> GraphRecords | EdgeLines:
     known = name_counter(source, roles)

@@ -13,7 +13,7 @@ from sim.readers.graph.records import (
     PlacedText,
     Record,
     follow_arrows,
-    placed,
+    text_at,
 )
 from sim.readers.table.grid import refuse
 from sim.text import TextError, TextProblem
@@ -36,14 +36,14 @@ def parse_gml(text: str, start: int) -> GraphRecords:
     drawn: list[tuple[Record, Record]] = []
     opened: list[tuple[str, Record]] = [("graph", {})]
     key: PlacedText | None = None
-    for word in _words(text, start):
-        if word == "]":
+    for token in _tokens(text, start):
+        if token == "]":
             if key is not None:
                 refuse(f"`{key}` has no value", *key.place)
             name, closed = opened.pop()
             if not opened:
                 _follow_drawing(drawn, text[:start])
-                return _completed(graph, closed, text)
+                return _complete_graph(graph, closed, text)
             if name == "LabelGraphics" and "text" in closed and "label" not in opened[-1][1]:
                 opened[-1][1].setdefault(DRAWN_LABEL, closed["text"])
             elif name == "graphics" and [each for each, _ in opened] == ["graph", "edge"]:
@@ -51,34 +51,34 @@ def parse_gml(text: str, start: int) -> GraphRecords:
             elif name == "units" and len(opened) == 1:
                 opened[0][1].update({f"{of} unit": unit for of, unit in closed.items()})
         elif key is None:
-            if not _KEY.fullmatch(word):
-                refuse(f"expected a key, not `{word:.40}`", *word.place)
-            key = word
+            if not _KEY.fullmatch(token):
+                refuse(f"expected a key, not `{token:.40}`", *token.place)
+            key = token
         else:
-            if word == "[":
+            if token == "[":
                 opened.append((key, _new_record(graph, key) if len(opened) == 1 else {}))
             else:
-                _put(opened[-1][1], key, word)
+                _put(opened[-1][1], key, token)
             key = None
     last_line = text.count("\n") + 1
     raise TextError(TextProblem(last_line, 1, "the file ends before `]` has closed the graph"))
 
 
-def _words(text: str, start: int) -> Iterator[PlacedText]:
+def _tokens(text: str, start: int) -> Iterator[PlacedText]:
     line = text.count("\n", 0, start) + 1
     line_start = text.rfind("\n", 0, start)
     for found in _TOKEN.finditer(text, start):
-        word = found[0]
-        if word[0] not in "#\n":
+        token = found[0]
+        if token[0] not in "#\n":
             place = line, found.start() - line_start
             # If a text runs into a word on a later line, its end is the start of the next text.
-            runs_on = "\n" in word and text[found.end() : found.end() + 1].strip() not in "]"
-            if word.count('"') == 1 or runs_on:
+            runs_on = "\n" in token and text[found.end() : found.end() + 1].strip() not in "]"
+            if token.count('"') == 1 or runs_on:
                 refuse("this quote is not closed", *place)
-            yield placed(word, place)
-        if "\n" in word:
-            line += word.count("\n")
-            line_start = found.start() + word.rindex("\n")
+            yield text_at(token, place)
+        if "\n" in token:
+            line += token.count("\n")
+            line_start = found.start() + token.rindex("\n")
 
 
 def _follow_drawing(drawn: list[tuple[Record, Record]], head: str) -> None:
@@ -93,21 +93,21 @@ def _new_record(graph: GraphRecords, key: PlacedText) -> Record:
     """Add a node or an edge. Its empty `id` or `source` gives a place to the lack of one."""
     record: Record = {}
     if key == "node":
-        record["id"] = placed("", key.place)
+        record["id"] = text_at("", key.place)
         graph.add_node(record)
     elif key == "edge":
-        record["source"] = placed("", key.place)
+        record["source"] = text_at("", key.place)
         graph.add_edge(record)
     return record
 
 
-def _put(record: Record, key: str, word: PlacedText) -> None:
+def _put(record: Record, key: str, token: PlacedText) -> None:
     """Set an attribute. A key that is repeated makes a list."""
-    value = _ENTITY.sub(_character, word.strip('"'))
+    value = _ENTITY.sub(_character, token.strip('"'))
     earlier = record.get(key)
     if earlier and earlier != value:
         value = f"{earlier:.200}, {value}"
-    record[str(key)] = placed(value, word.place)
+    record[str(key)] = text_at(value, token.place)
 
 
 def _character(entity: re.Match[str]) -> str:
@@ -115,7 +115,7 @@ def _character(entity: re.Match[str]) -> str:
     return html.unescape(entity[0]) if entity[1][0] == "#" else html5.get(entity[1], entity[0])
 
 
-def _completed(graph: GraphRecords, own: Record, text: str) -> GraphRecords:
+def _complete_graph(graph: GraphRecords, own: Record, text: str) -> GraphRecords:
     """Add what the graph's `own` attributes say, and the configuration around it."""
     graph.own = own
     graph.is_directed = own.get("directed", "").lower() in ("1", "true")

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from xml.parsers import expat
 
 from sim.readers.graph.periods import TIME_KEYS, ElementHistory, Period, periods_of, settle_time
-from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, Record, follow_arrows, placed
+from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, Record, follow_arrows, text_at
 from sim.readers.table.grid import refuse
 
 _STRUCTURE = ("id", "source", "target")
@@ -70,7 +70,7 @@ class _MarkupReader:
 
     def _close(self, tag: str) -> None:
         element = self.opened.pop()
-        self.end(element, placed("".join(element.letters).strip(), element.place))
+        self.end(element, text_at("".join(element.letters).strip(), element.place))
 
     def _refuse_entity(self, *_: object) -> None:
         refuse("entities are not supported", self._parser.CurrentLineNumber, 1)
@@ -107,11 +107,11 @@ class _GraphMl(_MarkupReader):
                 self._names[each, given.get("id", "")] = _declared_name(given)
         elif tag in ("attvalue", "att") and "value" in given:
             key = given.get("for") or given.get("name") or given.get("id", "")
-            self._put(key, placed(given["value"], place), periods_of(given, place))
+            self._put(key, text_at(given["value"], place), periods_of(given, place))
         elif tag in ("spell", "slice"):
             history.periods += periods_of(given, place)
         elif tag == "Label" and "Text" in given:
-            owner.setdefault(DRAWN_LABEL, placed(given["Text"], place))
+            owner.setdefault(DRAWN_LABEL, text_at(given["Text"], place))
         elif tag == "Arrows" and kind == "edge":
             follow_arrows(owner, given.get("source"), given.get("target"))
 
@@ -163,9 +163,9 @@ class _GraphMl(_MarkupReader):
 
     def _start_record(self, element: _Element) -> None:
         tag, given, place, _ = element
-        record: Record = {"id" if tag == "node" else "source": placed("", place)}
+        record: Record = {"id" if tag == "node" else "source": text_at("", place)}
         record |= {key: it for key, it in self._defaults[tag].items() if key not in _STRUCTURE}
-        record |= {key: placed(text, place) for key, text in given.items() if key not in TIME_KEYS}
+        record |= {key: text_at(text, place) for key, text in given.items() if key not in TIME_KEYS}
         history = ElementHistory(record, place, periods_of(given, place))
         self._owners.append((tag, history))
         self._histories[tag].append(history)
@@ -205,7 +205,7 @@ class _Sndlib(_MarkupReader):
         self._axes: dict[str, str] = {}
 
     def start(self, element: _Element) -> None:
-        own: Record = {"id": placed(element.given.get("id", ""), element.place)}
+        own: Record = {"id": text_at(element.given.get("id", ""), element.place)}
         if element.tag == "nodes" and element.given.get("coordinatesType") == "geographical":
             self._axes = {"x": "longitude", "y": "latitude"}
         elif element.tag == "node":

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from math import inf, nextafter
 from typing import NamedTuple
 
-from sim.readers.graph.records import GraphRecords, Record, placed
+from sim.readers.graph.records import GraphRecords, Record, text_at
 from sim.readers.table.grid import CHANGING, refuse
 
 TIME_KEYS = frozenset(
@@ -138,7 +138,7 @@ def _take_constant_values(history: ElementHistory) -> None:
         values = {value for _, value in timed}
         # Outside these periods, an attribute has its default or the value without a time.
         values.add(history.record.get(name, timed[0][1]))
-        history.record[name] = timed[0][1] if len(values) == 1 else placed(CHANGING, history.place)
+        history.record[name] = timed[0][1] if len(values) == 1 else text_at(CHANGING, history.place)
 
 
 def _take_values_at(history: ElementHistory, time: float) -> None:

@@ -27,7 +27,7 @@ class PlacedText(str):
     place: tuple[int, int]
 
 
-def placed(text: str, place: tuple[int, int]) -> PlacedText:
+def text_at(text: str, place: tuple[int, int]) -> PlacedText:
     """Return a text at a line and a column."""
     found = PlacedText(text)
     found.place = place

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from sim.readers.graph.records import GraphRecords, Record, placed
+from sim.readers.graph.records import GraphRecords, Record, text_at
 from sim.readers.table.grid import refuse
 
 SNDLIB_START = re.compile(r"(?m)^\?SNDlib native|^NODES \($")
@@ -46,7 +46,7 @@ def _record(line: str, number: int, section: str) -> Record:
     if found is None:
         refuse(f"expected `{names[0]} ( {names[1]} {names[2]} )` in `{section}`", number, 1)
     return {
-        name: placed(found[at], (number, found.start(at) + 1))
+        name: text_at(found[at], (number, found.start(at) + 1))
         for at, name in enumerate(names, 1)
         if found[at]
     }

@@ -53,7 +53,7 @@ def load_spans(table: CellTable, source: LoadFile) -> tuple[Spans, TimeReader, l
     if requests is not None:
         time = time or table.need("time")
         clock.settle(time, times_ns, [None] * len(table))
-        begins_ns = _filled(table, time, times_ns, requests)
+        begins_ns = _times_ns(table, time, times_ns, requests)
         step_ns = source.interval_ns or _S
         starts_ns, at = np.unique(
             begins_ns[requests >= 0] // step_ns * step_ns, return_inverse=True
@@ -70,14 +70,14 @@ def load_spans(table: CellTable, source: LoadFile) -> tuple[Spans, TimeReader, l
     rows = _LoadRows(table, source, clock, time or table.headers[0], times_ns, values)
     if end or lengths:
         if end:
-            ends_ns = _filled(table, end, clock.ends_ns(end, times_ns), values)
+            ends_ns = _times_ns(table, end, clock.ends_ns(end, times_ns), values)
         else:
-            ends_ns = rows.times_ns + _filled(table, rows.column, lengths or [], values)
+            ends_ns = rows.times_ns + _times_ns(table, rows.column, lengths or [], values)
         return rows.with_ends(ends_ns, unit, is_sure=bool(end or not time)), clock, rows.remarks
     return rows.sampled(unit), clock, rows.remarks
 
 
-def _filled(table: CellTable, column: str, cells: Sequence[int | None], values: Floats) -> Whole:
+def _times_ns(table: CellTable, column: str, cells: Sequence[int | None], values: Floats) -> Whole:
     """Return times as an array. Raises TableErrors if a row with a value has none."""
     table.check()
     found = np.array([-1 if each is None else each for each in cells], np.int64)
@@ -114,7 +114,7 @@ class _LoadRows:
         keys = list(zip(*map(table.texts, self._labels), strict=True)) or [()] * len(table)
         if clock.is_calendar:
             clock.settle(column, times_ns, keys)
-        self.times_ns = _filled(table, column, times_ns, values)
+        self.times_ns = _times_ns(table, column, times_ns, values)
         self._values = values
         numbers: dict[Hashable, int] = {}
         self._series = np.array([numbers.setdefault(key, len(numbers)) for key in keys])
@@ -163,7 +163,7 @@ class _LoadRows:
 
     def sampled(self, unit: str | None) -> Spans:
         """Return the spans of rows that each hold until the next one of their series."""
-        series = [self._merged(rows) for rows in self._groups(unit)]
+        series = [self._merge_rows(rows) for rows in self._groups(unit)]
         steps_ns = np.concatenate([np.diff(stamps_ns) for stamps_ns, _ in series])
         every_ns = np.unique(self.times_ns[self._rows])
         if len(every_ns) < 2 and (unit == "counter" or not self._source.interval_ns):
@@ -173,7 +173,7 @@ class _LoadRows:
         if unit == "counter":
             if not len(steps_ns):
                 self._table.fail("a counter needs values at two times or more")
-            return _joined([_of_counter(*each) for each in series])
+            return _concat_spans([_of_counter(*each) for each in series])
         if unit == "count" and all(_only_grows(values) for _, values in series):
             if self._source.unit is None and not self._is_cloudwatch:
                 advice = "add `unit: counter` for a running total, or else `unit: count`"
@@ -194,7 +194,7 @@ class _LoadRows:
             f"intervals of {some([DURATION.approximate(e, 3) for e in sorted(usuals)])}"
         )
         self._note_gaps(np.sum([gaps for _, gaps in found], 0).tolist(), unit, len(self._rows))
-        return _joined([spans for spans, _ in found])
+        return _concat_spans([spans for spans, _ in found])
 
     def _usual_ns(self, stamps_ns: Whole, common_ns: int, count: int) -> int:
         """Return the interval of a series. One with few rows has that of the others."""
@@ -258,7 +258,7 @@ class _LoadRows:
         rows = self._rows[np.argsort(self._series[self._rows], kind="stable")]
         return np.split(rows, np.flatnonzero(np.diff(self._series[rows])) + 1)
 
-    def _merged(self, rows: Whole) -> tuple[Whole, Floats]:
+    def _merge_rows(self, rows: Whole) -> tuple[Whole, Floats]:
         """Return the times of one series, and one value for each."""
         table = self._table
         repeated = self._source.repeated
@@ -333,5 +333,5 @@ def _median(steps_ns: Whole) -> int:
     return int(np.sort(steps_ns)[(len(steps_ns) - 1) // 2])
 
 
-def _joined(parts: Sequence[Spans]) -> Spans:
+def _concat_spans(parts: Sequence[Spans]) -> Spans:
     return Spans(*map(np.concatenate, zip(*parts, strict=True)))

@@ -103,7 +103,7 @@ def read_load(source: LoadTable) -> LoadProfile:
     """Return the rates of a table's window in simulated time. Raises TableErrors."""
     table = read_table(source, ROLES)
     spans, clock, remarks = load_spans(table, source)
-    edges_ns, sums_nhz = _added(spans)
+    edges_ns, sums_nhz = _sum_rates(spans)
     first_ns = int(edges_ns[0])
     last_ns = int(edges_ns[-1])
     start_ns = clock.stated_ns("start", source.start, first_ns)
@@ -129,7 +129,7 @@ def read_load(source: LoadTable) -> LoadProfile:
     return profile
 
 
-def _added(spans: Spans) -> tuple[NDArray[np.int64], NDArray[np.float64]]:
+def _sum_rates(spans: Spans) -> tuple[NDArray[np.int64], NDArray[np.float64]]:
     """Return the times at which a span begins or ends, and the sum of the rates from each on.
 
     The running sum is in integers, so that a span that has ended leaves no rounding error behind.

@@ -54,17 +54,19 @@ class CellTable(ColumnTable):
         plain, units = self._numbers(column, fits)
         header = self.heading(column, meanings)
         words = self._meanings(meanings)
-        said = {text: notation(text or "", words).under(header) for text in units.unique()}
+        stated = {text: notation(text or "", words).under(header) for text in units.unique()}
         above = title_notation(self._captions, tuple(it for it in words if it[1] != UNSURE))
         codes = (each for each in re.findall(_CODE, self._captions) if each.lower() in above.nouns)
         above = replace(above, currency=above.currency or ("" if fits else next(codes, "")))
-        if not self.stated_unit(column) and any(_adds(above, it, not fits) for it in said.values()):
+        if not self.stated_unit(column) and any(
+            _adds(above, it, not fits) for it in stated.values()
+        ):
             self.complain_of_file(
                 f"a title or note may give the unit of `{column}`; if so, add `units: "
                 f"{{{flow_text(column)}: {above.wording}}}`, or else give its true unit that way"
             )
         return [
-            None if number is None else (_times(Decimal(number), said[text]), said[text])
+            None if number is None else (_times(Decimal(number), stated[text]), stated[text])
             for number, text in zip(plain.to_list(), units.to_list(), strict=True)
         ]
 
@@ -110,15 +112,15 @@ class CellTable(ColumnTable):
         if dimension is DURATION and not header.of and re.search(r"/ ?[mµμun]?s\W?$", column):
             # In `RTT / ms`, the quantity divided by its unit is the number.
             header = replace(header, of=header.per, per=())
-        plain, units = self._numbers(columns, lambda said: said.scale(dimension), dimension)
+        plain, units = self._numbers(columns, lambda stated: stated.scale(dimension), dimension)
         values = _floats(plain)
         example = _example_unit(dimension)
         kinds = units.filter(plain.is_not_null()).unique(maintain_order=True).to_list()
         is_number = ~np.isnan(values)
         used = dict[str, None]()
         for text in kinds[: 50 * MAX_ERRORS]:
-            said = notation(text or "", words).under(header)
-            scale = None if said.nouns and dimension is not RATE else said.scale(dimension)
+            stated = notation(text or "", words).under(header)
+            scale = None if stated.nouns and dimension is not RATE else stated.scale(dimension)
             where = units.eq_missing(text).to_numpy() & is_number
             with np.errstate(over="ignore"):
                 values[where] *= np.nan if scale is None else float(scale)
@@ -126,14 +128,14 @@ class CellTable(ColumnTable):
                 # `_numbers` has turned durations such as `1h 30m` into nanoseconds.
                 used["the cells" if text == "ns" else _unit_text(float(scale), dimension)] = None
             elif text is not None:
-                remedy = said.remedy(f"{flow_text(text[:20])}: {example}")
+                remedy = stated.remedy(f"{flow_text(text[:20])}: {example}")
                 remedy = f"; if it is, say what it means, as in `units: {{{remedy}}}`"
                 # No meaning makes `20 TB/month` a bandwidth, or `500/900` one duration.
-                if not said.unclear and notation(text).per:
+                if not stated.unclear and notation(text).per:
                     remedy = ""
                 self.complain_all(columns, where, f"is not {dimension.phrase}{remedy}")
             else:
-                self._complain_of_no_unit(column, dimension, said, key, advice)
+                self._complain_of_no_unit(column, dimension, stated, key, advice)
         if len(kinds) > 50 * MAX_ERRORS:
             self.fail(f"the cells have {len(kinds):,} different units")
         self.complain_all(columns, is_huge := abs(values) >= MAX_INTEGER, "is too large")
@@ -153,21 +155,21 @@ class CellTable(ColumnTable):
         return [round(value) if value == value else None for value in values]
 
     def _complain_of_no_unit(
-        self, column: str, dimension: Dimension, said: Notation, key: str, advice: str
+        self, column: str, dimension: Dimension, stated: Notation, key: str, advice: str
     ) -> None:
         """Note that the bare numbers of a column have no unit, and how to give them one."""
         example = _example_unit(dimension)
-        if said.unclear == "x" and column:
+        if stated.unclear == "x" and column:
             advice = f"add `units: {{{flow_text(column)}: FACTOR {example}}}`"
         elif not advice:
-            remedy = said.remedy(f"{flow_text(column)}: {example}")
+            remedy = stated.remedy(f"{flow_text(column)}: {example}")
             setting = f"{key}: {flow_text(example)}" if key else f"units: {{{remedy}}}"
             advice = f"add `{setting}`, or the unit that they have"
         for role, taken in self._taken.items():
-            if taken == column and said.has_unit:
+            if taken == column and stated.has_unit:
                 advice += f", or `columns: {{{role}: none}}`"
         what = f"the numbers of `{column}`" if column else "the numbers"
-        lack = f"no unit of {dimension.phrase}" if said != Notation() else "no unit"
+        lack = f"no unit of {dimension.phrase}" if stated != Notation() else "no unit"
         self.complain_of_file(f"{what} have {lack}; {advice}")
 
     def _unit_of(self, column: str, unit: str | None, default: str | None) -> Notation:
@@ -185,16 +187,16 @@ class CellTable(ColumnTable):
         """Return the numbers of a column and the multiple of each, which is 0 for a bad cell."""
         import polars as pl
 
-        plain, units = self._numbers(column, lambda said: False)
+        plain, units = self._numbers(column, lambda stated: False)
         header = self.heading(column)
         scales = dict[str, float]()
         nouns = "|".join((COUNTED, "nodes?|validators?|replicas?|x", *map(re.escape, header.nouns)))
         for text in (units := units.fill_null("")).unique():
-            said = notation(text, self._meanings())
-            is_count = not (said.has_unit or said.per or said.currency or said.statistic)
-            is_count &= all(re.fullmatch(nouns, each) for each in said.nouns)
-            said = said.under(replace(header, unclear=""))
-            scales[text] = float(said.multiple) if is_count and not said.unclear else 0.0
+            stated = notation(text, self._meanings())
+            is_count = not (stated.has_unit or stated.per or stated.currency or stated.statistic)
+            is_count &= all(re.fullmatch(nouns, each) for each in stated.nouns)
+            stated = stated.under(replace(header, unclear=""))
+            scales[text] = float(stated.multiple) if is_count and not stated.unclear else 0.0
         found = units.replace_strict(scales, return_dtype=pl.Float64).to_numpy()
         self.complain_all(column, (found == 0) & plain.is_not_null().to_numpy(), "is not a number")
         return plain, found
@@ -306,16 +308,16 @@ def _unit_text(scale: float, dimension: Dimension) -> str:
     return named[0] if named else f"units of {scale / dimension.units[usual]:,.6g} {usual}"
 
 
-def _adds(title: Notation, said: Notation, is_price: bool) -> bool:
+def _adds(title: Notation, stated: Notation, is_price: bool) -> bool:
     """Return whether a title has a multiple, or a price's currency or period, that a cell lacks."""
-    is_foreign = title.currency not in ("", "$", "USD") and said.currency in ("", "$")
-    has_period = bool(title.periods) and not said.has_unit
-    return (title.multiple != 1 == said.multiple) or (is_price and (is_foreign or has_period))
+    is_foreign = title.currency not in ("", "$", "USD") and stated.currency in ("", "$")
+    has_period = bool(title.periods) and not stated.has_unit
+    return (title.multiple != 1 == stated.multiple) or (is_price and (is_foreign or has_period))
 
 
-def _times(number: Decimal, said: Notation) -> Decimal:
+def _times(number: Decimal, stated: Notation) -> Decimal:
     return _EXACT.divide(
-        _EXACT.multiply(number, said.multiple.numerator), said.multiple.denominator
+        _EXACT.multiply(number, stated.multiple.numerator), stated.multiple.denominator
     )
 
 

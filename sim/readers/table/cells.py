@@ -228,7 +228,7 @@ class InputTable:
         cells = (self._cells.gather_every(self._width, at) for at in columns)
         return any(each.cast(float, strict=False).sum() == int(value) for each in cells)
 
-    def _listed(self) -> str:
+    def _listing(self) -> str:
         return f"columns: {', '.join(self.headers[:12])}{', ...' if len(self.headers) > 12 else ''}"
 
     def _series(self, columns: Columns) -> pl.Series:

@@ -35,7 +35,7 @@ class ColumnTable(InputTable):
                 word.lower() not in " ".join((self.title, *self._header)).lower()
                 and not is_in_cells.any()
             ):
-                self.fail(f"`units` names `{word}`, which is not in the file; {self._listed()}")
+                self.fail(f"`units` names `{word}`, which is not in the file; {self._listing()}")
         self.filtered = [self._filter(name, values) for name, values in source.where or ()]
         """The columns that `where` names."""
 
@@ -54,7 +54,7 @@ class ColumnTable(InputTable):
         if found:
             return self.take(role, found[0])
         if role in stated:
-            near = hint(stated[role], self.headers, self._listed())
+            near = hint(stated[role], self.headers, self._listing())
             self.fail(f"there is no column `{stated[role]}`, which `columns` names; {near}")
         return None
 
@@ -88,7 +88,7 @@ class ColumnTable(InputTable):
         found = self.find(role)
         if found is None:
             names = ", ".join(f"`{name}`" for name in self._roles[role][:4])
-            self.fail(f"no column is called {names} or the like; {choose(role)}; {self._listed()}")
+            self.fail(f"no column is called {names} or the like; {choose(role)}; {self._listing()}")
         return found
 
     def take(self, role: str, column: str) -> str:
@@ -198,7 +198,7 @@ class ColumnTable(InputTable):
         if column is None and name in self._roles:
             column = self.find(name)
         if column is None and name not in ("line", "row"):
-            near = hint(name, self.headers, self._listed())
+            near = hint(name, self.headers, self._listing())
             self.fail(f"there is no column `{name}`, which `where` names; {near}")
         if column:
             self.check_known(column)

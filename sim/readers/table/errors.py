@@ -31,7 +31,7 @@ class ErrorList:
 
     def first(self) -> list[ScenarioError]:
         """Return the first errors in the order of their lines, and how many more there are."""
-        errors = [self._placed(*noted) for noted in sorted(self._noted)[:MAX_ERRORS]]
+        errors = [self._error_at(*noted) for noted in sorted(self._noted)[:MAX_ERRORS]]
         more = len(self._noted) - len(errors) + self.unlisted
         if more > 0:
             errors.append(error_at(self._source, 0, 0, f"and {more:,} more errors"))
@@ -40,7 +40,7 @@ class ErrorList:
     def __len__(self) -> int:
         return len(self._noted)
 
-    def _placed(self, line: int, column: int, message: str) -> ScenarioError:
+    def _error_at(self, line: int, column: int, message: str) -> ScenarioError:
         if self._has_lines or not line:
             return error_at(self._source, line, column, message)
         return error_at(self._source, 0, 0, f"row {line}, {message}")

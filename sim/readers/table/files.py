@@ -101,7 +101,7 @@ def remembered(read: Callable[[Source], Result]) -> Callable[[Source], Result]:
     known: dict[object, Result | TableErrors] = {}
 
     @wraps(read)
-    def cached(source: Source) -> Result:
+    def read_cached(source: Source) -> Result:
         key = (repr(source), *_contents(source))
         if key not in known:
             if len(known) == _REMEMBERED:
@@ -115,7 +115,7 @@ def remembered(read: Callable[[Source], Result]) -> Callable[[Source], Result]:
             raise TableErrors(list(found.errors))
         return found
 
-    return cached
+    return read_cached
 
 
 def table_findings(path: Path, read: Callable[[Any], object], source: object) -> Iterator[Finding]:

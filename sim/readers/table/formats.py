@@ -17,7 +17,7 @@ from itertools import islice
 from sim.readers.table.grid import Grid, Row, check_size, refuse
 from sim.readers.table.json import Recogniser, json_grid
 from sim.settings.input_files import MAX_BYTES, printable_columns
-from sim.text import TextError, decoded
+from sim.text import TextError, decode_text
 
 __all__ = ["FIRST_ROWS", "Grid", "Row", "grid_of", "split_at", "text_of"]
 
@@ -62,7 +62,7 @@ def grid_of(
     `recognise` finds the rows of the formats of JSON that the caller knows.
     """
     if content.startswith(b"\x1f\x8b"):
-        content = _unpacked(content)
+        content = _decompress(content)
     if content.startswith(b"PK\x03\x04"):
         from sim.readers.table.workbooks import workbook_grid
 
@@ -77,7 +77,7 @@ def grid_of(
         refuse("this file has no sheets; remove `sheet`")
     if text is None:
         return _parquet(content)
-    return _ping(text, stem) or _from_console(_separated(text, known))
+    return _ping(text, stem) or _from_console(_parse_delimited(text, known))
 
 
 def _from_console(grid: Grid) -> Grid:
@@ -97,7 +97,7 @@ def _from_console(grid: Grid) -> Grid:
     return found
 
 
-def _unpacked(content: bytes) -> bytes:
+def _decompress(content: bytes) -> bytes:
     try:
         content = gzip.GzipFile(fileobj=io.BytesIO(content)).read(MAX_BYTES + 1)
     except (OSError, EOFError, zlib.error):
@@ -110,7 +110,7 @@ def _unpacked(content: bytes) -> bytes:
 def text_of(content: bytes, encoding: str | None) -> str:
     """Return the text of a file with Unix line ends. Valid UTF-8 is never read in a code page."""
     try:
-        text = decoded(content)
+        text = decode_text(content)
     except TextError as error:
         if "code page" not in error.flaws[0].message:
             raise
@@ -126,7 +126,7 @@ def text_of(content: bytes, encoding: str | None) -> str:
     return _FENCE.sub("", text) if "```" in text or "~~~" in text else text
 
 
-def _separated(text: str, known: Callable[[Row], int]) -> Grid:
+def _parse_delimited(text: str, known: Callable[[Row], int]) -> Grid:
     """Return the rows of CSV or TSV."""
     stated = re.match(r'"?sep=(.)"?\n', text)
     if stated:

@@ -97,6 +97,6 @@ def column_names(rows: Sequence[Row], top: int) -> tuple[list[str], int]:
 
 def is_unit(text: str) -> bool:
     """Return whether a text is a unit or a currency, and nothing else."""
-    said = notation(text)
-    is_bare = not said.nouns or bool(said.periods and len(said.nouns) == 1)
-    return is_bare and bool(said.has_unit or said.currency) and not re.search("[0-9]", text)
+    stated = notation(text)
+    is_bare = not stated.nouns or bool(stated.periods and len(stated.nouns) == 1)
+    return is_bare and bool(stated.has_unit or stated.currency) and not re.search("[0-9]", text)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeAlias
 import numpy as np
 
 from sim.readers.table.grid import MAX_ROWS, Grid, Row, check_size, refuse
-from sim.readers.table.json_lists import Objects, lists_like, outermost, selected, under
+from sim.readers.table.json_lists import Objects, lists_like, outermost, select_sheet, under
 from sim.settings.input_files import NAMING_KEYS
 from sim.settings.quantities import plural
 
@@ -36,7 +36,7 @@ def json_grid(
     """Return the table in JSON, or in JSON Lines. Numbers keep their digits."""
     value = json_value(text)
     try:
-        chosen = selected(value, sheet) if sheet else value
+        chosen = select_sheet(value, sheet) if sheet else value
         if known := recognise and recognise(chosen):
             grid = Grid.counted(_json_rows(known.rows))
             grid.format = known.format

@@ -18,7 +18,7 @@ _OUTERMOST = "item"
 """What the columns call a list that has no key."""
 
 
-def selected(value: Any, sheet: str) -> Any:
+def select_sheet(value: Any, sheet: str) -> Any:
     """Return what `sheet` names: a key, a path of keys, or a sum of lists. Raises TextError."""
     if found := under(value, sheet) or _inside_lists(value, sheet):
         return found
@@ -32,10 +32,10 @@ def selected(value: Any, sheet: str) -> Any:
         elif not (found and isinstance(found, list) and all(isinstance(it, dict) for it in found)):
             refuse(f"`sheet` names the key `{path}`, which has no list of objects here")
         lists[path] = found
-    return joined(lists)
+    return join_lists(lists)
 
 
-def joined(lists: Mapping[str, Objects]) -> Objects:
+def join_lists(lists: Mapping[str, Objects]) -> Objects:
     """Return the rows of some lists. A flag for each list but the first marks the rows from it."""
     filled = {path.rpartition(".")[2]: rows for path, rows in lists.items() if rows}
     if len(filled) < sum(map(bool, lists.values())):
@@ -64,7 +64,7 @@ def lists_like(value: Any, rows: Any) -> dict[str, int]:
     return found
 
 
-def unwrapped(value: Any) -> Any:
+def unwrap_response(value: Any) -> Any:
     """Return the list that is the `result` or the `data` of an answer, or else the whole value."""
     inner = value
     while isinstance(inner, dict):

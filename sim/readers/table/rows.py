@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
 
-from sim.settings.labels import folded
+from sim.settings.labels import fold_label
 
 TOTAL_WORDS = (
     r"(?:sub|grand|sub-|sous-)?tota(?:ls?|le|al)|sum|(?:zwischen|gesamt)?summe|(?:ins)?gesamt"
@@ -42,15 +42,15 @@ def matching(cells: Sequence[str], values: Sequence[str]) -> list[bool]:
     A cell must equal one of the plain values, if there are any, and meet every value that begins
     with `not` or with a comparison. A value that some cell equals is always plain.
     """
-    known = {cell: _compared(cell) for cell in dict.fromkeys(cells)}
+    known = {cell: _match_key(cell) for cell in dict.fromkeys(cells)}
     kept = set(known)
     plain = set()
     for value in values:
         form = re.fullmatch(rf"not (.+)|([<>]=?) ?({_PLAIN})", value.strip())
-        if form is None or _compared(value) in known.values():
-            plain.add(_compared(value))
+        if form is None or _match_key(value) in known.values():
+            plain.add(_match_key(value))
         elif form[1]:
-            kept = {cell for cell in kept if known[cell] != _compared(form[1])}
+            kept = {cell for cell in kept if known[cell] != _match_key(form[1])}
         else:
             order = _ORDERS[form[2]]
             limit = Decimal(form[3])
@@ -58,10 +58,10 @@ def matching(cells: Sequence[str], values: Sequence[str]) -> list[bool]:
     return [cell in kept and (not plain or known[cell] in plain) for cell in cells]
 
 
-def _compared(text: str) -> str | Decimal:
+def _match_key(text: str) -> str | Decimal:
     if re.fullmatch(_PLAIN, text):
         return Decimal(text)
-    return re.sub(r"(?<![0-9])[ _-]|[ _-](?![0-9])", "", folded(text))
+    return re.sub(r"(?<![0-9])[ _-]|[ _-](?![0-9])", "", fold_label(text))
 
 
 def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:

@@ -40,10 +40,10 @@ def check_one_setting(
     """
     for column in (each for each in table.others() if each not in table.filtered):
         cells = table.texts(column)
-        said = notation(column, is_header=True)
+        stated = notation(column, is_header=True)
         values = list(dict.fromkeys(filter(None, cells)))
-        is_named = any(map(_SETTING.fullmatch, said.nouns))
-        is_result = said.statistic or any(map(_REPETITION.fullmatch, said.nouns))
+        is_named = any(map(_SETTING.fullmatch, stated.nouns))
+        is_result = stated.statistic or any(map(_REPETITION.fullmatch, stated.nouns))
         is_chosen = table.words(column) > 0 or 2 * len(values) <= len(cells)
         # Measured results have decimals. Words that recur, such as LAN and WAN, name series.
         is_chosen |= bool(joined) and all(map(str.isdecimal, values))

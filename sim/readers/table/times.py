@@ -15,7 +15,7 @@ from typing import Annotated, Literal
 from sim.readers.table.files import CellTable, TableErrors, TableFile, choose, folded
 from sim.readers.table.rows import flow_text
 from sim.readers.table.units import BRACKETS, notation
-from sim.readers.table.zones import passes, placed, second_pass, zone_in, zone_named
+from sim.readers.table.zones import localise, passes, second_pass, zone_in, zone_named
 from sim.settings.fields import Text, decimal, settings
 from sim.settings.quantities import DURATION
 
@@ -89,7 +89,7 @@ class TimeReader:
             table.fail(f"`time_zone`: `{self._stated}` is not known; write it like `Europe/Berlin`")
         self.is_calendar = bool(columns)
         self._sources = {column: self._with_partners(column) for column in columns}
-        self._texts = {column: self._joined(each) for column, each in self._sources.items()}
+        self._texts = {column: self._join_columns(each) for column, each in self._sources.items()}
         headings = " ".join(name for each in self._sources.values() for name in each)
         self._named = zone_in(headings) or zone_in(table.title)
         self._zone = zone_named(self._stated or self._named) or UTC
@@ -123,7 +123,7 @@ class TimeReader:
         texts = [text if text and text.lower() not in blank else None for text in cells]
         is_compact = not self._table.heading(column).of and all(map(_compact, filter(None, texts)))
         if texts == cells and not is_compact and all(map(_is_number, filter(None, texts))):
-            return self._described(column, self._counted(column))
+            return self._describe_range(column, self._numeric_times(column))
         known: dict[tuple[str, str], list[int]] = {}
         for row, (text, zone) in enumerate(zip(texts, self._zones(column), strict=True)):
             try:
@@ -139,7 +139,7 @@ class TimeReader:
                 self._later_ns[column][row] = each_ns[1]
         if self.is_local and self._has_zones:
             self._table.complain_of_file(f"some times lack a zone, unlike others; {_ZONE_ADVICE}")
-        return self._described(column, found)
+        return self._describe_range(column, found)
 
     def ends_ns(
         self, column: str, begins_ns: Sequence[int | None], blank: Sequence[str] = ()
@@ -202,7 +202,7 @@ class TimeReader:
     def _moment(self, time_ns: int) -> datetime:
         return (_EPOCH + timedelta(microseconds=time_ns // 1000)).astimezone(self._zone)
 
-    def _described(self, column: str, times_ns: list[int | None]) -> list[int | None]:
+    def _describe_range(self, column: str, times_ns: list[int | None]) -> list[int | None]:
         if known := [each for each in times_ns if each is not None]:
             zone = f" {self._zone}" * self.is_calendar
             self._table.describe(
@@ -226,7 +226,7 @@ class TimeReader:
         elif self._has_only(column, _DATE) and not table.heading(column).of:
             alike = [each for each in table.headers if _stem(each) in (stem, "")]
             clocks = [each for each in alike if self._has_only(each, _OF_DAY)]
-            found += sorted(clocks, key=lambda each: _stem(each) != stem)[:1] or _named(
+            found += sorted(clocks, key=lambda each: _stem(each) != stem)[:1] or _find_columns(
                 table, self._parts
             )
         for each in (each for each in found if each != column):
@@ -239,7 +239,7 @@ class TimeReader:
         fits = (form.fullmatch(c) and (_compact(c) or not _is_number(c)) for c in cells)
         return bool(next(fits, False)) and all(fits)
 
-    def _joined(self, columns: list[str]) -> list[str | None]:
+    def _join_columns(self, columns: list[str]) -> list[str | None]:
         """Return the text of each time. Without its time of day, a row has none."""
         dates, *rest = map(self._table.texts, columns)
         if not rest:
@@ -270,7 +270,7 @@ class TimeReader:
                 return [re.sub("^(?=[0-9])", "+", cell or named) for cell in cells]
         return [named] * len(table)
 
-    def _counted(self, column: str) -> list[int | None]:
+    def _numeric_times(self, column: str) -> list[int | None]:
         """Return a column of numbers: Unix times in any unit, or times in the header's unit."""
         numbers = self._table.decimals(column)
         unit = replace(self._table.heading(column), multiple=Fraction(1)).scale(DURATION)
@@ -286,7 +286,7 @@ class TimeReader:
                 f"`units: {{{flow_text(column)}: s}}`"
             )
         found = [None if number is None else int(number * scale) for number in numbers]
-        if _named(self._table, ["months?"]) and not self.is_calendar:
+        if _find_columns(self._table, ["months?"]) and not self.is_calendar:
             self._table.fail("join the parts of the date in one column, such as `2024-11-21`")
         for each in self._table.others() if folded(column) in _SIZES_NS else ():
             if size_ns := _SIZES_NS.get(folded(each)):
@@ -314,7 +314,7 @@ class TimeReader:
         if moment.tzinfo:
             found = [moment]
         elif zone:
-            found = placed(moment, zone)
+            found = localise(moment, zone)
         if zone and not found:
             # `time_zone` can stand for one unclear name, or for those that it has itself.
             found = [each for each in passes(moment, self._zone) if each.tzname() == zone]
@@ -368,7 +368,7 @@ def time_column(table: CellTable, role: str, names: Sequence[str]) -> str | None
     return next((table.take(role, bare[n]) for n in map(folded, names) if n in bare), None)
 
 
-def _named(table: CellTable, names: Sequence[str]) -> list[str]:
+def _find_columns(table: CellTable, names: Sequence[str]) -> list[str]:
     """Return the column with each of some names, up to the first that has none."""
     found = ([e for e in table.headers if re.fullmatch(name, folded(e))] for name in names)
     return [each[0] for each in takewhile(bool, found)]
@@ -381,9 +381,9 @@ def lengths_ns(table: CellTable, names: Sequence[str]) -> list[int | None] | Non
     """
     units = {}
     for each in [] if "duration" in (table.source.columns or ()) else table.others():
-        said = notation(f"({each})", is_header=True) if each.isalpha() else table.heading(each)
-        is_plain = not (said.statistic or said.per) and set(said.nouns) <= set(names)
-        if is_plain and (unit_ns := said.scale(DURATION)) and (said.nouns or each[-1] in "sS"):
+        stated = notation(f"({each})", is_header=True) if each.isalpha() else table.heading(each)
+        is_plain = not (stated.statistic or stated.per) and set(stated.nouns) <= set(names)
+        if is_plain and (unit_ns := stated.scale(DURATION)) and (stated.nouns or each[-1] in "sS"):
             units[each] = int(unit_ns)
     named = table.find("duration") if len(units) < 2 else None
     # A column `period` may hold words such as `morning`.

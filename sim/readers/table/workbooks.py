@@ -114,5 +114,5 @@ def _gives_scale(row: dict[int, str], column: int) -> bool:
     if any(isinstance(text, Number) for text in row.values()):
         return False
     is_title = len(row) == 1
-    said = title_notation(next(iter(row.values())) if is_title else row.get(column, ""))
-    return said.multiple != 1 or bool(said.of)
+    stated = title_notation(next(iter(row.values())) if is_title else row.get(column, ""))
+    return stated.multiple != 1 or bool(stated.of)

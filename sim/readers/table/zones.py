@@ -52,7 +52,7 @@ def zone_named(name: str) -> tzinfo | None:
         return None
 
 
-def placed(moment: datetime, name: str) -> list[datetime]:
+def localise(moment: datetime, name: str) -> list[datetime]:
     """Return what a local time may mean in a named zone, which is nothing if that is in doubt.
 
     `CET` in July is in doubt, since people write it both for UTC+1 and for the local summer time.

@@ -12,7 +12,7 @@ from typing import Any
 
 from sim.readers.table.headers import folded
 from sim.readers.table.json import Recognised, json_cell
-from sim.readers.table.json_lists import PLUS, Objects, joined, under, unwrapped
+from sim.readers.table.json_lists import PLUS, Objects, join_lists, under, unwrap_response
 from sim.readers.validators.genesis import CHANGES, DECODERS
 
 _EXAMINED = 20_000
@@ -56,15 +56,15 @@ def chain_exports() -> dict[str, ChainExport]:
 def recognise(value: Any) -> Recognised | None:
     """Return the key of the format that a JSON value has, with its validators. Raises TextError."""
     for key, export in chain_exports().items():
-        if rows := DECODERS[export.decoder](value) if export.decoder else _listed(export, value):
+        if rows := DECODERS[export.decoder](value) if export.decoder else _find_rows(export, value):
             return Recognised(key, rows, CHANGES[export.changes](value) if export.changes else ())
     return None
 
 
-def _listed(export: ChainExport, value: Any) -> Objects:
+def _find_rows(export: ChainExport, value: Any) -> Objects:
     """Return the validators if a value has a format, or else nothing."""
     for lists in _candidates(export, value):
-        rows = joined(lists)
+        rows = join_lists(lists)
         # Several lists under the expected keys are proof enough.
         if sum(map(bool, lists.values())) > 1 or _has_columns(export, rows[:_EXAMINED]):
             return rows
@@ -73,7 +73,7 @@ def _listed(export: ChainExport, value: Any) -> Objects:
 
 def _candidates(export: ChainExport, value: Any) -> Iterator[dict[str, Objects]]:
     """Yield the lists that may hold the validators, by their keys."""
-    bare = unwrapped(value)
+    bare = unwrap_response(value)
     if isinstance(bare, list):
         yield {"": _objects(bare)}
     for sheet in export.lists:

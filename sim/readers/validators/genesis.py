@@ -8,7 +8,7 @@ from typing import Any
 
 from sim.readers.table.grid import refuse
 from sim.readers.table.json import flat_cells, json_cell
-from sim.readers.table.json_lists import Objects, under, unwrapped
+from sim.readers.table.json_lists import Objects, under, unwrap_response
 from sim.settings.quantities import plural
 
 _ADDRESS_BYTES = 20
@@ -40,7 +40,7 @@ def created_validators(genesis: Any) -> Objects:
     if under(genesis, "validators"):
         return []
     messages = _messages(genesis)
-    validators = _created(messages)
+    validators = _created_validators(messages)
     if validators and under(genesis, "staking.delegations"):
         refuse(
             "`staking.delegations` of this genesis names stake that its transactions do not "
@@ -64,7 +64,7 @@ def unstarted_validators(genesis: Any) -> Objects:
         return []
     created = [
         {"operator_address": address, "tokens": stake, "description": {"moniker": name}}
-        for name, stake, address in map(dict.values, _created(messages))
+        for name, stake, address in map(dict.values, _created_validators(messages))
     ]
     return _with_delegations([*listed, *created], messages, "operator_address", "tokens")
 
@@ -87,7 +87,7 @@ def _field(message: dict[str, str], name: str) -> str | None:
     return next(filter(None, cells), None)
 
 
-def _created(messages: list[dict[str, str]]) -> Objects:
+def _created_validators(messages: list[dict[str, str]]) -> Objects:
     creations = (each for each in messages if _has_type(each, "MsgCreateValidator"))
     return [{name: _field(each, name) for name in _FIELDS} for each in creations]
 
@@ -117,7 +117,7 @@ def _whole_amount(text: str | None) -> int:
 
 def listed_addresses(answer: Any) -> Objects:
     """Return the validators of a plain list of Ethereum addresses."""
-    listed = unwrapped(answer)
+    listed = unwrap_response(answer)
     if not isinstance(listed, list) or not all(map(_is_address, listed)):
         return []
     return [{"address": each} for each in listed]

@@ -45,10 +45,10 @@ class TableDifference:
             return f"{place}: the file cannot be read"
         if self.row is None:
             return f"{place}: the digests differ, but the stored rows do not"
-        return f"{place}, row {self.row}: {_words(self.left_row)} != {_words(self.right_row)}"
+        return f"{place}, row {self.row}: {_row_text(self.left_row)} != {_row_text(self.right_row)}"
 
 
-def _words(row: Mapping[str, Any] | None) -> str:
+def _row_text(row: Mapping[str, Any] | None) -> str:
     return "no row" if row is None else ", ".join(f"{k}={v}" for k, v in row.items())
 
 

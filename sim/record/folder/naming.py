@@ -8,7 +8,7 @@ import re
 from pathlib import Path
 
 from sim.record.folder.store import sync_folder
-from sim.scenario.loading.naming import marked
+from sim.scenario.loading.naming import disambiguate
 from sim.scenario.loading.run_folders import LATEST
 
 _RESERVED = re.compile(r"(?:con|prn|aux|nul|com\d|lpt\d)(?=\.|$)", re.IGNORECASE)
@@ -20,7 +20,7 @@ _LONGEST = 100
 def folder_name(scenario: str) -> str:
     """Return the name of the folder for the runs of a scenario, valid on any file system."""
     plain = re.sub(r"[^A-Za-z0-9._-]+", "_", scenario)[:_LONGEST].rstrip(".")
-    name = marked(scenario, plain)
+    name = disambiguate(scenario, plain)
     return _RESERVED.sub(r"\g<0>_", name, count=1) if _RESERVED.match(name) else name
 
 

@@ -36,7 +36,7 @@ def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
     The signature is made with this user's secret key, and `is_made_here` checks it. The hash shows
     later whether the run has been moved or copied.
     """
-    return {"own_signature": signature(_signed(manifest)), "own_place": _place(folder)}
+    return {"own_signature": signature(_signed_bytes(manifest)), "own_place": _place(folder)}
 
 
 def is_made_here(manifest: Mapping[str, Any]) -> bool:
@@ -45,10 +45,10 @@ def is_made_here(manifest: Mapping[str, Any]) -> bool:
     The signature covers the manifest's entries for the scenario and for the input files that were
     copied into the run, so it no longer matches if somebody has changed those entries.
     """
-    return is_signed(_signed(manifest), manifest.get("own_signature"))
+    return is_signed(_signed_bytes(manifest), manifest.get("own_signature"))
 
 
-def _signed(manifest: Mapping[str, Any]) -> bytes:
+def _signed_bytes(manifest: Mapping[str, Any]) -> bytes:
     return json.dumps([manifest["scenario"], manifest.get("own")], sort_keys=True).encode()
 
 

@@ -84,7 +84,7 @@ RESULT = "result.json"
 """The file with a replicate's result. It is written last, so it marks the replicate as complete."""
 _RESULT_SCHEMA = "creto-sim-result/1"
 _FIGURES = ("point", "replicate", "simulated_ns", "wall_ns", "cpu_ns", "peak_memory_bytes")
-_WORDS = ("state", "verdict")
+_TEXT_COLUMNS = ("state", "verdict")
 _GROWS_AFTER = {
     "longest_commit_gap_ns": ("halted_since_ns", "stalled_since_ns"),
     "mean_honest_wait_ns": ("halted_since_ns", "stalled_since_ns", "overloaded_since_ns"),
@@ -119,7 +119,7 @@ def write_result(
     remarked: Sequence[int] = (),
 ) -> None:
     """Write the result of the replicate in `folder` atomically."""
-    value: dict[str, Any] = {name: getattr(result, name) for name in _FIGURES + _WORDS}
+    value: dict[str, Any] = {name: getattr(result, name) for name in _FIGURES + _TEXT_COLUMNS}
     value |= {
         "schema": _RESULT_SCHEMA,
         "identity": identity,
@@ -199,7 +199,7 @@ def read_result(folder: Path) -> StoredResult | None:
         raise RunError(f"{name}: schema {schema!r}; this version reads {_RESULT_SCHEMA!r}")
     try:
         fields: dict[str, Any] = {key: int(value[key]) for key in _FIGURES}
-        fields |= {key: str(value[key]) for key in _WORDS}
+        fields |= {key: str(value[key]) for key in _TEXT_COLUMNS}
         result = ReplicateResult(
             **fields,
             metrics=restored_metrics(value),
@@ -207,7 +207,7 @@ def read_result(folder: Path) -> StoredResult | None:
             tables={key: TableDigest(**table) for key, table in value["tables"].items()},
         )
         lines = tuple((str(a), str(b), str(c)) for a, b, c in value["lines"])
-        remarked = tuple(map(int, value["remarked"])) if "remarked" in value else _remarked(lines)
+        remarked = tuple(map(int, value["remarked"])) if "remarked" in value else _remarks_in(lines)
         identity = str(value["identity"])
         digest = value["digest"]
     except (KeyError, TypeError, ValueError, AttributeError) as error:
@@ -217,7 +217,7 @@ def read_result(folder: Path) -> StoredResult | None:
     return StoredResult(result, lines, identity, remarked, has_ranges="ranges" in value)
 
 
-def _remarked(lines: Sequence[tuple[str, str, str]]) -> tuple[int, ...]:
+def _remarks_in(lines: Sequence[tuple[str, str, str]]) -> tuple[int, ...]:
     """Find the remarks in the wording of the releases that did not store their positions."""
     texts = enumerate(found for *_, found in lines)
     return tuple(at for at, found in texts if "not tested" in found or "never applied" in found)
@@ -359,7 +359,7 @@ class Run:
             places = sorted((point, int(f.name.removeprefix("replicate="))) for f in folders)
         return [(p, r) for p, r in places if point in (None, p) and replicate in (None, r)]
 
-    def _stated(self, name: str, point: int, replicate: int) -> TableDigest | None:
+    def _stated_digest(self, name: str, point: int, replicate: int) -> TableDigest | None:
         """Return the manifest's row count and digest for one table of one replicate."""
         if not self._listed:
             entries = self.manifest.get("digests", ())
@@ -408,10 +408,10 @@ class Run:
         schema = {"point": pl.Int64, "replicate": pl.Int64, **table.schema}
         frames = [pl.LazyFrame(schema=schema)]
         for p, r in self._places(point, replicate):
-            rows = self._rows(name, p, r, self._stated(name, p, r))
+            rows = self._rows(name, p, r, self._stated_digest(name, p, r))
             if rows is not None:
                 place = [pl.lit(p, pl.Int64).alias("point"), pl.lit(r, pl.Int64).alias("replicate")]
-                frames.append(_with_newer_words(rows, table).select(*place, *table.names))
+                frames.append(_with_current_enums(rows, table).select(*place, *table.names))
         return pl.concat(frames)
 
     def _runs(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
@@ -457,7 +457,7 @@ def check_resumable(run: Run) -> None:
         )
 
 
-def _with_newer_words(rows: pl.LazyFrame, table: TableDefinition) -> pl.LazyFrame:
+def _with_current_enums(rows: pl.LazyFrame, table: TableDefinition) -> pl.LazyFrame:
     """Return stored rows with the current enum types, which may have gained values since."""
     enums = [column for column in table.columns if column.values]
     stored = rows.collect_schema() if enums else pl.Schema()

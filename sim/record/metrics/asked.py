@@ -83,10 +83,10 @@ def metric_named(name: str) -> RunMetric | None:
     for unit in ("", "_ns", "_ppm"):
         if name + unit in _LISTED:
             return _LISTED[name + unit]
-    return described(name)
+    return find_metric(name)
 
 
-def described(name: str) -> RunMetric | None:
+def find_metric(name: str) -> RunMetric | None:
     """Return the metric that a run stores under `name`, with or without a unit, or None."""
     for stem in (name.rpartition("_")[0], name):
         metric, region = metric_and_region(stem)

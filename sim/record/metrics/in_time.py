@@ -199,14 +199,14 @@ class Waits:
         not_young = max(0, sum(requests.recorded_ages.values()) - listed_young)
         young = min(listed_young, max(0, requests.count("waiting") - not_young))
 
-        def judged(within: int) -> Timeliness:
+        def judge(within: int) -> Timeliness:
             slow = sum(self.served.values()) - within + not_young
             slow_apart = min(apart, max(0, slow - setbacks.late))
             failovers = min(within, apart - slow_apart) if has_failovers else 0
             unserved = _Unserved(slow - slow_apart, failed, young)
             return self._timeliness(unserved, deadline_ns, within - failovers, failovers)
 
-        return self._with_returns(self._with_error(judged, deadline_ns), setbacks)
+        return self._with_returns(self._with_error(judge, deadline_ns), setbacks)
 
     def _with_returns(self, others: Timeliness, setbacks: SetbackSums) -> Timeliness:
         """Add the messages that count although their receivers have been offline."""
@@ -230,22 +230,22 @@ class Waits:
         lost = sum(int(n.sum()) for why, n in requests.dropped.items() if why not in _USERS_OWN)
         young = max(0, requests.count("waiting") - overdue)
 
-        def judged(sure: int) -> Timeliness:
+        def judge(sure: int) -> Timeliness:
             # A message whose receiver came back after the deadline is late or still under way.
             late = max(0, sum(self.served.values()) - sure + overdue - blame.held_too_long)
             unserved = _Unserved(late, lost + blame.wrongly_refused, young)
             return self._timeliness(unserved, deadline_ns, sure)
 
-        return self._with_error(judged, deadline_ns)
+        return self._with_error(judge, deadline_ns)
 
-    def _with_error(self, judged: Callable[[int], Timeliness], deadline_ns: int) -> Timeliness:
-        """Apply `judged` to the number of latencies within the deadline, and to its range."""
+    def _with_error(self, judge: Callable[[int], Timeliness], deadline_ns: int) -> Timeliness:
+        """Apply `judge` to the number of latencies within the deadline, and to its range."""
         within = self._latencies.count_within(deadline_ns)
-        found = judged(within)
+        found = judge(within)
         if not isinstance(within, Approximate):
             return found
-        fewer = found.least - judged(within.least).least
-        more = judged(within.most).most - found.most
+        fewer = found.least - judge(within.least).least
+        more = judge(within.most).most - found.most
         return found._replace(fewer=max(0, fewer), more=max(0, more))
 
     def _fastest(self, count: int) -> dict[int, int]:
@@ -271,7 +271,7 @@ class Waits:
         overdue = self._older_than(deadline_ns)
         missed = unserved.late
         young = unserved.young
-        judged = sure + sum(unserved)
+        judge = sure + sum(unserved)
         if self.is_falling_behind:
             # In a queue that is clearly longer than the deadline, the newest will be late too.
             queue_ns = max(requests.backlog_ages_s[-1:], default=0) * SECOND_NS
@@ -280,8 +280,8 @@ class Waits:
             # The length of a stall does not tell how soon it will end.
             is_too_long = queue_ns > _CLEARLY * deadline_ns and not self.has_stalled
             if self.has_halted or is_too_long:
-                return Timeliness(judged, sure, sure, prospect=Prospect.LATE)
-            return Timeliness(judged, sure, sure + young, prospect=Prospect.UNKNOWN)
+                return Timeliness(judge, sure, sure, prospect=Prospect.LATE)
+            return Timeliness(judge, sure, sure + young, prospect=Prospect.UNKNOWN)
         # Without a margin, the oldest request of a healthy run could seem stuck.
         margin_ns = 0 if overdue else quantile_ns(in_time, PPM // 2) or 0
         # Excused messages have waited for their receivers, and so are among the oldest.
@@ -296,24 +296,24 @@ class Waits:
             left -= count
         estimate = (sure + missed + young) * (1 - late)
         if overdue or not unmatched:
-            return Timeliness(judged, estimate, estimate)
+            return Timeliness(judge, estimate, estimate)
         if unmatched <= young / 2:
-            return Timeliness(judged, estimate, sure + young)
+            return Timeliness(judge, estimate, sure + young)
         # A run that ends before its first answer has shown no wait to be unusual.
         prospect = Prospect.UNKNOWN if sure else Prospect.AS_EARLIER
-        return Timeliness(judged, sure, sure + young, prospect=prospect)
+        return Timeliness(judge, sure, sure + young, prospect=prospect)
 
 
 def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
     """Return the share of these groups' requests that was served in time; None without requests."""
     counts = ((each.judged, each.least, each.most, each.fewer, each.more) for each in groups)
-    judged, least, most, fewer, more = map(sum, zip(*counts, strict=True))
-    if not judged:
+    judge, least, most, fewer, more = map(sum, zip(*counts, strict=True))
+    if not judge:
         return None
-    least_ppm = max(0, round((least - fewer) * PPM / judged))
-    most_ppm = min(PPM, round((most + more) * PPM / judged))
-    estimate_ppm = round(least * PPM / judged)
-    if estimate_ppm == round(most * PPM / judged):
+    least_ppm = max(0, round((least - fewer) * PPM / judge))
+    most_ppm = min(PPM, round((most + more) * PPM / judge))
+    estimate_ppm = round(least * PPM / judge)
+    if estimate_ppm == round(most * PPM / judge):
         return estimated(estimate_ppm, least_ppm, most_ppm)
     return share_between(least_ppm, most_ppm)
 

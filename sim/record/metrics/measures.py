@@ -216,15 +216,15 @@ _TIMED = {
 _TAKEN = pl.col("done_ns") - pl.col("asked_ns")
 CONTAINED_CAUSES = ("tampering", "erasure_evasion", "offence", "denials", "breach")
 """The causes of incidents whose playbook has a step that contains them."""
-Words: TypeAlias = str | list[str]
+Labels: TypeAlias = str | list[str]
 """The value that a column must have, or a list of the allowed values."""
 
 
-def _where(conditions: tuple[pl.Expr, ...], words: dict[str, Words]) -> list[pl.Expr]:
-    """Return `conditions`, followed by one condition for each `column=value` in `words`."""
+def _where(conditions: tuple[pl.Expr, ...], labels: dict[str, Labels]) -> list[pl.Expr]:
+    """Return `conditions`, followed by one condition for each `column=value` in `labels`."""
     named = (
-        pl.col(name).is_in(word) if isinstance(word, list) else pl.col(name) == word
-        for name, word in words.items()
+        pl.col(name).is_in(label) if isinstance(label, list) else pl.col(name) == label
+        for name, label in labels.items()
     )
     return [*conditions, *named]
 
@@ -234,24 +234,24 @@ def _of(values: pl.Expr, where: list[pl.Expr]) -> pl.Expr:
     return values.filter(*where) if where else values
 
 
-def row_count(table: str, *conditions: pl.Expr, **words: Words) -> TableFigure:
+def row_count(table: str, *conditions: pl.Expr, **labels: Labels) -> TableFigure:
     """Return the number of rows that meet all conditions."""
-    return TableFigure(table, _of(pl.first(), _where(conditions, words)).len())
+    return TableFigure(table, _of(pl.first(), _where(conditions, labels)).len())
 
 
-def distinct(table: str, columns: list[str], **words: Words) -> TableFigure:
+def distinct(table: str, columns: list[str], **labels: Labels) -> TableFigure:
     """Return the number of distinct values of some columns."""
-    return TableFigure(table, _of(pl.struct(columns), _where((), words)).n_unique())
+    return TableFigure(table, _of(pl.struct(columns), _where((), labels)).n_unique())
 
 
-def total(table: str, column: str, *conditions: pl.Expr, **words: Words) -> TableFigure:
+def total(table: str, column: str, *conditions: pl.Expr, **labels: Labels) -> TableFigure:
     """Return the sum of a column over the rows that meet all conditions."""
-    return TableFigure(table, _of(pl.col(column), _where(conditions, words)).sum())
+    return TableFigure(table, _of(pl.col(column), _where(conditions, labels)).sum())
 
 
-def largest(table: str, values: pl.Expr, *conditions: pl.Expr, **words: Words) -> TableFigure:
+def largest(table: str, values: pl.Expr, *conditions: pl.Expr, **labels: Labels) -> TableFigure:
     """Return the largest of some values over the rows that meet all conditions."""
-    return TableFigure(table, _of(values, _where(conditions, words)).max())
+    return TableFigure(table, _of(values, _where(conditions, labels)).max())
 
 
 def share_of(table: str, column: str, part: pl.Expr, whole: pl.Expr) -> TableFigure:
@@ -260,9 +260,9 @@ def share_of(table: str, column: str, part: pl.Expr, whole: pl.Expr) -> TableFig
     return TableFigure(table, amount.filter(part).sum() * 1_000_000 // amount.filter(whole).sum())
 
 
-def quantile(ppm: int, table: str, *conditions: pl.Expr, **words: Words) -> Measure:
+def quantile(ppm: int, table: str, *conditions: pl.Expr, **labels: Labels) -> Measure:
     """Return a quantile of the latencies in a histogram table."""
-    where = _where(conditions, words)
+    where = _where(conditions, labels)
     return lambda tables: latency_histogram(tables, table, *where).quantile_ns(ppm)
 
 
@@ -350,8 +350,8 @@ def lookup_success(tables: Tables) -> int | None:
         return int(found * 1_000_000 // asked)
     answered = total("lookup_latency", "count")(tables) or 0
     lost = {"outcome": ["retried", "dropped"], "reason": ["lookup_failed", "timed_out"]}
-    told = total("traffic", "messages", lane="agents", **lost)(tables)
-    settled = answered + max(asked - found, min(asked - answered, told or 0))
+    reported = total("traffic", "messages", lane="agents", **lost)(tables)
+    settled = answered + max(asked - found, min(asked - answered, reported or 0))
     return answered * 1_000_000 // settled if settled else None
 
 

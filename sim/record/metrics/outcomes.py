@@ -181,7 +181,7 @@ class RequestCounts:
         return sum(counts, np.zeros_like(self.offered))
 
     @cached_property
-    def _admitted(self) -> I64:
+    def _admissions(self) -> I64:
         """The number of requests that were offered and not refused in each second."""
         return (self.offered - self.entered["refused"]).clip(min=0)
 
@@ -192,7 +192,7 @@ class RequestCounts:
         That is the age of the oldest one if they are served in order. Unlike the backlog, it does
         not rise with the load of a network that keeps up.
         """
-        so_far = np.concatenate(([0], self._admitted.cumsum()))
+        so_far = np.concatenate(([0], self._admissions.cumsum()))
         seconds = np.arange(len(so_far))
         ends = slice(1, len(self.backlog) + 1)
         return list(seconds[ends] - np.interp(so_far[ends] - self.backlog, so_far, seconds))
@@ -200,7 +200,7 @@ class RequestCounts:
     @cached_property
     def stuck(self) -> Counter[int]:
         """The waiting requests that newer ones have passed by more than a second, by age."""
-        newest_s = int(np.searchsorted(self._admitted[::-1].cumsum(), self.count("waiting"))) + 1
+        newest_s = int(np.searchsorted(self._admissions[::-1].cumsum(), self.count("waiting"))) + 1
         ages = self.recorded_ages.items()
         return Counter({age_ns: n for age_ns, n in ages if age_ns > (newest_s + 1) * SECOND_NS})
 
@@ -238,7 +238,7 @@ class RequestCounts:
         self, waiting: int, failures: list[int], failed_at_least_ns: int = 0
     ) -> Counter[int]:
         """Count requests by age as the newest possible ones, since a gateway serves in order."""
-        admitted = self._admitted.tolist()
+        admitted = self._admissions.tolist()
         ages = Counter[int]()
         waiting = max(0, waiting)
         failed = 0
@@ -332,10 +332,10 @@ class Outcomes:
     def of(self, *kinds: str) -> RequestCounts:
         """Return the requests of these kinds together."""
         if kinds not in self._requests:
-            self._requests[kinds] = self._gathered(kinds)
+            self._requests[kinds] = self._count_requests(kinds)
         return self._requests[kinds]
 
-    def _gathered(self, kinds: tuple[str, ...]) -> RequestCounts:
+    def _count_requests(self, kinds: tuple[str, ...]) -> RequestCounts:
         none = np.zeros(self._seconds, np.int64)
         events = dict.fromkeys(("offered", "delivered", "stored", "released"), none)
         dropped: dict[str, I64] = {}

@@ -26,7 +26,7 @@ from sim.world.chance import I64
 
 TOLERATED = 0.01
 """There is an outage while more than this share of a region's requests are not served."""
-_CHANCE = 0.05
+_SIGNIFICANCE = 0.05
 """An outage is over only if it would serve so many requests in a row at most this often."""
 _CONVINCING_REQUESTS = 300
 """So many requests without a failure show that under 1 % fail, with a confidence of 95 %."""
@@ -187,7 +187,7 @@ class RegionService:
         # Laplace's rule of succession, so that a single failure does not count as certainty.
         share = max(TOLERATED, (failed + 1) / (decided + 2))
         _, later = self._counts(last + 1, before - 1)
-        return bool((1 - share) ** later <= _CHANCE)
+        return bool((1 - share) ** later <= _SIGNIFICANCE)
 
     def _is_brief(self, last: int, step: int) -> bool:
         """Return whether the break between two failing steps is too short to part two outages."""
@@ -208,7 +208,7 @@ class RegionService:
             end_ns = min(end_ns, served_ns)
         failed, decided = self._counts(first, int(self.time_ns.searchsorted(end_ns)) - 1)
         # The last steps of a run have no later requests that could show a stray failure to be one.
-        is_stray = is_open and self._was_served(first) and _may_be_chance(failed, decided)
+        is_stray = is_open and self._was_served(first) and _may_be_noise(failed, decided)
         if is_stray or failed <= TOLERATED * decided:
             return None
         return ServiceOutage(begin_ns, end_ns, is_open)
@@ -227,7 +227,7 @@ class RegionService:
         return int(rows["until_ns"][int(so_far.searchsorted((1 - TOLERATED) * so_far[-1]))])
 
 
-def _may_be_chance(failed: int, decided: int) -> bool:
+def _may_be_noise(failed: int, decided: int) -> bool:
     """Return whether failures are a handful that the tolerated share would often give as well."""
     if failed > TOLERATED * _CONVINCING_REQUESTS:
         return False
@@ -235,7 +235,7 @@ def _may_be_chance(failed: int, decided: int) -> bool:
         comb(decided, count) * TOLERATED**count * (1 - TOLERATED) ** (decided - count)
         for count in range(failed)
     )
-    return 1 - fewer > _CHANCE
+    return 1 - fewer > _SIGNIFICANCE
 
 
 def service_by_region(

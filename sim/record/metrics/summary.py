@@ -100,10 +100,10 @@ def metrics_of(
     def of_table(table: str) -> Metrics:
         is_small = closed is not None and table in closed.frames
         measure = partial(_table_figures, table, figures[table], is_small)
-        return _measured(tables, (table, *figures[table]), measure)
+        return _evaluate(tables, (table, *figures[table]), measure)
 
     def of_measure(name: str) -> int | None:
-        return _measured(tables, name, others[name])
+        return _evaluate(tables, name, others[name])
 
     # Most queries are too small for Polars to parallelise, so two run at a time. Threads do not
     # help if all tables are in memory.
@@ -134,7 +134,7 @@ _WITHOUT_ROWS: dict[Hashable, tuple[set[str], Any]] = {}
 """A cache of the tables that each measure reads, and its value, when all of them are empty."""
 
 
-def _measured(tables: Tables, key: Hashable, measure: Callable[[Tables], T]) -> T:
+def _evaluate(tables: Tables, key: Hashable, measure: Callable[[Tables], T]) -> T:
     """Return `measure(tables)`. A process evaluates a measure of empty tables only once.
 
     Most tables of most runs are empty. `key` identifies the measure, whose value must depend only

@@ -33,7 +33,7 @@ Chunk: TypeAlias = list[CheckedColumn]
 """Rows of one table, by column in stored order."""
 
 
-def checked(
+def chunk_of(
     table: TableDefinition, columns: Mapping[str, Any], vocabularies: Vocabularies
 ) -> Chunk:
     """Check and copy some rows. A scalar int or str stands for a whole column.
@@ -61,7 +61,7 @@ def checked(
     return chunk
 
 
-def joined(table: TableDefinition, chunks: Sequence[Chunk]) -> pl.DataFrame:
+def stack(table: TableDefinition, chunks: Sequence[Chunk]) -> pl.DataFrame:
     """Return the rows of one chunk or more as a frame."""
     return pl.DataFrame(list(map(_series, table.columns, zip(*chunks, strict=True))))
 
@@ -69,8 +69,8 @@ def joined(table: TableDefinition, chunks: Sequence[Chunk]) -> pl.DataFrame:
 def frame_of(
     table: TableDefinition, columns: Mapping[str, Any], vocabularies: Vocabularies
 ) -> pl.DataFrame:
-    """Check rows with `checked`, and return them as a frame."""
-    return joined(table, [checked(table, columns, vocabularies)])
+    """Check rows with `chunk_of`, and return them as a frame."""
+    return stack(table, [chunk_of(table, columns, vocabularies)])
 
 
 def _series(column: Column, pieces: Sequence[CheckedColumn]) -> pl.Series:
@@ -94,12 +94,12 @@ def _column(
     if column.dtype == "id":
         if not set(map(type, values)) <= {bytes}:
             values = [_id(table, column, value) for value in values]
-        codes, ids = _coded(values)
+        codes, ids = _dictionary_encode(values)
         return CheckedColumn(codes, [_id(table, column, value) for value in ids])
-    return _words(table, column, values, vocabularies)
+    return _text_column(table, column, values, vocabularies)
 
 
-def _coded(values: Sequence[Any]) -> CheckedColumn:
+def _dictionary_encode(values: Sequence[Any]) -> CheckedColumn:
     """Return the distinct values, and the index of each value among them."""
     distinct = list(dict.fromkeys(values))
     places = dict(zip(distinct, range(len(distinct)), strict=True))
@@ -141,7 +141,7 @@ def _id(table: TableDefinition, column: Column, value: Any) -> str:
     return text
 
 
-def _words(
+def _text_column(
     table: TableDefinition, column: Column, values: Any, vocabularies: Vocabularies
 ) -> CheckedColumn:
     words: Sequence[str] = column.values or vocabularies.get(column.vocabulary, ())
@@ -153,7 +153,7 @@ def _words(
             raise _fail(table, column, problem)
         return CheckedColumn(values.astype(np.uint32), words)
     if set(map(type, values)) == {str} and (not column.values or set(values) <= set(words)):
-        return _coded(values)
+        return _dictionary_encode(values)
     out = []
     for value in values:
         word = value
@@ -164,4 +164,4 @@ def _words(
         if column.values and word not in column.values:
             raise _fail(table, column, f"expected one of {list(column.values)}, not {value!r}")
         out.append(word)
-    return _coded(out)
+    return _dictionary_encode(out)

@@ -108,7 +108,7 @@ def _read() -> dict[str, TableDefinition]:
     tables = {}
     for name, table in stated.items():
         columns = table.pop("columns").items()
-        whole = tuple(_column(c, common[c] if said == "common" else said) for c, said in columns)
+        whole = tuple(_column(c, common[c] if spec == "common" else spec) for c, spec in columns)
         tables[name] = TableDefinition(name, columns=whole, **table)
     return tables
 

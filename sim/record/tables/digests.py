@@ -35,8 +35,8 @@ def canonical(table: TableDefinition, rows: pl.LazyFrame | pl.DataFrame) -> pl.D
     if frame.height <= SMALL_ROWS:
         return _merged_by_columns(table, frame).sort([c.name for c in by])[list(table.names)]
     labels = [c.name for c in by if c.dtype == "label"]
-    frame = frame.with_columns(_ranked(frame.get_column(name)) for name in labels)
-    key = _packed(frame, by)
+    frame = frame.with_columns(_rank_strings(frame.get_column(name)) for name in labels)
+    key = _sort_key(frame, by)
     if key is None:
         frame = _merged_by_columns(table, frame).sort([c.name for c in by])
     else:
@@ -45,12 +45,12 @@ def canonical(table: TableDefinition, rows: pl.LazyFrame | pl.DataFrame) -> pl.D
     return frame.select(table.names).cast(dict.fromkeys(labels, pl.String))
 
 
-def _ranked(words: pl.Series) -> pl.Series:
+def _rank_strings(words: pl.Series) -> pl.Series:
     """Encode strings by their rank among those that occur. Python and UTF-8 sort them alike."""
     return words.cast(pl.Enum(sorted(words.unique().to_list())))
 
 
-def _packed(frame: pl.DataFrame, columns: list[Column]) -> pl.Expr | None:
+def _sort_key(frame: pl.DataFrame, columns: list[Column]) -> pl.Expr | None:
     """Return one integer that orders like `columns`, or None where that takes too many bits."""
     if any(column.dtype == "id" for column in columns):
         return None
@@ -125,19 +125,19 @@ class TableHash:
         The last run stays open.
         """
         values, lengths = _runs(words)
-        word, length = self._runs.get(name, ("", 0))
-        if values[:1] == [word]:
+        text, length = self._runs.get(name, ("", 0))
+        if values[:1] == [text]:
             lengths[0] += length
         else:
-            values = [word, *values]
+            values = [text, *values]
             lengths = [length, *lengths]
         self._runs[name] = (values.pop(), lengths.pop())
         self._hashes[name].update(b"".join(map(_run_bytes, values, lengths)))
 
     def result(self) -> TableDigest:
         """Return the number of rows and the digest. Call this once, after the last piece."""
-        for name, (word, length) in self._runs.items():
-            self._hashes[name].update(_run_bytes(word, length))
+        for name, (text, length) in self._runs.items():
+            self._hashes[name].update(_run_bytes(text, length))
         content = tuple(
             (c.name, c.dtype, c.first_values, self._hashes[c.name].digest()) for c in self._columns
         )
@@ -147,8 +147,8 @@ class TableHash:
 def _runs(words: pl.Series) -> tuple[list[str], list[int]]:
     """Return the word and the length of each run of equal words."""
     if len(words) <= SMALL_ROWS:
-        found = [(word, len(list(run))) for word, run in groupby(words.to_list())]
-        return [word for word, _ in found], [length for _, length in found]
+        found = [(text, len(list(run))) for text, run in groupby(words.to_list())]
+        return [text for text, _ in found], [length for _, length in found]
     runs = words.rle().struct.unnest()
     return runs["value"].to_list(), runs["len"].to_list()
 

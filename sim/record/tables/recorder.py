@@ -22,7 +22,7 @@ import polars as pl
 from sim.record.folder.store import whole_file, write_frame, write_small_frames
 from sim.record.metrics.histogram import bucket_of
 from sim.record.tables.closed import ClosedTables
-from sim.record.tables.columns import CheckedColumn, Chunk, Vocabularies, checked, frame_of, joined
+from sim.record.tables.columns import CheckedColumn, Chunk, Vocabularies, chunk_of, frame_of, stack
 from sim.record.tables.columns import RecordError as RecordError
 from sim.record.tables.definitions import DETAILS, TABLES, TableDefinition, table_of
 from sim.record.tables.digests import (
@@ -123,7 +123,7 @@ class _Taken(NamedTuple):
 
     def frame(self) -> pl.DataFrame:
         """Return all rows as a frame. Call this only once, because it clears the chunks."""
-        more = [joined(self.table, self.chunks)] if self.chunks else []
+        more = [stack(self.table, self.chunks)] if self.chunks else []
         self.chunks.clear()
         frames = self.frames + more
         return frames[0] if len(frames) == 1 else pl.concat(frames, rechunk=False)
@@ -326,7 +326,7 @@ class Recorder:
             self._refuse(table)
             return
         held = buffer.bytes
-        buffer.add(checked(buffer.table, columns, self._vocabularies))
+        buffer.add(chunk_of(buffer.table, columns, self._vocabularies))
         self._held_bytes += buffer.bytes - held
         if buffer.height() >= self._buffer_rows or self._held_bytes >= self._buffer_bytes:
             self._make_room(buffer)

@@ -32,8 +32,8 @@ class _CodedSums:
     """Merges the agent model's rows by key, while their labels are still integer codes."""
 
     def __init__(self, table: TableDefinition, columns: Mapping[str, Any]) -> None:
-        self._words = {name: word for name, word in columns.items() if isinstance(word, str)}
-        self._names = [name for name in table.keys[1:] if name not in self._words]
+        self._texts = {name: value for name, value in columns.items() if isinstance(value, str)}
+        self._names = [name for name in table.keys[1:] if name not in self._texts]
         self._shape = (1 << 62 // len(self._names),) * len(self._names)
         self._merges = {c.name: REDUCE[c.merge] for c in table.columns if c.merge != "key"}
         self._keys: I64 = np.array([1 << 62])
@@ -57,7 +57,7 @@ class _CodedSums:
     def columns(self, second: int) -> dict[str, Any]:
         keys = zip(self._names, np.unravel_index(self._keys[:-1], self._shape), strict=True)
         sums = {name: each[:-1] for name, each in self._sums.items()}
-        return {"second": np.full(len(self._keys) - 1, second), **self._words, **dict(keys), **sums}
+        return {"second": np.full(len(self._keys) - 1, second), **self._texts, **dict(keys), **sums}
 
 
 class SteppedRecorder:
@@ -94,7 +94,7 @@ class SteppedRecorder:
         if self._floor(second) != self._first:
             self.flush()
             self._first = self._floor(second)
-        key = (table, *(word for word in columns.values() if isinstance(word, str)))
+        key = (table, *(value for value in columns.values() if isinstance(value, str)))
         if key not in self._open:
             self._open[key] = _CodedSums(table_of(table), columns)
         self._open[key].add(columns)

@@ -269,11 +269,11 @@ def repeat_doubts(table: CellTable, export: ChainExport) -> Iterator[str]:
     rows: dict[str | None, list[int]] = {}
     for row, cell in enumerate(table.texts(column)):
         rows.setdefault(cell, []).append(row)
-    again = sorted(row for cell, of in rows.items() if cell for row in of[1:])
-    if again:
+    repeats = sorted(row for cell, of in rows.items() if cell for row in of[1:])
+    if repeats:
         yield (
             f"a validator counts more than once, because the `{column}` of an earlier row is "
-            f"repeated in {some([table.line(row) for row in again])}; remove the repeated rows"
+            f"repeated in {some([table.line(row) for row in repeats])}; remove the repeated rows"
         )
 
 

@@ -149,11 +149,11 @@ class _StakeRows:
         if not self._parts:
             return
         amounts = self.amounts
-        said = [f"plus `{each}`" for each in self._parts[1:]]
-        said += [f"in {self.unit}"] if self.unit else []
-        low, high = (amount_text(_shortened(end(amounts))) for end in (min, max))
+        notes = [f"plus `{each}`" for each in self._parts[1:]]
+        notes += [f"in {self.unit}"] if self.unit else []
+        low, high = (amount_text(_round_amount(end(amounts))) for end in (min, max))
         figures = f"{low} to {high}, {amount_text(exact_sum(amounts))} in total"
-        self._table.describe(self._parts[0], f"{', '.join(said)}: {figures}" if said else figures)
+        self._table.describe(self._parts[0], f"{', '.join(notes)}: {figures}" if notes else figures)
 
     def totals(self, export: ChainExport | None, whole: Decimal) -> dict[str, Decimal]:
         """Return the totals that the file may state. Show that of a stake beside the weight."""
@@ -172,6 +172,6 @@ class _StakeRows:
         return found
 
 
-def _shortened(amount: Decimal) -> Decimal:
+def _round_amount(amount: Decimal) -> Decimal:
     """Return an amount without the noise of floating point, as in 106.67999999999999."""
     return Decimal(f"{amount:.0f}" if amount >= 10**9 else f"{amount:.10g}")

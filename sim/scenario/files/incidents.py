@@ -24,7 +24,7 @@ from sim.readers.table.units import compound_ns, header_unit
 from sim.scenario.geography import region_named
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
-from sim.settings.labels import folded as folded_value
+from sim.settings.labels import fold_label as folded_value
 from sim.settings.labels import label_named
 from sim.settings.quantities import DURATION
 from sim.settings.selection import Ids, IdsEnd
@@ -363,14 +363,14 @@ class _Targets:
 
     def _cell(self, column: str, text: str) -> _Match:
         """Return the targets in a cell: a single one, or else each item of a list."""
-        found = self._named(column, text)
+        found = self._first_match(column, text)
         if found.nodes or not re.search("[,;]", text):
             return found
-        parts = [self._named(column, part.strip()).nodes for part in re.split("[,;]", text)]
+        parts = [self._first_match(column, part.strip()).nodes for part in re.split("[,;]", text)]
         is_valid = all(parts) or self._setting.source.unmatched == "skip"
         return _Match(frozenset().union(*parts) if is_valid else frozenset())
 
-    def _named(self, column: str, text: str) -> _Match:
+    def _first_match(self, column: str, text: str) -> _Match:
         return next(
             (each for each in self._readings(column, text) if each.nodes), _Match(frozenset())
         )

@@ -50,7 +50,7 @@ def complete_validators(plain: Mapping[str, Any], valid: dict[str, Any]) -> list
         if errors or "network" not in valid:
             del valid["validators"]
         else:
-            valid["validators"], unknown = _placed(
+            valid["validators"], unknown = _place_validators(
                 validators, read_roster(source), valid["network"]
             )
             findings += unknown
@@ -111,7 +111,7 @@ def _stake_findings(roster: Roster, stated: Collection[str]) -> Iterator[Finding
         )
 
 
-def _placed(
+def _place_validators(
     validators: Validators, roster: Roster, network: NetworkSettings
 ) -> tuple[Validators, list[Finding]]:
     """Return the section with the file's validators, and the errors of places that are unknown."""

@@ -105,22 +105,22 @@ def _written_stakes(table: CellTable, column: str) -> tuple[list[Decimal], str]:
     header = table.heading(column, _BILLIONS)
     if {"cumulative", "cum", "cumul"} & set(header.nouns):
         table.fail(f"`{column}` adds up the stakes of several rows; {choose('stake')}")
-    cells = table.written(column, lambda said: said.nouns or said.multiple != 1, _BILLIONS)
+    cells = table.written(column, lambda stated: stated.nouns or stated.multiple != 1, _BILLIONS)
     for row, cell in enumerate(cells):
         if not cell or not cell[0]:
             continue
-        amount, said = cell
+        amount, stated = cell
         # A word after `per` in the header, as in `stake per node`, changes no stake.
-        is_divided = any(term not in header.per or term[1] != 1 for term in said.per)
-        if said.unclear or is_divided or any(kind != "share" for kind, _ in said.of):
-            remedy = "m: million" if said.unclear == "m" else "stake: tokens"
+        is_divided = any(term not in header.per or term[1] != 1 for term in stated.per)
+        if stated.unclear or is_divided or any(kind != "share" for kind, _ in stated.of):
+            remedy = "m: million" if stated.unclear == "m" else "stake: tokens"
             advice = f"write it in full, or say what it means, as in `units: {{{remedy}}}`"
             table.complain(row, column, f"the unit of this stake is not clear; {advice}")
         elif amount < 0:
             table.complain(row, column, f"a stake cannot be negative, but this one is {amount}")
         else:
-            amounts[row] = amount * Decimal(f"{100.0 * said.of[0][1]:g}") if said.of else amount
-            units.setdefault("%" if said.of else " ".join(said.nouns) or said.currency, row)
+            amounts[row] = amount * Decimal(f"{100.0 * stated.of[0][1]:g}") if stated.of else amount
+            units.setdefault("%" if stated.of else " ".join(stated.nouns) or stated.currency, row)
     if len(units) > 1 and any(each in header.nouns for each in units):
         units.pop("", None)
     if len(units) > 1:

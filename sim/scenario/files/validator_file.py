@@ -118,8 +118,8 @@ def _format_notes(
     """Name the format that was recognised."""
     if export is not None:
         votes = "" if export.weight or parts else "each validator has one vote"
-        said = filter(None, (export.name, votes, export.remark))
-        yield f"{table.source.short_name} is recognised as {'; '.join(said)}"
+        phrases = filter(None, (export.name, votes, export.remark))
+        yield f"{table.source.short_name} is recognised as {'; '.join(phrases)}"
 
 
 def _delinquent(table: CellTable, free: Sequence[str]) -> Iterator[str]:

@@ -112,7 +112,7 @@ def leave_out_defaults(scenario: Any, plain: dict[str, Any], changed: Collection
     unless it is the `kind` of that map that changes.
     """
     plain.pop("defaulted", None)
-    for default in reversed(_untouched(sections_of(scenario))):
+    for default in reversed(_unchanged_defaults(sections_of(scenario))):
         inside = {path for path in changed if path.startswith(f"{default.key}.")}
         if inside <= {f"{default.key}.kind"}:
             _remove(plain, default.steps)
@@ -126,7 +126,7 @@ def missed_defaults(scenario: Any) -> list[FormatDefault]:
     before = sections_of(scenario)
     after = dict(before)
     missed = []
-    for default in _untouched(before):
+    for default in _unchanged_defaults(before):
         _put(after, default.steps, default.choose(after))
         if value_at(before, default.steps) != value_at(after, default.steps):
             missed.append(default)
@@ -138,7 +138,7 @@ def changed_defaults(first: Any, second: Any) -> list[FormatDefault]:
     before, after = sections_of(first), sections_of(second)
     return [
         default
-        for default in _untouched(after)
+        for default in _unchanged_defaults(after)
         if value_at(before, default.steps) not in (value_at(after, default.steps), _NO_SUCH_KEY)
     ]
 
@@ -148,7 +148,7 @@ def switched_off(scenario: Kind, keys: Collection[str]) -> Kind:
     sections = sections_of(scenario)
     if sections["schema"] != SECOND_FORMAT:
         return scenario
-    dropped = [each for each in _untouched(sections) if each.key.startswith(tuple(keys))]
+    dropped = [each for each in _unchanged_defaults(sections) if each.key.startswith(tuple(keys))]
     for default in dropped:
         _put(sections, default.steps, None)
     if sections["network"].connections == ConnectionSettings():
@@ -172,7 +172,7 @@ def value_at(sections: Sections, steps: Sequence[str]) -> Any:
     return value
 
 
-def _untouched(sections: Sections) -> list[FormatDefault]:
+def _unchanged_defaults(sections: Sections) -> list[FormatDefault]:
     """Return the defaults that a scenario was given, and that no code has replaced since."""
     found = []
     for default in DEFAULTS:
@@ -211,15 +211,15 @@ def _is_stated(plain: Any, steps: Sequence[str]) -> bool:
 
 def _put(sections: dict[str, Any], steps: Sequence[str], value: Any) -> None:
     if value_at(sections, steps) != value:
-        sections[steps[0]] = _replaced(sections[steps[0]], steps[1:], value)
+        sections[steps[0]] = _replace_at(sections[steps[0]], steps[1:], value)
 
 
-def _replaced(holder: Any, steps: Sequence[str], value: Any) -> Any:
+def _replace_at(holder: Any, steps: Sequence[str], value: Any) -> Any:
     if not steps:
         return value
     holder = ConnectionSettings() if holder is None else holder
     name = _names(holder)[steps[0]]
-    return replace(holder, **{name: _replaced(getattr(holder, name), steps[1:], value)})
+    return replace(holder, **{name: _replace_at(getattr(holder, name), steps[1:], value)})
 
 
 def _remove(plain: dict[str, Any], steps: Sequence[str]) -> None:

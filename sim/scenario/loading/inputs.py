@@ -20,8 +20,8 @@ from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
 from sim.settings.errors import Path as Place
 from sim.settings.fields import to_plain
-from sim.settings.input_files import InputPath, as_input, copy_name, renamed
-from sim.settings.user_code.own import COPIES, OwnKind, is_own, located
+from sim.settings.input_files import InputPath, as_input, copy_name, rename_input
+from sim.settings.user_code.own import COPIES, OwnKind, is_own, locate_kind
 from sim.world.crypto.costs import known_costs
 
 log = logging.getLogger("creto-sim")
@@ -92,7 +92,7 @@ def _keep_apart(nodes: list[YamlNode]) -> None:
                 old: Any = node.content
                 folder = (old.file if isinstance(old, OwnKind) else old.origin).resolve().parent
                 digest = hashlib.sha256(repr(own).encode()).hexdigest()[:8]
-                node.content = renamed(old, f"{(by_folder and folder.name) or digest}/{old}")
+                node.content = rename_input(old, f"{(by_folder and folder.name) or digest}/{old}")
 
 
 def _contents(found: Any) -> dict[str, bytes]:
@@ -174,7 +174,7 @@ def input_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
     paths = {part[key]: None for plain in plains for part, key in input_values(plain)}
     # The copy of an installed module is never executed, so it gives way to a file of its name.
     ordered = sorted(kinds, key=lambda kind: ".py:" in kind)
-    files = [each for kind in ordered for each in _code_files(located(kind))]
+    files = [each for kind in ordered for each in _code_files(locate_kind(kind))]
     return dict(files + [each for path in paths for each in _data_files(as_input(path))])
 
 

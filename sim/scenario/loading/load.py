@@ -19,7 +19,7 @@ from sim.scenario.loading import library, own
 from sim.scenario.loading.inputs import read_files
 from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.run_folders import LATEST, pinned
-from sim.scenario.loading.settle import AmbiguityResolver, format_of, settled
+from sim.scenario.loading.settle import AmbiguityResolver, format_of, normalise_tree
 from sim.scenario.model import (
     DURATION_NS,
     Point,
@@ -95,7 +95,7 @@ def load_scenario(
     root = _read(file, (), errors)
     if root is None:
         raise ScenarioErrors(errors)
-    return _resolved(root, file, errors, overrides, seed, replicates, run_code)
+    return _resolve_tree(root, file, errors, overrides, seed, replicates, run_code)
 
 
 def from_values(
@@ -111,11 +111,11 @@ def from_values(
     Paths among the values are relative to the working folder.
     """
     errors: list[ScenarioError] = []
-    root = _inherited(tree_of(values, _IN_PYTHON, errors), _IN_PYTHON.file, (), errors)
-    return _resolved(root, _IN_PYTHON.file, errors, overrides, seed, replicates, run_code)
+    root = _apply_extends(tree_of(values, _IN_PYTHON, errors), _IN_PYTHON.file, (), errors)
+    return _resolve_tree(root, _IN_PYTHON.file, errors, overrides, seed, replicates, run_code)
 
 
-def _resolved(
+def _resolve_tree(
     root: YamlNode,
     path: str,
     errors: list[ScenarioError],
@@ -138,19 +138,19 @@ def _resolved(
         _put(root, key, node, _SET_IN_PYTHON, errors)
     for rank, override in enumerate(extra, 1):
         _override(root, override, rank, errors)
-    settled(root, errors, whole=True)
+    normalise_tree(root, errors, whole=True)
     refuse_unsettled(root, errors)
     read_files(root, path)
     _own_keys(root, FilePath(path), errors)
-    scenario, found = _checked(root, errors)
+    scenario, found = _check_tree(root, errors)
     is_set = root.content.get("duration", stated) is not stated
     if found and is_set and all(error.file != "--set" for error in found):
         root.content.setdefault("shortened_from", stated)
-        scenario, found = _checked(root, errors)
+        scenario, found = _check_tree(root, errors)
     elif found and is_set:
         # Events that the shorter duration cuts off must not be reported beside the real errors.
         root.content.setdefault("shortened_from", stated)
-        still = _checked(root, errors)[1]
+        still = _check_tree(root, errors)[1]
         found = [error for error in found if error.file == "--set" or error in still]
     if run_code and not _is_stored(FilePath(path)):
         found += _own_errors(root, None if found else scenario)
@@ -176,16 +176,16 @@ def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError
     varies = scenario and any(path.partition(".")[0] in own.BASES for path, _ in axes)
     plains = scenario.plain_points() if scenario and varies else [root.plain()]
     found = map(own.checked, plains)
-    errors = [error for findings, in_files in found for error in _placed(root, findings) + in_files]
+    errors = [error for findings, in_files in found for error in _locate(root, findings) + in_files]
     if errors or scenario is None:
         return errors
     if not (varies or any(isinstance(fault, OwnFault) for fault in scenario.faults)):
         return []
     broken = (each for point in scenario.points() for each in own_fault_findings(point.scenario))
-    return _placed(root, list(dict.fromkeys(broken)))
+    return _locate(root, list(dict.fromkeys(broken)))
 
 
-def _checked(
+def _check_tree(
     root: YamlNode, earlier: list[ScenarioError]
 ) -> tuple[Scenario | None, list[ScenarioError]]:
     """Return the scenario of a tree, and all errors: the `earlier` ones and its own."""
@@ -198,7 +198,7 @@ def _checked(
             for path, message in findings
             if path != ("extends",) and not message.endswith(MISSING)
         ]
-    errors = earlier + _placed(root, findings)
+    errors = earlier + _locate(root, findings)
     if scenario is not None and not errors and scenario.sweep is not None:
         errors += _sweep_errors(root, scenario)
     return scenario, errors
@@ -224,10 +224,10 @@ def _read(file: str, children: tuple[str, ...], errors: list[ScenarioError]) -> 
     if not isinstance(root.content, dict):
         errors.append(root.place.error("expected a map of settings"))
         return None
-    return _inherited(root, file, children, errors)
+    return _apply_extends(root, file, children, errors)
 
 
-def _inherited(
+def _apply_extends(
     root: YamlNode, file: str, children: tuple[str, ...], errors: list[ScenarioError]
 ) -> YamlNode:
     """Return a tree completed from the scenario that it extends. `children` extend it in turn."""
@@ -238,7 +238,7 @@ def _inherited(
         for key, node in root.content.items()
         if key != "$schema" and not key.startswith("x-")
     }
-    settled(root, errors, whole=False)
+    normalise_tree(root, errors, whole=False)
     extends = root.content.get("extends")
     if extends is None or isinstance(extends.content, RefusedValue):
         return root
@@ -249,10 +249,10 @@ def _inherited(
     del root.content["extends"]
     assert isinstance(parent.content, dict)
     inherited = {key: node for key, node in parent.content.items() if key not in NOT_INHERITED}
-    return _merged(root, YamlNode(parent.place, inherited, parent.keys), Scenario)
+    return _merge_trees(root, YamlNode(parent.place, inherited, parent.keys), Scenario)
 
 
-def _merged(child: YamlNode, parent: YamlNode, annotation: Any) -> YamlNode:
+def _merge_trees(child: YamlNode, parent: YamlNode, annotation: Any) -> YamlNode:
     """Return the child's tree completed from the parent's, without changing either.
 
     Maps of settings merge key by key. A list, a union or a placement is one value, and replaces the
@@ -268,7 +268,7 @@ def _merged(child: YamlNode, parent: YamlNode, annotation: Any) -> YamlNode:
         content = {key: node for key, node in content.items() if key not in _GIVEN_BY_FILE}
     for key, node in child.content.items():
         if key in content:
-            content[key] = _merged(node, content[key], item_of(annotation, key))
+            content[key] = _merge_trees(node, content[key], item_of(annotation, key))
         else:
             content[key] = node
     return YamlNode(child.place, content, parent.keys | child.keys)
@@ -415,7 +415,7 @@ def _put(
             at.keys[name] = place
 
 
-def _placed(root: YamlNode, findings: list[Finding]) -> list[ScenarioError]:
+def _locate(root: YamlNode, findings: list[Finding]) -> list[ScenarioError]:
     """Return findings as errors with places. Those inside a value that was refused are dropped."""
     placed = []
     for path, message in findings:

@@ -20,7 +20,7 @@ def own_name(stem: str) -> str:
     Other characters become `_`. If that loses letters of another script, or leaves nothing, a short
     hash of the stem is appended so that different files keep different names.
     """
-    return marked(stem, plain_name(stem))
+    return disambiguate(stem, plain_name(stem))
 
 
 def plain_name(stem: str) -> str:
@@ -28,7 +28,7 @@ def plain_name(stem: str) -> str:
     return re.sub(r"[^a-z0-9_-]+", "_", stem.lower()).strip("_-")[:LONGEST]
 
 
-def marked(text: str, plain: str) -> str:
+def disambiguate(text: str, plain: str) -> str:
     """Return `plain`, the reduced form of `text`, with a hash appended if too much was lost."""
     whole = unicodedata.normalize("NFC", text)
     left = plain.strip("_.-")

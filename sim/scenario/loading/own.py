@@ -18,8 +18,8 @@ from sim.protocol.rules import AuthorError, Rules
 from sim.protocol.words import Certificate, phases_of
 from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
-from sim.settings.input_files import InputPath, renamed
-from sim.settings.user_code.own import OwnKind, imports, is_own, load, located, settings_of
+from sim.settings.input_files import InputPath, rename_input
+from sim.settings.user_code.own import OwnKind, imports, is_own, load, locate_kind, settings_of
 from sim.text import python_text
 
 BASES: Mapping[str, type] = {
@@ -29,9 +29,9 @@ BASES: Mapping[str, type] = {
     "monitors": Invariant,
 }
 _CLOCK = "reads the real clock: use `self.now_ns` for simulated time, and `self.timer` to wait"
-_CHANCE = "differs from run to run: `self.coin(...)` gives random bits that follow the seed"
+_RANDOMNESS = "differs from run to run: `self.coin(...)` gives random bits that follow the seed"
 _FORBIDDEN = dict.fromkeys(("time", "datetime"), _CLOCK) | dict.fromkeys(
-    ("random", "secrets", "uuid", "urandom"), _CHANCE
+    ("random", "secrets", "uuid", "urandom"), _RANDOMNESS
 )
 _SPEAKING = ("say", "propose", "repeat", "spoke")
 
@@ -70,7 +70,7 @@ def _seen_from(folder: Path, value: Any) -> Any:
         near = Path(os.path.relpath(value.origin, folder))
         paths = near, Path("..", folder.name, near), value.origin
         path = next(each for each in paths if not each.exists() or each.resolve() == value.origin)
-        return renamed(value, path.as_posix())
+        return rename_input(value, path.as_posix())
     return value
 
 
@@ -95,7 +95,7 @@ def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError
                 findings.append(((*path, "kind"), str(error)))
             else:
                 said = f"{type(error).__name__}: {getattr(error, 'msg', error)}"
-                errors.append(ScenarioError(_shown(kind, place[0]), *place[1:3], said))
+                errors.append(ScenarioError(_display_path(kind, place[0]), *place[1:3], said))
             continue
         findings += [((*path, "settings", *inside), text) for inside, text in wrong]
         findings += [((*path, "kind"), text) for text in _uncalled_methods(made, base)]
@@ -104,8 +104,8 @@ def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError
             findings += [((*path, "kind"), text) for text in _wrong_lanes(made)]
             findings += [((*path, "kind"), text) for text in _missing_votes(made)]
             errors += [
-                ScenarioError(_shown(kind, file), node.lineno, node.col_offset + 1, text)
-                for file, node, text in _mistakes(made, located(kind))
+                ScenarioError(_display_path(kind, file), node.lineno, node.col_offset + 1, text)
+                for file, node, text in _mistakes(made, locate_kind(kind))
             ]
     return findings, errors
 
@@ -119,7 +119,7 @@ def _missing_votes(made: type[Rules]) -> Iterator[str]:
         )
 
 
-def _shown(kind: str, name: str) -> str:
+def _display_path(kind: str, name: str) -> str:
     """Return the path of one of a kind's files, as its author would open it."""
     return os.path.relpath(kind.file.with_name(name)) if isinstance(kind, OwnKind) else name
 
@@ -212,9 +212,9 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
             case ast.ClassDef(name=name):
                 classes[name] = (file, node)
             case ast.Call(ast.Name("hash" | "id" as name)):
-                yield file, node, f"`{name}` {_CHANCE}"
+                yield file, node, f"`{name}` {_RANDOMNESS}"
             case ast.Attribute(ast.Name("os" | "np" | "numpy"), "random" | "urandom" as name):
-                yield file, node, f"`{name}` {_CHANCE}"
+                yield file, node, f"`{name}` {_RANDOMNESS}"
             case ast.Call(ast.Attribute(attr=act), [ast.Name() as phase, *_]) if act in _SPEAKING:
                 said[phase.id] = (file, node)
                 if not any(each.arg == "proof" for each in node.keywords):

@@ -139,12 +139,12 @@ def _invalid(plain: dict[str, Any]) -> Iterator[Path]:
 
 def _unreachable(plain: dict[str, Any], emptied: Iterable[str]) -> Iterator[Path]:
     """Yield the expectations that demand an effect of what is no longer in the scenario."""
-    calm = not plain.get("faults") and not plain.get("adversaries")
+    fault_free = not plain.get("faults") and not plain.get("adversaries")
     metrics: list[str] = []
     for section in emptied:
         metrics += ["operations_committed"] if section == "operations" else []
-        metrics += _OF_OFFENCES * (section == "adversaries" or (section == "faults" and calm))
-        metrics += _OF_DISTURBANCES * (section in ("faults", "adversaries") and calm)
+        metrics += _OF_OFFENCES * (section == "adversaries" or (section == "faults" and fault_free))
+        metrics += _OF_DISTURBANCES * (section in ("faults", "adversaries") and fault_free)
     for index, check in enumerate(plain.get("expect", ())):
         if (
             (check.get("metric") in metrics and check.get("at_least"))

@@ -40,7 +40,7 @@ from sim.settings.fields import (
 from sim.settings.labels import LabelValues
 from sim.settings.other_keys import TIME_KEYS, time_aliases
 from sim.settings.quantities import QuantityError
-from sim.settings.spellings import folded, one_of, unwrapped
+from sim.settings.spellings import fold_word, one_of, unquote
 
 
 @dataclass(slots=True)
@@ -62,7 +62,7 @@ class AmbiguityResolver:
         if isinstance(node.content, RefusedValue):
             return
         if marker is not None:
-            self._marked(node, marker, path)
+            self._apply_marker(node, marker, path)
         elif isinstance(node.content, dict):
             self._map(node, annotation, path)
         elif isinstance(node.content, list):
@@ -73,13 +73,13 @@ class AmbiguityResolver:
         elif _selects_all(node, annotation):
             node.content = {"share": YamlNode(node.place, "100 %")}
 
-    def _marked(self, node: YamlNode, marker: Marker, path: Path) -> None:
+    def _apply_marker(self, node: YamlNode, marker: Marker, path: Path) -> None:
         if isinstance(marker, Axes | Ranges) and isinstance(node.content, dict):
             self._sweep(node, path)
         elif isinstance(marker, Placed) and isinstance(node.content, dict):
             self._places(node)
             for region, amount in node.content.items():
-                self._marked(amount, marker.item, (*path, region))
+                self._apply_marker(amount, marker.item, (*path, region))
         elif isinstance(marker, Placed) and isinstance(node.content, list):
             for item in node.content:
                 if isinstance(item.content, str):
@@ -108,11 +108,11 @@ class AmbiguityResolver:
         else:
             known = _known_keys(kinds_of(annotation))
             self._rename(node, {key: one_of(key, known) for key in node.content})
-            if any(folded(key) in TIME_KEYS for key in node.content):
-                kind = _chosen(node, annotation)
+            if any(fold_word(key) in TIME_KEYS for key in node.content):
+                kind = _choose_class(node, annotation)
                 self._rename(node, {key: _time_key(key, kind) for key in node.content})
             self._drop_nulls(node, known, path)
-            annotation = _chosen(node, annotation)
+            annotation = _choose_class(node, annotation)
             _fill_empty(node, annotation)
         for key, value in node.content.items():
             self.settle(value, item_of(annotation, key), (*path, key))
@@ -138,7 +138,7 @@ class AmbiguityResolver:
     def _place(self, text: str) -> str:
         """Return the canonical name of a known region, zone or provider, or else the text
         itself."""
-        name = unwrapped(text).lower()
+        name = unquote(text).lower()
         if name == text or self.own is None or text in self.own:
             return text
         from sim.world.network.regions import known_regions
@@ -191,7 +191,7 @@ class AmbiguityResolver:
             kinds = kinds_of(annotation)
             if kinds:
                 name = one_of(name, _known_keys(kinds))
-                chosen = _chosen(at, annotation)
+                chosen = _choose_class(at, annotation)
                 name = _time_key(name, chosen)
                 options = [item_of(kind, name) for kind in ([chosen] if chosen else kinds.values())]
                 options = [each for each in options if each is not None]
@@ -210,11 +210,11 @@ class AmbiguityResolver:
         for name in names:
             at = _inside(at, name)
         _, annotation = self.locate(names)
-        chosen = _chosen(at, annotation)
+        chosen = _choose_class(at, annotation)
         return list(members_of(chosen) if chosen else _known_keys(kinds_of(annotation)))
 
 
-def settled(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None:
+def normalise_tree(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None:
     """Rewrite all values of a tree in the spelling of their fields.
 
     `whole` is true once inheritance is resolved, so that all regions of the scenario are known.
@@ -230,13 +230,13 @@ def settled(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None
 def _selects_all(node: YamlNode, annotation: Any) -> bool:
     """Return whether a value is the word `all`, in a field that takes it."""
     choice = marker_of(annotation, ByKey)
-    is_all = isinstance(node.content, str) and folded(node.content) == ALL
+    is_all = isinstance(node.content, str) and fold_word(node.content) == ALL
     return is_all and choice is not None and choice.takes_all
 
 
 def _time_key(key: str, kind: Any) -> str:
     """Return the own key of a class for another word for its start or end, or else `key`."""
-    return time_aliases(kind).get(folded(key), key)
+    return time_aliases(kind).get(fold_word(key), key)
 
 
 def _duplicate(first: str, second: str, name: str, line: int) -> str:
@@ -294,7 +294,7 @@ def _known_keys(kinds: Mapping[str, Any]) -> dict[str, None]:
     return {**known, "extends": None} if Scenario in kinds.values() else known
 
 
-def _chosen(node: YamlNode | None, annotation: Any) -> Any:
+def _choose_class(node: YamlNode | None, annotation: Any) -> Any:
     """Return which class a map becomes, after settling the words that decide; None if unknown."""
     kinds = kinds_of(annotation)
     choice = marker_of(annotation, Choice)
@@ -303,14 +303,14 @@ def _chosen(node: YamlNode | None, annotation: Any) -> Any:
     if node is None or not isinstance(node.content, dict):
         return None
     for key, value in node.content.items():
-        words = [word for kind in kinds.values() for word in _words(members_of(kind).get(key))]
+        words = [word for kind in kinds.values() for word in _choices(members_of(kind).get(key))]
         if isinstance(value.content, str) and words:
             value.content = one_of(value.content, dict.fromkeys(words))
     tag = choice.tag({key: value.content for key, value in node.content.items()}, kinds)
     return kinds.get(tag) if isinstance(tag, str) else None
 
 
-def _words(annotation: Any) -> tuple[str, ...]:
+def _choices(annotation: Any) -> tuple[str, ...]:
     """Return the words among which a field chooses."""
     annotation = without_none(annotation)
     if typing.get_origin(annotation) is typing.Literal:

@@ -14,7 +14,7 @@ from sim.faults.places import members
 from sim.protocol.units import PPM
 from sim.scenario.coalitions import are_allied, differ_only_in_nodes, overlap_in_time
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import WeightRules, genesis_stakes, named
+from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
 from sim.scenario.notes.notable import differs
 from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.protocols import Creto
@@ -177,11 +177,11 @@ def _of_minimum(scenario: Scenario, stakes: list[int], own: range) -> Iterator[s
     least = scenario.ledger.min_stake
     if small := [stakes[who] for who in own if stakes[who] < least]:
         affordable = sum(stakes[who] for who in own) // least
-        remedy = f"this stake pays for {affordable:,}" if affordable else "give them more stake"
+        advice = f"this stake pays for {affordable:,}" if affordable else "give them more stake"
         yield (
             f"{len(small):,} of {len(own):,} identities get no seat, and attack without a vote: "
             f"each holds {max(small):,} stake units or fewer, and `ledger.min_stake` is "
-            f"{least:,}; {remedy}"
+            f"{least:,}; {advice}"
         )
 
 
@@ -250,6 +250,6 @@ def _honest_sides(scenario: Scenario, attack: Twins, other: Twins) -> set[frozen
     """Return the sides that an entry states, without its own twins and those of another."""
     validators = scenario.validators
     rules = WeightRules.of(scenario.protocol, scenario.weights, scenario.ledger)
-    twins = {who for each in (attack, other) for who in named(each.nodes, validators, rules) or ()}
+    twins = {who for each in (attack, other) for who in ids_of(each.nodes, validators, rules) or ()}
     sides = (members(side, validators.regions(), validators.labels) for side in attack.sides or ())
     return {frozenset(side) - twins for side in sides}

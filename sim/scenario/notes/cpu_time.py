@@ -22,7 +22,7 @@ from sim.attacks.flooding import FloodBlocks, InvalidSignatureFlood, PeerFlood, 
 from sim.attacks.message_rules import MessageRules
 from sim.readers.load.tables import NS_NHZ
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import WeightRules, named
+from sim.scenario.notes.exposure import WeightRules, ids_of
 from sim.scenario.notes.offered import mean_rate_per_s, offered
 from sim.scenario.sections import protocols
 from sim.scenario.sections.dissemination import Coded
@@ -286,5 +286,5 @@ def _repeats(scenario: Scenario, pace: ChainPace) -> _Work:
 def _attackers(scenario: Scenario, attack: ValidatorAttack) -> int:
     """Return the number of attackers. If a draw decides it, that is taken to be a quarter."""
     weight_rules = WeightRules.of(scenario.protocol, scenario.weights, scenario.ledger)
-    members = named(attack.nodes, scenario.validators, weight_rules)
+    members = ids_of(attack.nodes, scenario.validators, weight_rules)
     return max(1, scenario.validators.count // 4 if members is None else len(members))

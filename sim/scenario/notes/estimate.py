@@ -168,7 +168,7 @@ def view_s(scenario: Scenario) -> float:
     return max(taken_s, consensus.min_block_interval_ns / _NS)
 
 
-def calm_view_s(scenario: Scenario) -> float:
+def usual_view_s(scenario: Scenario) -> float:
     """Return about how long a view takes in a run without faults, which is longer than `view_s`."""
     return scenario.duration_ns / _NS / _pace(scenario).views
 

@@ -96,7 +96,7 @@ def byzantine_ppm(
     bad = [item.nodes for item in attacks if item.signs_twice and not _by_version(item)]
     for item in attacks:
         if isinstance(item, LevelThenSilence):
-            members = named(item.nodes, validators, WeightRules(weights, ledger))
+            members = ids_of(item.nodes, validators, WeightRules(weights, ledger))
             if members is not None:
                 bad.append(Ids(ids=tuple(members[: item.provokers])))
     for fault in faults:
@@ -193,16 +193,16 @@ def genesis_weights(
     )
 
 
-def named(selection: Any, validators: Validators, weight_rules: WeightRules) -> list[int] | None:
+def ids_of(selection: Any, validators: Validators, weight_rules: WeightRules) -> list[int] | None:
     """Return the validators that a selection chooses, or None if a draw or a rollout decides."""
     if isinstance(selection, RunningVersion | Sybils):
         return None
     if isinstance(selection, Ids | Located | WithLabel):
-        return _fixed(selection, validators)
+        return _fixed_ids(selection, validators)
     if isinstance(validators.stake, DEALT_STAKES):
         return None
     weights = weight_rules.at_genesis(validators)
-    return _named(selection, validators, genesis_stakes(validators), weights)
+    return _select(selection, validators, genesis_stakes(validators), weights)
 
 
 def _least_share(
@@ -218,13 +218,13 @@ def _least_share(
     listed: set[int] = set()
     least = 0
     for selection in selections:
-        chosen = _named(selection, validators, stakes, table.weights)
+        chosen = _select(selection, validators, stakes, table.weights)
         if chosen is None:
             if isinstance(selection, Random | ByCount | DrawnShare):
                 number = _fewest(selection, stakes, table.weights)
             else:
                 # Chance decides the stakes of these validators, but not who they are.
-                listed.update(_fixed(selection, validators))
+                listed.update(_fixed_ids(selection, validators))
                 number = len(listed)
             least = max(least, sum(sorted(table.weights)[:number]))
         else:
@@ -242,7 +242,7 @@ def _fewest(
     return selection.count if isinstance(selection, ByCount) else selection.random
 
 
-def _named(
+def _select(
     selection: Any, validators: Validators, stakes: list[int], weights: tuple[int, ...]
 ) -> list[int] | None:
     """Return the validators that a selection chooses, or None if a random draw decides."""
@@ -258,10 +258,10 @@ def _named(
         return None
     if isinstance(validators.stake, DEALT_STAKES):
         return None
-    return _fixed(selection, validators)
+    return _fixed_ids(selection, validators)
 
 
-def _fixed(selection: Ids | Located | WithLabel, validators: Validators) -> list[int]:
+def _fixed_ids(selection: Ids | Located | WithLabel, validators: Validators) -> list[int]:
     """Return the genesis validators of a selection that does not depend on their stakes."""
     if isinstance(selection, Ids):
         return [index for index in selection.ids if index < validators.count]

@@ -18,7 +18,7 @@ from sim.protocol.rules import FaultModel
 from sim.scenario.files.incidents import IncidentSetting, injections_of
 from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import WeightRules, named
+from sim.scenario.notes.exposure import WeightRules, ids_of
 from sim.scenario.sections.protocols import OwnProtocol, ProgramSettings, rules_of
 from sim.settings.quantities import DURATION
 from sim.world.network.links import CORRUPT, DELAY, DROP, LinkRule
@@ -121,7 +121,7 @@ def _byzantine(scenario: Scenario) -> Iterator[tuple[str, list[int], int]]:
     for index, attack in enumerate(scenario.adversaries):
         # A validator that falls silent does what a crashed one does.
         if isinstance(attack, ValidatorAttack) and attack.kind != "silent":
-            nodes = named(attack.nodes, scenario.validators, weight_rules) or []
+            nodes = ids_of(attack.nodes, scenario.validators, weight_rules) or []
             yield f"adversaries.{index} ({attack.kind})", nodes, _start_ns(attack.start_ns)
     if (lockstep := scenario.lockstep) is not None:
         if lockstep.byzantine:

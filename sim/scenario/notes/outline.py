@@ -73,10 +73,10 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
         "expects": [_expectation(check) for check in scenario.expect],
         "run": [_runs(scenario), estimate_text(scenario)],
     }
-    return {heading: _shortened(lines) for heading, lines in sections.items()}
+    return {heading: _shorten_lines(lines) for heading, lines in sections.items()}
 
 
-def _shortened(lines: list[str]) -> list[str]:
+def _shorten_lines(lines: list[str]) -> list[str]:
     kept = [line if len(line) <= 200 else f"{line[:197]}..." for line in lines]
     if len(kept) <= _MOST_LINES + 1:
         return kept

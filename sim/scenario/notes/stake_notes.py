@@ -19,7 +19,7 @@ from sim.scenario.notes.notable import is_notable, is_reweighted
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import ListedStake, Validators
-from sim.settings.labels import folded
+from sim.settings.labels import fold_label
 from sim.settings.quantities import SHARE, plural
 
 BY_STAKE = "weights: {stake: 100 %, reputation: 0 %, uptime: 0 %, cap: 100 %}"
@@ -56,7 +56,7 @@ def file_notes(scenario: Scenario) -> list[str]:
         )
     notes += roster.account
     counts = {
-        label: len(set(map(folded, values)) - {""}) for label, values in roster.labels.items()
+        label: len(set(map(fold_label, values)) - {""}) for label, values in roster.labels.items()
     }
     labels = [f"{label} ({plural(count, 'value')})" for label, count in counts.items()]
     return [*notes, f"labels: {', '.join(labels) or 'none'}"]
@@ -71,7 +71,7 @@ def stake_warnings(scenario: Scenario) -> list[str]:
     stakes = genesis_stakes(validators)
     found = [*_assumed_places(validators, placement, stakes), *_doubtful_rows(placement.roster)]
     if isinstance(scenario.protocol, Creto):
-        found += _distorted(scenario, stakes)
+        found += _weight_warnings(scenario, stakes)
     return found
 
 
@@ -122,7 +122,7 @@ def _doubtful_rows(roster: Roster) -> Iterator[str]:
         yield f"validators.file: each row is a validator, but rows share the name {some(twice)}"
 
 
-def _distorted(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
+def _weight_warnings(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
     """Warn of validators without a vote, and of default weights that differ from the stakes."""
     least = scenario.ledger.min_stake
     weights = scenario.weights

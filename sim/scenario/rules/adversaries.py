@@ -20,7 +20,7 @@ from sim.attacks.twins import Twins
 from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLoss
 from sim.faults.places import members
 from sim.scenario.coalitions import overlap_in_time, simultaneous_twins
-from sim.scenario.notes.exposure import WeightRules, genesis_stakes, named
+from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
 from sim.scenario.rules.validators import LEAST_VALIDATORS
@@ -61,10 +61,10 @@ def _attacks_agree(
         )
         if whom is None:
             return None
-        remedy = "give them other validators or other times"
+        advice = "give them other validators or other times"
         if isinstance(first.nodes, Sybils) and first.nodes == second.nodes:
-            remedy = "give them other times, or give one group of identities a `name`"
-        return whom, f" both control {shared}; {remedy}", "nodes"
+            advice = "give them other times, or give one group of identities a `name`"
+        return whom, f" both control {shared}; {advice}", "nodes"
 
     yield from _contradictions(adversaries, ValidatorAttack, contradiction, consensus)
 
@@ -126,7 +126,7 @@ def _members(nodes: Any, validators: Validators, weight_rules: WeightRules) -> l
     """Return the validators of an attack, candidates included, or None if chance decides."""
     if isinstance(nodes, selection.Ids):
         return list(nodes.ids)
-    return named(nodes, validators, weight_rules)
+    return ids_of(nodes, validators, weight_rules)
 
 
 def _both(one: Any, other: Any, validators: Validators, weight_rules: WeightRules) -> str | None:
@@ -349,7 +349,7 @@ def _censored_agents_exist(adversaries: Any, agents: Any, validators: Any) -> It
         if agents is None or agents.workload.transactions is None:
             yield where, "no agent sends transactions: add `agents.workload.transactions`"
         else:
-            yield from _chosen(where, attack.agents, agents, validators, agents.count, "agents")
+            yield from _check_pick(where, attack.agents, agents, validators, agents.count, "agents")
 
 
 @needs("agents!", "validators", maybe=("adversaries", "faults"))
@@ -359,16 +359,16 @@ def _somebody_is_chosen(
     for path, item in _struck(adversaries, faults):
         for key, name in (("agents", "agents"), ("to", "target"), ("victims", "victims")):
             who = getattr(item, name, None)
-            yield from _chosen((*path, key), who, agents, validators, agents.count, "agents")
+            yield from _check_pick((*path, key), who, agents, validators, agents.count, "agents")
         if isinstance(item, ON_NODES):
             yield from _nodes((*path, "nodes"), item.nodes, agents, validators)
         if isinstance(item, MassDisconnect) and item.region is not None:
-            yield from _inhabited((*path, "region"), item.region, agents)
+            yield from _check_region((*path, "region"), item.region, agents)
         for rank, region in enumerate(getattr(item, "regions", ())):
-            yield from _inhabited((*path, "regions", rank), region, agents)
+            yield from _check_region((*path, "regions", rank), region, agents)
 
 
-def _chosen(
+def _check_pick(
     path: Path, who: Any, agents: Any, validators: Any, count: int, what: str
 ) -> Iterator[Finding]:
     """Yield what is wrong with a selection among `count` agents, or nodes of the DHT."""
@@ -381,7 +381,7 @@ def _chosen(
                     message = f"there is no agent {number}: {count:,} agents, 0 to {count - 1}"
                     yield (*path, "ids", rank), message
         case selection.InRegion(region=region):
-            yield from _inhabited((*path, "region"), region, agents)
+            yield from _check_region((*path, "region"), region, agents)
         case selection.RandomAgents(random=number) if number > count:
             yield (*path, "random"), f"{number:,} of {count:,} {what}"
         case selection.AtGateways(gateways=gateways):
@@ -419,10 +419,10 @@ def _nodes(path: Path, who: Any, agents: Any, validators: Any) -> Iterator[Findi
         if who.nodes >= count:
             yield (*path, "nodes"), f"{who.nodes:,} of {count:,} nodes would leave no honest node"
     else:
-        yield from _chosen(path, who, agents, validators, count, "nodes of the DHT")
+        yield from _check_pick(path, who, agents, validators, count, "nodes of the DHT")
 
 
-def _inhabited(path: Path, region: str, agents: Any) -> Iterator[Finding]:
+def _check_region(path: Path, region: str, agents: Any) -> Iterator[Finding]:
     placement = agents.placement
     amounts = placement.amounts or (1,) * len(placement.regions)
     homes = [name for name, amount in zip(placement.regions, amounts, strict=True) if amount]

@@ -25,11 +25,11 @@ def _certificates_are_carried(
     protocol: Protocol, consensus: Consensus, clients: Any, agents: Any
 ) -> Iterator[Finding]:
     for path in certificate_keys(clients, agents):
-        remedy = f"set `{'.'.join(map(str, path))}` to null"
+        advice = f"set `{'.'.join(map(str, path))}` to null"
         if not isinstance(protocol, Creto):
-            yield path, f"only blocks of the main protocol contain such certificates: {remedy}"
+            yield path, f"only blocks of the main protocol contain such certificates: {advice}"
         if peer_source(consensus.dissemination) is not None:
-            yield path, f"these certificates do not travel over a graph of peers: {remedy}"
+            yield path, f"these certificates do not travel over a graph of peers: {advice}"
 
 
 @needs("clients!")

@@ -11,7 +11,7 @@ from typing import Any
 from sim.faults.effects import FaultEffect, stated_effects
 from sim.faults.kinds import KmsThrottle
 from sim.protocol.adaptive_quorum import quorum_weight
-from sim.scenario.notes.exposure import WeightRules, genesis_weights, named
+from sim.scenario.notes.exposure import WeightRules, genesis_weights, ids_of
 from sim.scenario.rules.faults import unknown_figure
 from sim.scenario.rules.rulebook import Finding, expecting, hint, needs
 from sim.scenario.sections.chain import DEALT_STAKES, Validators
@@ -237,7 +237,7 @@ def _key_faults_meet_services(
         if not effects.has(FaultEffect.NO_KEYS, FaultEffect.SLOW_KEYS):
             continue
         where = ("faults", index, "nodes")
-        struck = named(fault.nodes, validators, weight_rules)
+        struck = ids_of(fault.nodes, validators, weight_rules)
         if struck is None:
             if not all(remote.values()):
                 local = ", ".join(region for region, held in remote.items() if not held)
@@ -431,11 +431,11 @@ def _copies_are_whole(clouds: Any, consensus: Any, duration: int) -> Iterator[Fi
     kept = consensus.store_blocks
     if interval * kept < duration:
         blocks = f"{-(-duration // interval):,}" if interval else "any number"
-        remedy = "set a `consensus.min_block_interval`"
+        advice = "set a `consensus.min_block_interval`"
         if interval:
-            remedy = f"set `consensus.store_blocks: {-(-duration // interval)}`"
+            advice = f"set `consensus.store_blocks: {-(-duration // interval)}`"
         yield (
             (*_RECOVERY, "sites"),
             f"a validator at a recovery site needs all blocks of the run, but {blocks} may be "
-            f"committed in {DURATION.format(duration)}, and validators keep {kept:,}: {remedy}",
+            f"committed in {DURATION.format(duration)}, and validators keep {kept:,}: {advice}",
         )

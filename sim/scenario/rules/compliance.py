@@ -150,12 +150,12 @@ def _people(compliance: Compliance | None) -> Iterator[Finding]:
                 "is a share of the person's routine actions: add `rate`",
             )
     roles = {role for person in compliance.people for role in person.roles}
-    for role, why in _needed(compliance):
+    for role, why in _required_roles(compliance):
         if role not in roles:
             yield (_WHERE, "people"), f"nobody has the role {role}, which {why}"
 
 
-def _needed(compliance: Compliance) -> Iterator[tuple[str, str]]:
+def _required_roles(compliance: Compliance) -> Iterator[tuple[str, str]]:
     yield "auditor", "inspects the log"
     kinds = [event.kind for event in compliance.events]
     if compliance.data is not None:
@@ -246,8 +246,8 @@ def _event(path: tuple[Any, ...], event: Any, compliance: Compliance) -> Iterato
     yield from _subjects(path, event, data)
     if isinstance(event, events.Withdrawal) and event.purpose not in data.purposes:
         yield (*path, "purpose"), _unknown("purpose", event.purpose, data.purposes)
-    told = isinstance(event, events.Breach) and event.subjects_after_ns is not None
-    if told and not event.high_risk:
+    notifies = isinstance(event, events.Breach) and event.subjects_after_ns is not None
+    if notifies and not event.high_risk:
         yield (
             (*path, "subjects_after"),
             "data subjects are notified only of a high risk (GDPR article 34): add `high_risk: "

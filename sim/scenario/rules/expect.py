@@ -44,8 +44,8 @@ def _is_stable_in_time(
     ends |= {f"network.rules.{index}": each.end_ns for index, each in enumerate(network.rules)}
     for name, end_ns in ends.items():
         if end_ns is None or end_ns > stable_ns:
-            remedy = "end it by then, or state a lasting failure as the attack `silent`"
-            yield path, f"says that the network is stable while `{name}` lasts: {remedy}"
+            advice = "end it by then, or state a lasting failure as the attack `silent`"
+            yield path, f"says that the network is stable while `{name}` lasts: {advice}"
 
 
 @needs("expect", "compliance")
@@ -69,7 +69,9 @@ def _rollouts_are_there(expect: Any, faults: Any) -> Iterator[Finding]:
             yield path, f"`{metric}` needs a rollout among the faults, and there is none"
 
 
-def _counted(path: Path, metric: str, agents: Any, clients: Any, record: Any) -> Iterator[Finding]:
+def _check_metric(
+    path: Path, metric: str, agents: Any, clients: Any, record: Any
+) -> Iterator[Finding]:
     """Yield a finding if a metric about agents would not be measured."""
     submitted = clients is not None and traits_of(metric).subject in ("transactions", "requests")
     if agents is None and listed_metric(metric) in AGENT_METRICS and not submitted:
@@ -89,7 +91,7 @@ def _pilot(
         )
     if until.max_replicates < replicates:
         yield ("until", "max_replicates"), f"is below the pilot, `replicates: {replicates}`"
-    yield from _counted(("until",), until.metric, agents, clients, record)
+    yield from _check_metric(("until",), until.metric, agents, clients, record)
 
 
 @needs("expect", "duration", "agents", "clients", "record", maybe=("lockstep",))
@@ -110,7 +112,7 @@ def _can_be_met(
             elif low is not None and high is not None and low > high:
                 yield (*path, "at_most"), "is below `at_least`"
             if not (has_batches and check.metric == "transactions_committed"):
-                yield from _counted(path, check.metric, agents, clients, record)
+                yield from _check_metric(path, check.metric, agents, clients, record)
 
 
 @needs("expect", "validators", "agents", "record")

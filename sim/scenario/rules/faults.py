@@ -15,7 +15,7 @@ from sim.faults.effects import FaultEffect, sample_nodes, stated_effects
 from sim.faults.kinds import LinkFault, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
-from sim.scenario.notes.exposure import WeightRules, named
+from sim.scenario.notes.exposure import WeightRules, ids_of
 from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections.alerts import rules_in_force, shipped_rules
 from sim.scenario.sections.chain import Validators
@@ -169,7 +169,7 @@ def _times_over(fault: Any, validators: Validators, weight_rules: WeightRules) -
 
 def _how_many(selection: Any, validators: Validators, weight_rules: WeightRules) -> int:
     """Return how many validators a selection chooses, or an upper bound if a draw decides."""
-    chosen = named(selection, validators, weight_rules)
+    chosen = ids_of(selection, validators, weight_rules)
     if chosen is not None:
         return len(chosen)
     return next((n for n in to_plain(selection).values() if isinstance(n, int)), validators.count)
@@ -197,7 +197,7 @@ def _crashes_do_not_overlap(
     the disk was wiped in the meantime.
     """
     crashes = [
-        (path, fault, named(fault.nodes, validators, weight_rules) or [])
+        (path, fault, ids_of(fault.nodes, validators, weight_rules) or [])
         for path, fault in each("faults", faults, ValidatorFault)
         if fault.every is None and fault.lasting is None and _only_crashes(fault)
     ]

@@ -21,7 +21,7 @@ from sim.scenario.sections.validators import ListedStake, Validators
 from sim.settings import selection
 from sim.settings.errors import Key, Path
 from sim.settings.fields import Placement, to_plain
-from sim.settings.labels import Wanted, folded, label_named, labelled
+from sim.settings.labels import Wanted, fold_label, label_named, labelled
 from sim.settings.quantities import DURATION, SHARE
 
 LEAST_VALIDATORS = 4
@@ -275,7 +275,7 @@ def _identities_exist(
             yield from _selection(path, setting, genesis, regions)
         elif isinstance(setting, selection.AnyEnd):
             if isinstance(setting, selection.IdsEnd):
-                yield from _listed((*path, "ids"), setting.ids, genesis, len(regions))
+                yield from _check_ids((*path, "ids"), setting.ids, genesis, len(regions))
             yield from nobody_there(path, setting, regions)
 
 
@@ -303,10 +303,10 @@ def unknown_labels(path: Path, wanted: Wanted, validators: Validators) -> Iterat
             found.append(((*path, Key(name)), f"there is no label `{name}`; {near}"))
             continue
         there = [value for value, _ in Counter(filter(None, labels[label])).most_common()]
-        known = set(map(folded, there))
+        known = set(map(fold_label, there))
         for value in values:
-            if folded(value) not in known:
-                longer = [each for each in there if folded(value) in folded(each)]
+            if fold_label(value) not in known:
+                longer = [each for each in there if fold_label(value) in fold_label(each)]
                 near = hint(value, there, f"the most common: {'; '.join(there[:5])}")
                 near = f"did you mean `{longer[0]}`?" if longer else near
                 found.append(((*path, name), f"no validator has the {label} `{value}`; {near}"))
@@ -320,7 +320,7 @@ def _selection(
 ) -> Iterator[Finding]:
     match chosen:
         case selection.Ids(ids=ids):
-            yield from _listed((*path, "ids"), ids, genesis, len(regions))
+            yield from _check_ids((*path, "ids"), ids, genesis, len(regions))
         case selection.InRegion() | selection.InZone() | selection.OfProvider():
             (key,) = to_plain(chosen)
             yield from empty_place((*path, key), chosen, regions[:genesis])
@@ -330,7 +330,7 @@ def _selection(
                 yield (*path, key), f"cannot choose {number} of {genesis} validators"
 
 
-def _listed(path: Path, ids: tuple[int, ...], genesis: int, known: int) -> Iterator[Finding]:
+def _check_ids(path: Path, ids: tuple[int, ...], genesis: int, known: int) -> Iterator[Finding]:
     if not ids:
         yield path, "names nobody"
     for index, identity in enumerate(ids):

@@ -123,16 +123,16 @@ def rules_in_force(alerts: Alerts | None, interval_ns: int = 0) -> tuple[AlertRu
     if not alerts.enabled:
         return ()
     changes = {change.rule: change for change in alerts.changes}
-    paced = {name: _paced(rule, interval_ns) for name, rule in shipped_rules().items()}
+    paced = {name: _fit_to_interval(rule, interval_ns) for name, rule in shipped_rules().items()}
     shipped = [
-        _changed(rule, changes[name]) if name in changes else rule
+        _apply_change(rule, changes[name]) if name in changes else rule
         for name, rule in paced.items()
         if name not in changes or not changes[name].off
     ]
     return (*shipped, *alerts.rules)
 
 
-def _paced(rule: AlertRule, interval_ns: int) -> AlertRule:
+def _fit_to_interval(rule: AlertRule, interval_ns: int) -> AlertRule:
     """Return a built-in rule fitted to a block interval, with its times rounded up to seconds."""
     if interval_ns <= WRITTEN_FOR_NS:
         return rule
@@ -143,7 +143,7 @@ def _paced(rule: AlertRule, interval_ns: int) -> AlertRule:
     return replace(rule, **longer)
 
 
-def _changed(rule: AlertRule, change: AlertChange) -> AlertRule:
+def _apply_change(rule: AlertRule, change: AlertChange) -> AlertRule:
     """Return a rule with the fields that a change states replaced."""
     stated = {item.name: getattr(change, item.name, None) for item in fields(rule)}
     return replace(rule, **{name: value for name, value in stated.items() if value is not None})

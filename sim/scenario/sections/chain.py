@@ -129,7 +129,7 @@ class FairQueueing:
     """The earlier name of `members_first`. Default: `false`."""
 
 
-_CORE = ConsensusParameters()
+_DEFAULTS = ConsensusParameters()
 """The protocol's own defaults, which the section `consensus` takes over."""
 
 
@@ -137,15 +137,15 @@ _CORE = ConsensusParameters()
 class Consensus:
     """View timers, block sizes and dissemination."""
 
-    timer_base_ns: Annotated[int, duration("1 ms", "1 h")] = _CORE.timer_base_ns
+    timer_base_ns: Annotated[int, duration("1 ms", "1 h")] = _DEFAULTS.timer_base_ns
     """How long validators wait for a view to make progress, if the previous view did."""
-    timer_backoff_ppm: Annotated[int, decimal("1", "10")] = _CORE.timer_backoff_ppm
+    timer_backoff_ppm: Annotated[int, decimal("1", "10")] = _DEFAULTS.timer_backoff_ppm
     """Factor by which the view timer grows with each view without progress (a bare number:
     `1.5`)."""
     timer_max_ns: Annotated[int, duration("1 ms", "1 d")] | None = None
     """Upper limit of the view timer. It must exceed the time that a view takes on the slowest links
     in use. Default: 4 times `timer_base`."""
-    min_block_interval_ns: Annotated[int, duration("0 s", "1 h")] = _CORE.min_block_interval_ns
+    min_block_interval_ns: Annotated[int, duration("0 s", "1 h")] = _DEFAULTS.min_block_interval_ns
     """Minimum time from when a leader receives a block until it proposes the next one. Blocks are
     therefore this time and one message delay apart. In the main protocol with
     `leader_reputation`, a leader that has fetched the parent does not wait."""
@@ -179,31 +179,31 @@ class Consensus:
     ask_to_return: bool | None = None
     """Whether a jailed validator submits `unjail` by itself once it has served its term. Default:
     it stays in jail until `operations` has such an entry for it."""
-    late_vote_leaders: Annotated[int, Count(0, 100)] = _CORE.late_vote_leaders
+    late_vote_leaders: Annotated[int, Count(0, 100)] = _DEFAULTS.late_vote_leaders
     """Number of upcoming leaders to which a late vote is sent, so that it still counts as
     attendance."""
-    max_block_transactions: Annotated[int, Count(1, 10**9)] = _CORE.max_block_transactions
+    max_block_transactions: Annotated[int, Count(1, 10**9)] = _DEFAULTS.max_block_transactions
     """Maximum number of agents' transactions in a block."""
     max_block_size_bytes: Annotated[int, size("1 B", "1000 GB")] | None = None
     """Maximum size of the transactions in a block, whether it contains them or refers to their
     batches. Its header, votes and certificates do not count. A scenario is refused if one
     transaction, or one batch of agents, can be larger. Default: no limit."""
-    max_block_refs: Annotated[int, Count(1, 10**6)] = _CORE.max_block_refs
+    max_block_refs: Annotated[int, Count(1, 10**6)] = _DEFAULTS.max_block_refs
     """Maximum number of payload references in a block."""
-    max_block_operations: Annotated[int, Count(1, 10_000)] = _CORE.max_block_operations
+    max_block_operations: Annotated[int, Count(1, 10_000)] = _DEFAULTS.max_block_operations
     """Maximum number of validator operations in a block."""
-    max_block_evidence: Annotated[int, Count(1, 10_000)] = _CORE.max_block_evidence
+    max_block_evidence: Annotated[int, Count(1, 10_000)] = _DEFAULTS.max_block_evidence
     """Maximum number of proofs of offences in a block."""
-    max_block_attendance: Annotated[int, Count(0, 10_000)] = _CORE.max_block_attendance
+    max_block_attendance: Annotated[int, Count(0, 10_000)] = _DEFAULTS.max_block_attendance
     """Maximum number of late votes in a block."""
-    mempool_refs: Annotated[int, Count(1, 10**7)] = _CORE.mempool_refs
+    mempool_refs: Annotated[int, Count(1, 10**7)] = _DEFAULTS.mempool_refs
     """Maximum number of payload references in a validator's mempool. Further ones are rejected, and
     the reason is recorded."""
-    mempool_operations: Annotated[int, Count(1, 10**6)] = _CORE.mempool_operations
+    mempool_operations: Annotated[int, Count(1, 10**6)] = _DEFAULTS.mempool_operations
     """Maximum number of validator operations in a validator's mempool."""
-    sync_blocks: Annotated[int, Count(1, 10_000)] = _CORE.sync_blocks
+    sync_blocks: Annotated[int, Count(1, 10_000)] = _DEFAULTS.sync_blocks
     """Maximum number of blocks in one answer to a validator that is behind."""
-    store_blocks: Annotated[int, Count(16, 10**6)] = _CORE.store_blocks
+    store_blocks: Annotated[int, Count(16, 10**6)] = _DEFAULTS.store_blocks
     """Number of final blocks that a validator keeps for validators that are behind. A validator
     that needs older blocks fetches a snapshot instead. As many epoch proofs are kept for that."""
     state_sync: StateSyncSettings | None = None

@@ -258,7 +258,7 @@ Sweep: TypeAlias = Annotated[GridDesign | Zip | Sobol, ByKey("a sweep")]
 
 
 @needs("sweep")
-def _balanced(sweep: Any) -> Iterator[Finding]:
+def _check_sobol_base(sweep: Any) -> Iterator[Finding]:
     if isinstance(sweep, Sobol) and sweep.base & (sweep.base - 1):
         above = 1 << sweep.base.bit_length()
         yield (

@@ -19,7 +19,7 @@ from sim.search.capacity.bottleneck import ReliefTest, confirmed, relieve_in_tur
 from sim.search.capacity.resources import Relief, relief
 from sim.search.plan.records import FULL, BindingTest, Limit, Option, TestedLoad
 from sim.search.plan.runs import PlanBench
-from sim.search.plan.variants import deployed, round_up, thinned
+from sim.search.plan.variants import deployed, round_up, thin_scenario
 from sim.world.memory import machine_memory_bytes
 
 WORTH_EXTRAPOLATING = 0.15
@@ -41,7 +41,7 @@ def limits_of(option: Option) -> list[tuple[Limit, str]]:
     return list(found.values())
 
 
-def confirmed_relief(option: Option) -> ReliefTest | None:
+def confirmed_upgrade(option: Option) -> ReliefTest | None:
     """Return the doubling that has confirmed what binds first, if one has."""
     return confirmed(option.binding_test.reliefs) if option.binding_test else None
 
@@ -49,7 +49,7 @@ def confirmed_relief(option: Option) -> ReliefTest | None:
 def binding(option: Option) -> tuple[Limit, str]:
     """Return the confirmed limit, or else the busiest bought one that grows with the agents."""
     found = [pair for pair in limits_of(option) if pair[0].is_bought]
-    if (test := confirmed_relief(option)) is not None:
+    if (test := confirmed_upgrade(option)) is not None:
         found = [pair for pair in found if pair[0].resource == test.resource] or found
     return next((pair for pair in found if pair[0].lane != "consensus"), found[0])
 
@@ -71,18 +71,18 @@ class BindingTrial:
         if why := self._why_not():
             return BindingTest(why=why)
         more = self._more_agents()
-        words = f"{more:,} agents on the best deployment"
+        title = f"{more:,} agents on the best deployment"
         try:
             fuller = self._fuller()
-            short = self.bench.test_briefly(fuller, "rehearsal", words, steady)
-            failed = short.evidence if short else self._rehearse(fuller, words)
+            short = self.bench.test_briefly(fuller, "rehearsal", title, steady)
+            failed = short.evidence if short else self._rehearse(fuller, title)
             if not failed.missed:
                 return BindingTest(agents=more, why=f"a rehearsal with {more:,} agents still held")
-            reliefs = self._reliefs(fuller, failed)
+            upgrades = self._test_upgrades(fuller, failed)
         except Unworkable as error:
             return BindingTest(why=f"{more:,} agents could not be tried: {error}")
         why = f"a rehearsal with {more:,} agents failed for another reason: {failed.reason}"
-        return BindingTest(agents=more, reliefs=reliefs, why="" if reliefs else why)
+        return BindingTest(agents=more, reliefs=upgrades, why="" if upgrades else why)
 
     def studies(self) -> Iterator[Scenario]:
         """Yield the studies that `run` needs if the busiest resource does bind first."""
@@ -112,15 +112,15 @@ class BindingTrial:
         """Return the deployment with too many agents. Raises Unworkable if it cannot be run."""
         more = self._more_agents()
         fuller = _with_own_limits_raised(self.option, self.design_for(more), more / self.agents)
-        if shortage := memory_shortage(thinned(fuller), machine_memory_bytes()):
+        if shortage := memory_shortage(thin_scenario(fuller), machine_memory_bytes()):
             raise Unworkable(shortage)
         return fuller
 
-    def _rehearse(self, scenario: Scenario, words: str) -> TestedLoad:
-        (test,) = self.bench.test(scenario, "rehearsal", words, self._places())
+    def _rehearse(self, scenario: Scenario, title: str) -> TestedLoad:
+        (test,) = self.bench.test(scenario, "rehearsal", title, self._places())
         return test.evidence
 
-    def _reliefs(self, fuller: Scenario, failed: TestedLoad) -> tuple[ReliefTest, ...]:
+    def _test_upgrades(self, fuller: Scenario, failed: TestedLoad) -> tuple[ReliefTest, ...]:
         """Double the full resources in turn, until that helps or a calculated limit is met.
 
         No doubling lowers the use of a limit that runs do not apply, such as a provider's.
@@ -128,20 +128,20 @@ class BindingTrial:
         tests = list[TestedLoad]()
 
         def attempt(full: tuple[Limit, ...], doubled: Relief) -> ReliefTest:
-            words = f"{self._more_agents():,} agents, {doubled.setting} doubled"
-            tests.append(self._rehearse(doubled.scenario, words))
+            title = f"{self._more_agents():,} agents, {doubled.setting} doubled"
+            tests.append(self._rehearse(doubled.scenario, title))
             missed = tests[-1].missed
             effect = f"does not suffice ({missed[0]})" if missed else "makes it hold"
             first, *others = (limit.resource for limit in full)
             return ReliefTest(first, doubled.step, effect, not missed, tuple(others))
 
         suspects = [each for each in failed.limits if each.is_bought and each.used > _NEARLY_FULL]
-        reliefs = []
+        upgrades = []
         for outcome in relieve_in_turn(fuller, suspects, attempt, lambda limit: limit.used):
-            reliefs.append(outcome)
+            upgrades.append(outcome)
             if any(each.used > FULL and not each.station for each in tests[-1].limits):
                 break
-        return tuple(reliefs)
+        return tuple(upgrades)
 
 
 def _with_own_limits_raised(option: Option, design: Scenario, growth: float) -> Scenario:

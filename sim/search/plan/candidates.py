@@ -15,9 +15,9 @@ from functools import partial
 from math import inf
 from typing import NamedTuple
 
-from sim.analysis.cost.bill import priced
+from sim.analysis.cost.bill import price_usage
 from sim.analysis.cost.prices import Prices
-from sim.analysis.cost.usage import Usage, measured
+from sim.analysis.cost.usage import Usage, usage_of
 from sim.analysis.formatting import time_text
 from sim.answers.errors import Unworkable
 from sim.scenario.model import Scenario
@@ -30,7 +30,7 @@ from sim.search.plan.records import Deployment, Rejection, Stage
 from sim.search.plan.runs import PlanBench, TestedPoint
 from sim.search.plan.short_runs import short_pilot
 from sim.search.plan.sizing import Candidate, MachineNeeds, ample, offers, short_timer_ns
-from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders, with_coded_blocks
+from sim.search.plan.variants import agents_of, skipping_lost_leaders, with_coded_blocks, with_shape
 from sim.world.cloud.limits import provider_limit
 
 _WORTH_SLOWING = 0.01
@@ -57,8 +57,8 @@ class Shape(NamedTuple):
 
     def rejection(self, stage: Stage, reason: str, setting: str) -> Rejection:
         """Return the record that no deployment of this shape can work."""
-        words = f"with coded blocks, {reason}" if self.coded else reason
-        return Rejection(self.validators, self.relays, stage, words, setting)
+        text = f"with coded blocks, {reason}" if self.coded else reason
+        return Rejection(self.validators, self.relays, stage, text, setting)
 
 
 @dataclass(slots=True)
@@ -91,7 +91,7 @@ class Catalogue:
     def __post_init__(self) -> None:
         has_batches = agents_of(self.design).workload.transactions is not None
         for size in self.sizes:
-            made = shaped(self.design, size, relays=False)
+            made = with_shape(self.design, size, relays=False)
             if not self.is_lenient and (rejection := self._rejection(made)):
                 self.rejected.append(rejection)
                 continue
@@ -166,7 +166,7 @@ class Catalogue:
             scenario = self._with_edges(self._on_ample_hardware(shape))
             yield from self.bench.studies(short_pilot(scenario), "pilot")
             if places := self.losses(scenario):
-                quick, is_paused = self._for_losses(scenario, estimate.calm_view_s(scenario))
+                quick, is_paused = self._for_losses(scenario, estimate.usual_view_s(scenario))
                 skips = is_paused or self._skips(shape.validators)
                 asked = skipping_lost_leaders(quick) if skips else quick
                 yield from self.bench.studies(asked, "pilot", places)
@@ -195,8 +195,8 @@ class Catalogue:
         least = self._on_ample_hardware(shape)
         scenario = self._with_edges(least)
         tests = self._measure(scenario, shape)
-        usage = costs.at_demand(measured(tests[0].run), self.design, self.usual, tests[0].scale)
-        self._bound(shape, least, usage)
+        usage = costs.at_demand(usage_of(tests[0].run), self.design, self.usual, tests[0].scale)
+        self._raise_bounds(shape, least, usage)
         view_s = 1 / (usage.growth.blocks_per_s or 1e-9)
         places = self.losses(scenario)
         if not tests[0].evidence.missed and places:
@@ -216,7 +216,7 @@ class Catalogue:
                 # More validators share the load, but do not mend a failure with room to spare.
                 self._floors = {s: usd for s, usd in self._floors.items() if s[0] <= shape[0]}
             return
-        plain = shaped(design, shape.validators, relays=shape.relays)
+        plain = with_shape(design, shape.validators, relays=shape.relays)
         works = [work for each in tests for work in each.works]
         connections = ConnectionNeeds(plain, works, self.prices, may_add_edges=self.may_add_edges)
         needs = MachineNeeds(plain, works, view_s, has_losses=bool(places))
@@ -250,8 +250,8 @@ class Catalogue:
         """Run the pilot without a loss. Only one of full length can rule a shape out."""
         short = short_pilot(scenario)
         if short is not scenario:
-            words = f"{shape}, first {time_text(short.duration_ns)}"
-            tests = self.bench.test(short, "pilot", words)
+            text = f"{shape}, first {time_text(short.duration_ns)}"
+            tests = self.bench.test(short, "pilot", text)
             if not tests[0].evidence.missed:
                 return tests
         return self.bench.test(scenario, "pilot", str(shape))
@@ -282,7 +282,7 @@ class Catalogue:
         skips = self._skips(candidate.deployment.validators)
         return replace(candidate, deployment=replace(candidate.deployment, leader_reputation=skips))
 
-    def _bound(self, shape: Shape, scenario: Scenario, usage: Usage) -> None:
+    def _raise_bounds(self, shape: Shape, scenario: Scenario, usage: Usage) -> None:
         """Raise the lower bounds of the shapes that send at least as many bytes as this one."""
         least = costs.at_pace(usage, 0)
         relayed = self._other_usd(scenario, least)
@@ -293,7 +293,7 @@ class Catalogue:
                 self._floors[other] = max(usd, direct if is_dearer else relayed)
 
     def _other_usd(self, scenario: Scenario, usage: Usage) -> float:
-        return costs.without_machines_usd(priced(scenario, usage, self.prices))
+        return costs.without_machines_usd(price_usage(scenario, usage, self.prices))
 
 
 def _lacking_memory(types: Mapping[str, Sized]) -> str:

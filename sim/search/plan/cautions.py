@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from sim.analysis.formatting import time_text
 from sim.scenario.model import Scenario
-from sim.scenario.notes.estimate import calm_view_s
+from sim.scenario.notes.estimate import usual_view_s
 from sim.scenario.sizing import disk_bytes, fleet, volume_gib
 from sim.scenario.spikes import spiked_kinds
 from sim.search.plan import pauses, tolerance
@@ -66,14 +66,14 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
             "them, and may have left them out of the utilisations. Make it again."
         )
     yield from too_late(made)
-    yield from _unlimited(made, best)
+    yield from _unchecked_needs(made, best)
     if (larger := volume_gib(made)) > (billed := disk_bytes(usual, fleet(usual)) // GIB):
         yield (
             f"The price has {billed:,} GiB for each validator's history. If the headroom is used "
             f"for good, that must grow to {larger:,} GiB."
         )
     changed = {key for key, _, after in plan.changes if after != "none"}
-    if needed := dict.fromkeys(words for key, words in _FEATURES.items() if key in changed):
+    if needed := dict.fromkeys(text for key, text in _FEATURES.items() if key in changed):
         yield f"The plan relies on what the scenario does not have: {'; '.join(needed)}."
 
 
@@ -97,26 +97,30 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
             "long outage, chance will bring longer pauses; `consensus.leader_reputation` makes "
             "them rare."
         )
-    words = f"A loss paused the chain for up to {longest}."
+    text = f"A loss paused the chain for up to {longest}."
     if turns := pauses.suspended_turns(made):
-        words += (
+        text += (
             f" Each lost validator pauses it when its turn comes, and again after about {turns:,} "
             "of its turns. The measured latencies may lack those later pauses."
         )
-    words += " The length of a pause is a matter of chance"
+    text += " The length of a pause is a matter of chance"
     if (bound_ns := pauses.bound_ns(made)) is None:
-        return f"{words}, and now and then it is longer."
-    odds = _odds(pauses.per_loss(made, share, calm_view_s(made)))
-    words += f": by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
-    if (per_hour := pauses.per_hour(made, share, calm_view_s(made))) > pauses.TOLERATED_PER_HOUR:
-        words += f" A long outage exceeds it about {_one_digit(per_hour):g} times per hour."
-    return words
+        return f"{text}, and now and then it is longer."
+    odds = _odds(pauses.per_loss(made, share, usual_view_s(made)))
+    text += f": by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
+    if (per_hour := pauses.per_hour(made, share, usual_view_s(made))) > pauses.TOLERATED_PER_HOUR:
+        text += f" A long outage exceeds it about {_one_digit(per_hour):g} times per hour."
+    return text
 
 
-def _odds(chance: float) -> str:
-    if chance > 2 / 3:
+def _odds(probability: float) -> str:
+    if probability > 2 / 3:
         return "most"
-    return f"about 1 in {_one_digit(1 / chance):,.0f}" if chance > 1e-3 else "under 1 in 1,000"
+    return (
+        f"about 1 in {_one_digit(1 / probability):,.0f}"
+        if probability > 1e-3
+        else "under 1 in 1,000"
+    )
 
 
 def _one_digit(value: float) -> float:
@@ -162,7 +166,7 @@ def _may_leave_government(scenario: Scenario) -> bool:
     return bool(homes) and not government >= set(targets)
 
 
-def _unlimited(made: Scenario, best: Option) -> Iterator[str]:
+def _unchecked_needs(made: Scenario, best: Option) -> Iterator[str]:
     """Name the needs that grow with the agents, and that the plan has not checked."""
     if not best.cost.history:
         yield (

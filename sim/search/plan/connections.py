@@ -67,7 +67,7 @@ class ConnectionNeeds:
             if not candidate.shortage and self._lacks(own, region, count):
                 shortage = f"the machines in {region} hold too few connections"
                 candidate = replace(candidate, shortage=shortage, obstacle=EDGES)
-            held[region] = self._held(own, region, count)
+            held[region] = self._connection_count(own, region, count)
         deployment = replace(own, edges=tuple(edges.items()))
         usd = candidate.usd
         if deployment != own:
@@ -77,9 +77,9 @@ class ConnectionNeeds:
 
     def _lacks(self, deployment: Deployment, region: str, edges: int) -> bool:
         needed = self._agents[region] + (0 if edges else self._peers)
-        return needed > _CONNECTION_USE * self._held(deployment, region, edges)
+        return needed > _CONNECTION_USE * self._connection_count(deployment, region, edges)
 
-    def _held(self, deployment: Deployment, region: str, edges: int) -> float:
+    def _connection_count(self, deployment: Deployment, region: str, edges: int) -> float:
         """Return the connections that a validator holds, or that its edge gateways do together."""
         own = self._types[dict(deployment.machines)[provider_of(region)]]
         holder = own

@@ -20,10 +20,10 @@ def at_demand(usage: Usage, design: Scenario, usual: Scenario, scale: float) -> 
     ratios = {kind: after[kind] / rate for kind, rate in before.items() if rate}
     load = ratios.pop("transaction", 1.0)
     others = scale * next(iter(ratios.values()), load)  # Messages come first, if there are any.
-    return replace(scaled(usage, load, others), peak_factor=peak_factor(design, usual))
+    return replace(scale_usage(usage, load, others), peak_factor=peak_factor(design, usual))
 
 
-def scaled(usage: Usage, transactions: float, messages: float) -> Usage:
+def scale_usage(usage: Usage, transactions: float, messages: float) -> Usage:
     """Return a usage with so many times the transactions, and so many times the other requests."""
     factors = {"batches": transactions, "gateways": messages, "agents": messages}
     flows = {flow: rate * factors.get(flow[0], 1.0) for flow, rate in usage.bytes_per_s.items()}

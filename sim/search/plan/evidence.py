@@ -96,10 +96,10 @@ class PointEvidence:
 
     def _add_lines(self, stored: StoredResult, judged: Sequence[Check]) -> None:
         """Take the lines of a run's verdict that are not met, except those of `judged` checks."""
-        for check, (words, outcome, found) in zip_longest(self.scenario.expect, stored.lines):
+        for check, (text, outcome, found) in zip_longest(self.scenario.expect, stored.lines):
             if outcome != "met" and check not in judged:
                 setting = key_of(check, self.whole) if check else ""
-                line = f"{words}: {found}"
+                line = f"{text}: {found}"
                 reason: LoadReason = "undecided" if outcome == NOT_TESTED else "expectation"
                 self._broken.append(LoadFinding(reason, detail=line, setting=setting))
 
@@ -110,13 +110,13 @@ class PointEvidence:
         self._aftermaths.append(after)
         self._judgements.append(after.judgement)
         checks = dict(enumerate(self.scenario.expect))
-        for index, (words, outcome, found) in enumerate(stored.lines):
+        for index, (text, outcome, found) in enumerate(stored.lines):
             if outcome not in ("missed", "violated"):
                 continue
             if index in checks and bounds_damage(checks[index]):
-                self._damage[in_words(f"{words}: {found}")] = checks[index]
+                self._damage[in_words(f"{text}: {found}")] = checks[index]
             else:
-                self._broken.append(LoadFinding("expectation", detail=f"{words}: {found}"))
+                self._broken.append(LoadFinding("expectation", detail=f"{text}: {found}"))
         self._keep(
             {
                 "commit_latency_p99_ns": measured_from(account, after.first, _COMMIT_LATENCY),
@@ -153,7 +153,7 @@ class PointEvidence:
         top = busiest(self._limits)
         full = [limit for limit in top if limit.used > FULL]
         findings = self._findings(has_full=bool(full))
-        missed = [*map(overloaded, full), *(in_words(str(each)) for each in findings)]
+        missed = [*map(overload_text, full), *(in_words(str(each)) for each in findings)]
         settings = [setting_of(limit, self.whole) for limit in full]
         settings += [each.setting for each in findings]
         return replace(
@@ -188,6 +188,6 @@ def _bounds_pause(check: Check) -> bool:
     return not isinstance(check, MetricCheck) or traits_of(check.metric).subject == "blocks"
 
 
-def overloaded(limit: Limit) -> str:
+def overload_text(limit: Limit) -> str:
     """Describe a resource that has no room left."""
     return f"{limit.resource} in {place_text(limit.region)}: {limit.used * 100:.0f} % in use"

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from sim.analysis.cost.bill import priced
+from sim.analysis.cost.bill import price_usage
 from sim.scenario.model import Scenario
 from sim.search.plan import costs, obstacles, tolerance
 from sim.search.plan.candidates import Catalogue, Shape
 from sim.search.plan.records import FULL, Option, Rejection, TestedLoad
 from sim.search.plan.sizing import Candidate, offers
-from sim.search.plan.variants import deployed, shaped
+from sim.search.plan.variants import deployed, with_shape
 
 
 def deciding(own: int, failed: Sequence[Option], rejected: Sequence[Rejection]) -> int | None:
@@ -31,7 +31,7 @@ def nearest_of(catalogue: Catalogue, failed: Sequence[Option]) -> tuple[Option |
     # Without any candidate, only the scenario's own machines have run, however oversized they are.
     has_candidates = any(each.deployment.validators == count for each in catalogue.candidates)
     if rejection is not None and not (tried and has_candidates and not _all_short(catalogue)):
-        proposed = _proposed(catalogue, rejection)
+        proposed = _propose_option(catalogue, rejection)
         if proposed is not None or not tried:
             return proposed, rejection.setting
     nearest = min(tried, key=_distance, default=None)
@@ -48,12 +48,12 @@ def _distance(option: Option) -> tuple[float, float]:
     return round(max(FULL, *used, 0), 2), option.cost.usd
 
 
-def _proposed(catalogue: Catalogue, rejection: Rejection) -> Option | None:
+def _propose_option(catalogue: Catalogue, rejection: Rejection) -> Option | None:
     """Size machines by pilots that may fail. A chain that would halt is spared its cause."""
     design, usual = catalogue.design, catalogue.usual
     if rejection.setting == obstacles.ADAPTIVE_QUORUM:
         design, usual = _with_fixed_quorum(design), _with_fixed_quorum(usual)
-    made = shaped(design, rejection.validators, relays=False)
+    made = with_shape(design, rejection.validators, relays=False)
     if rejection.setting == "validators.count" or not all(offers(made, catalogue.prices).values()):
         return None
     bench = catalogue.bench
@@ -71,7 +71,7 @@ def _proposed(catalogue: Catalogue, rejection: Rejection) -> Option | None:
         return None
     deployment = found.deployment
     usage = lenient.usages[Shape.of(deployment), deployment.block_interval_ns]
-    bill = priced(deployed(usual, deployment), usage, catalogue.prices)
+    bill = price_usage(deployed(usual, deployment), usage, catalogue.prices)
     return costs.option_of(deployment, bill, (TestedLoad(stage="arithmetic"),))
 
 

@@ -11,8 +11,8 @@ from sim.analysis.cost.disk import retention_span
 from sim.analysis.formatting import join, time_text
 from sim.export.report.page import filled
 from sim.search.plan import tolerance
-from sim.search.plan.binding import binding, confirmed_relief, limits_of
-from sim.search.plan.ranges import range_words
+from sim.search.plan.binding import binding, confirmed_upgrade, limits_of
+from sim.search.plan.ranges import range_label
 from sim.search.plan.records import Option, money, rough, scenario_name
 from sim.search.plan.wording import Wording, fleet_text
 
@@ -22,17 +22,17 @@ _LIMITS = 6
 
 def plan_page(title: str, demands: Mapping[str, Wording], by_demand: TextTable) -> str:
     """Return the page of a plan as HTML."""
-    words = demands["expected"]
+    wording = demands["expected"]
     best = demands["expected"].plan.best
     values: dict[str, Any] = {
         "heading": title,
-        "answer": words.answer(),
-        "tiles": _tiles(words, best) if best else [],
-        "options": words.options(),
+        "answer": wording.answer(),
+        "tiles": _tiles(wording, best) if best else [],
+        "options": wording.options(),
         "by_demand": by_demand,
-        "design_agents": words.design_agents,
-        "duration": time_text(words.scenario.duration_ns),
-        "cautions": words.cautions(),
+        "design_agents": wording.design_agents,
+        "duration": time_text(wording.scenario.duration_ns),
+        "cautions": wording.cautions(),
         "demands": [_details(each) for each in demands.values()],
     }
     if best is not None:
@@ -46,23 +46,23 @@ def plan_page(title: str, demands: Mapping[str, Wording], by_demand: TextTable) 
         top = max([best.cost.usd, *(high for _, _, high in rows)])
         values["expected"] = best.cost.usd / top, rough(best.cost.usd)
         values["ranges"] = [
-            (range_words(k), a / top, b / top, f"{rough(a)} to {rough(b)}") for k, a, b in rows
+            (range_label(k), a / top, b / top, f"{rough(a)} to {rough(b)}") for k, a, b in rows
         ]
     return filled("plan.html.j2", values)
 
 
-def _tiles(words: Wording, best: Option) -> list[tuple[str, str, str]]:
-    request = words.request
+def _tiles(wording: Wording, best: Option) -> list[tuple[str, str, str]]:
+    request = wording.request
     each = best.cost.per_million_transactions_usd
-    down, _ = tolerance.tolerated(words.scenario, best.deployment.validators)
+    down, _ = tolerance.fault_tolerance(wording.scenario, best.deployment.validators)
     survives = "no outage" if request.survive == "none" else f"a lost {request.survive}"
     live = f"stays live with {down} of {best.deployment.validators} validators down"
-    carried = f"tested with {words.design_agents:,} agents"
+    carried = f"tested with {wording.design_agents:,} agents"
     per_million = f"{dollars(each)} per million transactions" if each else ""
-    spread = words.price_range()
+    spread = wording.price_range()
     (limit, _) = binding(best)
     first = (
-        f"{limit.resource}, with the headroom; {'' if confirmed_relief(best) else 'not '}confirmed"
+        f"{limit.resource}, with the headroom; {'' if confirmed_upgrade(best) else 'not '}confirmed"
     )
     usd = best.cost.usd_per_further_day
     further = f"each further day adds {rough(usd)} per month, plus backups" if usd else ""
@@ -77,15 +77,15 @@ def _tiles(words: Wording, best: Option) -> list[tuple[str, str, str]]:
     ]
 
 
-def _details(words: Wording) -> dict[str, Any]:
+def _details(wording: Wording) -> dict[str, Any]:
     return {
-        "name": words.plan.name,
-        "agents": words.plan.agents,
-        "answer": words.answer(),
-        "facts": words.lines(),
-        "options": words.options(),
-        "by_region": words.by_region(),
-        "file": scenario_name(words.plan.name),
-        "changes": TextTable(("setting", "scenario", "plan"), words.plan.changes, 3),
-        "turned_down": words.turned_down(),
+        "name": wording.plan.name,
+        "agents": wording.plan.agents,
+        "answer": wording.answer(),
+        "facts": wording.lines(),
+        "options": wording.options(),
+        "by_region": wording.by_region(),
+        "file": scenario_name(wording.plan.name),
+        "changes": TextTable(("setting", "scenario", "plan"), wording.plan.changes, 3),
+        "turned_down": wording.turned_down(),
     }

@@ -106,7 +106,7 @@ def _next_leader(
     return None, backup_s
 
 
-def chance_too_long(scenario: Scenario, share: float, view: float) -> float:
+def overrun_probability(scenario: Scenario, share: float, view: float) -> float:
     """Return the probability that the pause which one lost leader starts exceeds the bound.
 
     `share` is the part of the turns that lost leaders get, and `view` the seconds of a calm view.
@@ -122,13 +122,13 @@ def chance_too_long(scenario: Scenario, share: float, view: float) -> float:
     too_long = 0.0
     while states:
         after = defaultdict[tuple[_Streak | None, int], float](float)
-        for (streak, steps), chance in states.items():
+        for (streak, steps), probability in states.items():
             if steps > _STEPS:
-                too_long += chance
-            elif streak is not None and chance > _NEGLIGIBLE:
+                too_long += probability
+            elif streak is not None and probability > _NEGLIGIBLE:
                 for is_up, odds in ((True, 1 - share), (False, share)):
                     later, added_s = _next_leader(scenario, view, streak, is_up=is_up)
-                    after[later, steps + ceil(added_s / step_s)] += chance * odds
+                    after[later, steps + ceil(added_s / step_s)] += probability * odds
         states = after
     return too_long
 
@@ -149,11 +149,11 @@ def per_hour(scenario: Scenario, share: float, view: float) -> float:
     # `chance` is the probability that a view and the `timeouts` views before it all time out.
     mean_view_s = up**2 * view
     before = 1.0
-    chance = 1 - up**2
+    probability = 1 - up**2
     for timeouts in range(_MOST_TIMEOUTS):
-        before, chance = chance, share * chance + up * share * before
-        mean_view_s += (before - chance) * _timeout_s(scenario, timeouts, view)
-    return 3600 / mean_view_s * up**3 * share * chance_too_long(scenario, share, view)
+        before, probability = probability, share * probability + up * share * before
+        mean_view_s += (before - probability) * _timeout_s(scenario, timeouts, view)
+    return 3600 / mean_view_s * up**3 * share * overrun_probability(scenario, share, view)
 
 
 def per_loss(scenario: Scenario, share: float, view: float) -> float:
@@ -177,6 +177,6 @@ def _first_pauses(scenario: Scenario, share: float, view: float) -> list[tuple[f
         failing = share * unnoticed / lost / leading
         further_failures = 1 / (1 - failing) ** 2 - 1
         suspended = leading * (1 + further_failures * (unnoticed - 1) / unnoticed)
-        found.append((min(1, left / suspended), chance_too_long(scenario, failing, view)))
+        found.append((min(1, left / suspended), overrun_probability(scenario, failing, view)))
         left -= suspended
     return found

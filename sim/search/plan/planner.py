@@ -12,7 +12,7 @@ from sim.answers.work import Work
 from sim.engine.judging.untested import foreseen
 from sim.record.folder.store import write_json
 from sim.scenario.model import Scenario
-from sim.scenario.notes.estimate import calm_view_s, memory_shortage
+from sim.scenario.notes.estimate import memory_shortage, usual_view_s
 from sim.search.plan import tolerance
 from sim.search.plan.records import PlanRequest
 from sim.search.plan.recovery import plan_to_recover
@@ -20,7 +20,7 @@ from sim.search.plan.result import REQUEST, Plan, write_plan
 from sim.search.plan.runs import PlanBench
 from sim.search.plan.search import plan_demand, scenarios_for
 from sim.search.plan.sizing import ample, offers, short_timer_ns
-from sim.search.plan.variants import shaped
+from sim.search.plan.variants import with_shape
 from sim.world.memory import machine_memory_bytes
 
 _REHEARSALS = 2
@@ -55,10 +55,10 @@ def _usual_studies(
     fewest = request.validators[0]
     with suppress(Unworkable):
         pilot = ample(design, fewest, relays=False)
-        own = shaped(design, fewest, relays=False)
+        own = with_shape(design, fewest, relays=False)
         places = list(tolerance.places(own, request.survive))
         if places:
-            timer_ns = short_timer_ns(own, calm_view_s(own), own.consensus.min_block_interval_ns)
+            timer_ns = short_timer_ns(own, usual_view_s(own), own.consensus.min_block_interval_ns)
             own = replace(own, consensus=replace(own.consensus, timer_base_ns=timer_ns))
             pilot = replace(pilot, consensus=own.consensus)
         full = replace(own, replicates=request.replicates)
@@ -68,7 +68,7 @@ def _usual_studies(
             yield from _REHEARSALS * list(bench.studies(own, "rehearsal", lost))
         if places[1:]:
             yield from bench.studies(own, "rehearsal", places[1:])
-        yield shaped(usual, fewest, relays=False)
+        yield with_shape(usual, fewest, relays=False)
 
 
 def make_plan(scenario: Scenario, request: PlanRequest, prices: Prices, work: Work) -> Plan:

@@ -11,13 +11,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import product
 
-from sim.analysis.cost.bill import priced
+from sim.analysis.cost.bill import price_usage
 from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import Usage
 from sim.scenario.demand import mean_flows
 from sim.scenario.loading.load import from_values
 from sim.scenario.model import Scenario
-from sim.search.plan.costs import scaled
+from sim.search.plan.costs import scale_usage
 from sim.search.plan.records import PlanRequest
 from sim.settings.fields import to_plain
 
@@ -25,7 +25,7 @@ PRICES = "assumed_prices"
 TOGETHER = "all together"
 USUAL_RANGES = {PRICES: "75%..125%"}
 """How far the prices without a source may be off (assumption)."""
-_WORDS = {
+_LABELS = {
     PRICES: "prices without a source",
     "agents.workload.messages.arrivals.rate": "messages per agent",
     "agents.workload.messages.size": "size of a message",
@@ -36,7 +36,7 @@ _WORDS = {
 """The keys that can have a range, with their names for people."""
 
 
-def _varied(scenario: Scenario, values: Mapping[str, str]) -> Scenario:
+def _with_values(scenario: Scenario, values: Mapping[str, str]) -> Scenario:
     keys = {key: value.strip() for key, value in values.items() if key != PRICES}
     return from_values(to_plain(scenario), keys) if keys else scenario
 
@@ -49,12 +49,12 @@ def range_errors(scenario: Scenario, ranges: Mapping[str, str]) -> Iterator[str]
         elif key == PRICES:
             if not all(re.fullmatch(r"\d{1,4}(\.\d+)? ?%", end.strip()) for end in ends):
                 yield f"range of {key}: expected two shares of the prices, such as 75%..125%"
-        elif key not in _WORDS:
-            yield f"range of {key}: expected one of {', '.join(_WORDS)}"
+        elif key not in _LABELS:
+            yield f"range of {key}: expected one of {', '.join(_LABELS)}"
         else:
             try:
                 for end in ends:
-                    if mean_flows(_varied(scenario, {key: end})).keys() - mean_flows(scenario):
+                    if mean_flows(_with_values(scenario, {key: end})).keys() - mean_flows(scenario):
                         raise ValueError("the scenario has no such traffic")
             except ValueError as error:
                 yield f"range of {key}: {error}"
@@ -73,10 +73,10 @@ def bill_ranges(
     """
 
     def usd(values: Mapping[str, str]) -> float:
-        variant = _varied(scenario, values)
+        variant = _with_values(scenario, values)
         growth = _traffic_growth(scenario, variant)
-        grown = scaled(usage, growth.get("transaction", 1), growth.get("message", 1))
-        bill = priced(deploy(variant), replace(grown, peak_factor=usage.peak_factor), prices)
+        grown = scale_usage(usage, growth.get("transaction", 1), growth.get("message", 1))
+        bill = price_usage(deploy(variant), replace(grown, peak_factor=usage.peak_factor), prices)
         price_factor = float(values.get(PRICES, "100").rstrip("%")) / 100
         return bill.total_usd + (price_factor - 1) * bill.assumed_usd
 
@@ -91,7 +91,7 @@ def bill_ranges(
         if not low <= expected <= high:
             settings.append({})  # The scenario's own value lies outside its range, and counts too.
         choices.append(settings)
-    corners = [usd(_merged(chosen)) for chosen in product(*choices)]
+    corners = [usd(_merge_settings(chosen)) for chosen in product(*choices)]
     widest_first = sorted(single_ranges, key=lambda row: row[1] - row[2])
     return (TOGETHER, min(corners), max(corners)), *widest_first
 
@@ -103,11 +103,11 @@ def _traffic_growth(scenario: Scenario, variant: Scenario) -> dict[str, float]:
     return {kind: after[kind] / before[kind] for kind in before}
 
 
-def _merged(settings: Iterable[Mapping[str, str]]) -> dict[str, str]:
+def _merge_settings(settings: Iterable[Mapping[str, str]]) -> dict[str, str]:
     return {key: value for each in settings for key, value in each.items()}
 
 
-def range_words(name: str) -> str:
+def range_label(name: str) -> str:
     """Return the name of a range with plain words in place of its key."""
     key, colon, ends = name.partition(":")
-    return f"{_WORDS.get(key, key)}{colon}{ends}"
+    return f"{_LABELS.get(key, key)}{colon}{ends}"

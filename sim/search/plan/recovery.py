@@ -41,7 +41,7 @@ def plan_to_recover(
         real = agents_of(design)
         agents = replace(agents_of(sized), count=real.count, workload=real.workload)
         trial = replace(sized, agents=agents, name="full", replicates=request.replicates)
-        evidence = _tested(disturbance, trial, label(found.best.deployment), bench)
+        evidence = _test_recovery(disturbance, trial, label(found.best.deployment), bench)
         if not evidence.missed:
             return found
         bench.work.so_far(f"none, since {label(found.best.deployment)} does not recover")
@@ -51,15 +51,15 @@ def plan_to_recover(
     )
 
 
-def _tested(
-    disturbance: Disturbance, scenario: Scenario, words: str, bench: PlanBench
+def _test_recovery(
+    disturbance: Disturbance, scenario: Scenario, title: str, bench: PlanBench
 ) -> TestedLoad:
-    words = f"full run, {words}, {disturbance.words}"
+    title = f"full run, {title}, {disturbance.words}"
     disturbed = disturbance.applied(scenario)
-    run = bench.run(disturbed, words)
+    run = bench.run(disturbed, title)
     missed = recovery_trial(run, disturbed, agents_of(scenario).count).missed
     reason = missed and f"it does not recover {disturbance.promise}: {missed}"
-    bench.work.say(f"{words}: {f'fails: {missed}' if missed else 'recovers'}")
+    bench.work.say(f"{title}: {f'fails: {missed}' if missed else 'recovers'}")
     return TestedLoad(
         stage="full run",
         runs=scenario.replicates,

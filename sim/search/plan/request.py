@@ -74,7 +74,7 @@ def request_of(
         limit = why_fixed(scenario) or f"the limit is {MAX_VALIDATORS:,}"
         errors.append(f"cannot have {min_validators} validators: {limit}")
     if sizes and (min_per_region > 1 or keep_government):
-        sizes = _placed(scenario, sizes, min_per_region, errors, keep_government=keep_government)
+        sizes = _fit_sizes(scenario, sizes, min_per_region, errors, keep_government=keep_government)
     ranges = USUAL_RANGES | dict(ranges or {})
     errors += range_errors(scenario, ranges)
     errors += _recovery_errors(scenario, recover_from)
@@ -123,7 +123,7 @@ def _unsuitable(scenario: Scenario) -> list[str]:
             scenario.validators.process
         ),
     }
-    return [words for words, is_so in found.items() if is_so]
+    return [text for text, is_so in found.items() if is_so]
 
 
 def _agents(value: int | str) -> int | None:
@@ -144,7 +144,7 @@ def _headroom_ppm(value: str | float) -> int | None:
     return ppm if ppm is not None and ppm <= 10 * PPM else None
 
 
-def _placed(
+def _fit_sizes(
     scenario: Scenario,
     sizes: tuple[int, ...],
     least: int,

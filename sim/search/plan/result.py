@@ -32,7 +32,7 @@ from sim.record.folder.store import write_json, write_text
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.search.plan import tolerance
-from sim.search.plan.binding import binding, confirmed_relief
+from sim.search.plan.binding import binding, confirmed_upgrade
 from sim.search.plan.page import plan_page
 from sim.search.plan.records import DemandPlan, Option, PlanRequest, money, scenario_name
 from sim.search.plan.search import scenarios_for
@@ -155,7 +155,7 @@ class Plan(Answer):
         deployment = option.deployment
         cost = option.cost
         limit = None if option.is_untested else binding(option)[0]
-        down, dishonest = tolerance.tolerated(self.scenario, deployment.validators)
+        down, dishonest = tolerance.fault_tolerance(self.scenario, deployment.validators)
         items = {name: cost.items.get(name) for name in ITEMS}
         has_reputation = self.scenario.consensus.leader_reputation is not None
         return {
@@ -181,17 +181,17 @@ class Plan(Answer):
                 f"usd_{name.replace(' ', '_')}": usd and round(usd, 2)
                 for name, usd in items.items()
             },
-            "binds_first_confirmed": confirmed_relief(option) is not None,
+            "binds_first_confirmed": confirmed_upgrade(option) is not None,
         }
 
     def card(self, demand: str = "expected") -> Card:
         """Return the summary that is printed, and displayed in a notebook."""
-        words = self.wording(demand)
-        options = words.options() if words.plan.best else words.turned_down()
+        wording = self.wording(demand)
+        options = wording.options() if wording.plan.best else wording.turned_down()
         return Card(
             title=self.title,
-            answer=" ".join(words.answer()),
-            lines=[*words.lines(), *(("note", each) for each in words.cautions())],
+            answer=" ".join(wording.answer()),
+            lines=[*wording.lines(), *(("note", each) for each in wording.cautions())],
             table=options,
             more_tables=[self.by_demand()] if len(self.demands) > 1 else [],
         )

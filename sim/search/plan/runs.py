@@ -17,7 +17,7 @@ from sim.search.plan import short_runs
 from sim.search.plan.evidence import PointEvidence
 from sim.search.plan.loads import MachineWork, busiest
 from sim.search.plan.records import Stage, Survive, TestedLoad
-from sim.search.plan.variants import thinned, with_losses
+from sim.search.plan.variants import thin_scenario, with_losses
 
 _MOST_STRETCH = 8
 """A run that cannot tell is repeated with twice the length, up to this many times the first."""
@@ -44,11 +44,11 @@ class TestedPoint(NamedTuple):
     """Whether it has failed only for reasons that a longer run may clear up."""
 
 
-def _sized(scenario: Scenario, stage: Stage) -> Scenario:
+def _for_stage(scenario: Scenario, stage: Stage) -> Scenario:
     """Return a scenario with the population and the records of a stage."""
     record = replace(scenario.record, detail="rounds", window=None, step_ns=None)
     asked = replace(scenario, record=record)
-    return asked if stage == "full run" else thinned(asked)
+    return asked if stage == "full run" else thin_scenario(asked)
 
 
 def _study(
@@ -94,9 +94,9 @@ class PlanBench:
         found: list[TestedPoint] = []
         peaks = at_peaks(scenario)
         for number, peak in enumerate(peaks, 1):
-            words = f"{label}, busiest time {number} of {len(peaks)}" if peaks[1:] else label
-            tests = self._test(peak, stage, words, places)
-            found = list(map(_merged, found, tests)) if found else tests
+            title = f"{label}, busiest time {number} of {len(peaks)}" if peaks[1:] else label
+            tests = self._test(peak, stage, title, places)
+            found = list(map(_merge_evidence, found, tests)) if found else tests
             if any(each.evidence.missed for each in tests):
                 break
         return found
@@ -110,15 +110,15 @@ class PlanBench:
         """
         if not short_runs.may_shorten(scenario):
             return None
-        whole = short_runs.shortened(at_peaks(scenario)[0])
-        short = _study(_sized(whole, stage), stage, self.survive, (), label)
-        words = f"{stage}, {label}"
-        run = self.run(short, f"{words}, first {short_runs.SHORT_S} s")
+        whole = short_runs.shorten_scenario(at_peaks(scenario)[0])
+        short = _study(_for_stage(whole, stage), stage, self.survive, (), label)
+        title = f"{stage}, {label}"
+        run = self.run(short, f"{title}, first {short_runs.SHORT_S} s")
         blank = TestedLoad(stage=stage, stopped_after_s=short_runs.SHORT_S)
-        found = self._judged(run, short.points()[0], blank, whole)
+        found = self._judge_point(run, short.points()[0], blank, whole)
         if not short_runs.is_clear(run, short, found.evidence, steady):
             return None
-        self.work.say(f"{words}: fails within {short_runs.SHORT_S} s: {found.evidence.missed[0]}")
+        self.work.say(f"{title}: fails within {short_runs.SHORT_S} s: {found.evidence.missed[0]}")
         return found
 
     def studies(
@@ -126,7 +126,7 @@ class PlanBench:
     ) -> Iterator[Scenario]:
         """Yield the studies that `test` runs if they all hold."""
         for peak in at_peaks(scenario):
-            yield _study(_sized(peak, stage), stage, self.survive, places, stage)
+            yield _study(_for_stage(peak, stage), stage, self.survive, places, stage)
 
     def overloaded_studies(
         self, scenario: Scenario, stage: Stage, places: Sequence[str] = ()
@@ -134,7 +134,7 @@ class PlanBench:
         """Yield the study that shows an overload: that of `test_briefly`, or else of `test`."""
         first = at_peaks(scenario)[0]
         if short_runs.may_shorten(scenario):
-            return self.studies(short_runs.shortened(first), stage)
+            return self.studies(short_runs.shorten_scenario(first), stage)
         return self.studies(first, stage, places)
 
     def expect(self, studies: Iterable[Scenario]) -> None:
@@ -144,14 +144,14 @@ class PlanBench:
     def _test(
         self, scenario: Scenario, stage: Stage, label: str, places: Sequence[str]
     ) -> list[TestedPoint]:
-        sized = _sized(scenario, stage)
+        sized = _for_stage(scenario, stage)
         asked = _study(sized, stage, self.survive, places, label)
         lost = ", ".join(places) if len(places) < 3 else f"each of {len(places)} {self.survive}s"
-        words = f"{stage}, {label}" + (f", {lost} lost" if places else "")
-        run = self.run(asked, words)
+        title = f"{stage}, {label}" + (f", {lost} lost" if places else "")
+        run = self.run(asked, title)
         found = list[TestedPoint]()
         for point, place in zip(asked.points(), places or [""], strict=True):
-            test = self._judged(run, point, TestedLoad(stage=stage, lost=place), scenario)
+            test = self._judge_point(run, point, TestedLoad(stage=stage, lost=place), scenario)
             if test.may_improve and any(each.evidence.missed for each in found):
                 break  # The deployment has failed anyway, so no longer run is worth its time.
             found.append(self._cleared_up(test, sized, scenario, label))
@@ -160,7 +160,7 @@ class PlanBench:
         damage = next(
             (f", but once misses {d}" for each in found for d in each.evidence.damage), ""
         )
-        self.work.say(f"{words}: {f'{failed.outcome}: {why}' if failed else f'holds{damage}'}")
+        self.work.say(f"{title}: {f'{failed.outcome}: {why}' if failed else f'holds{damage}'}")
         return found
 
     def _cleared_up(
@@ -173,20 +173,22 @@ class PlanBench:
         while test.may_improve and stretch <= _MOST_STRETCH:
             longer = _study(sized, blank.stage, self.survive, places, label, stretch)
             run = self.run(longer, f"{blank.stage}, {label}, {stretch} times as long")
-            test = self._judged(run, longer.points()[0], blank, whole)
+            test = self._judge_point(run, longer.points()[0], blank, whole)
             stretch *= 2
         return test
 
-    def run(self, scenario: Scenario, words: str) -> Run:
+    def run(self, scenario: Scenario, title: str) -> Run:
         """Return the complete study of a scenario. Raises RunError if a replicate cannot finish."""
-        self.work.status(words)
+        self.work.status(title)
         run = self.work.study(scenario, _RUNS)
         if run.state != "complete":
             why = run.manifest.get("error", f"the run is {run.state}")
-            raise RunError(f"{words}: {why}; repeat the command to continue the plan")
+            raise RunError(f"{title}: {why}; repeat the command to continue the plan")
         return run
 
-    def _judged(self, run: Run, point: Point, blank: TestedLoad, whole: Scenario) -> TestedPoint:
+    def _judge_point(
+        self, run: Run, point: Point, blank: TestedLoad, whole: Scenario
+    ) -> TestedPoint:
         """Fill in the evidence of one point of a run that stands for the scenario `whole`."""
         found = PointEvidence(point.scenario, whole, blank)
         results = results_of(run)
@@ -198,7 +200,7 @@ class PlanBench:
         )
 
 
-def _merged(earlier: TestedPoint, later: TestedPoint) -> TestedPoint:
+def _merge_evidence(earlier: TestedPoint, later: TestedPoint) -> TestedPoint:
     """Add the evidence of a further busiest time to that of the earlier ones, which have held."""
     old = earlier.evidence
     new = later.evidence

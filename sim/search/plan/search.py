@@ -17,9 +17,9 @@ from itertools import chain
 from math import inf
 from typing import TypeAlias
 
-from sim.analysis.cost.bill import bill, priced
+from sim.analysis.cost.bill import bill, price_usage
 from sim.analysis.cost.prices import Prices
-from sim.analysis.cost.usage import Usage, measured
+from sim.analysis.cost.usage import Usage, usage_of
 from sim.analysis.formatting import time_text
 from sim.scenario import spikes
 from sim.scenario.demand import peak_factor, peak_words
@@ -50,7 +50,7 @@ from sim.search.plan.variants import (
     at_mean_load,
     changes,
     deployed,
-    prepared,
+    prepare_scenario,
     re_homing,
     skipping_lost_leaders,
     with_disk_size_of,
@@ -72,8 +72,8 @@ def scenarios_for(scenario: Scenario, request: PlanRequest, name: str) -> tuple[
     scenario = re_homing(scenario, request.survive, request.validators[0])
     fuller = at_demand(scenario, with_headroom(request, agents))
     busiest = at_peaks(with_load_of(fuller, spikes.at_peak(fuller)))[0]
-    design = prepared(with_disk_size_of(busiest, fuller), request.survive)
-    usual = prepared(at_demand(scenario, agents), request.survive)
+    design = prepare_scenario(with_disk_size_of(busiest, fuller), request.survive)
+    usual = prepare_scenario(at_demand(scenario, agents), request.survive)
     return with_disk_speed_of(replace(usual, consensus=design.consensus), design), design
 
 
@@ -219,7 +219,7 @@ class _PlanSearch:
             found = self._runners_up(best, self.catalogue.cheapest_known, lambda _: True)
             if len(found) < _OTHERS:
                 found = self._runners_up(best, self.catalogue.cheapest, lambda _: True)
-            options = [self.options.get(each) or self._untested(each) for each in found]
+            options = [self.options.get(each) or self._untested_option(each) for each in found]
         return tuple(sorted(options, key=lambda option: option.cost.usd))
 
     def _runners_up(
@@ -252,7 +252,7 @@ class _PlanSearch:
                 taken.append(found.deployment)
         return taken[1:]
 
-    def _untested(self, deployment: Deployment) -> Option:
+    def _untested_option(self, deployment: Deployment) -> Option:
         """Return a deployment with the cost of its machines and of the traffic of its shape."""
         usage = self.catalogue.usages[Shape.of(deployment), deployment.block_interval_ns]
         if self.usage is not None:
@@ -260,7 +260,7 @@ class _PlanSearch:
             # change the price of the backups by chance, and with it the ranking.
             payload = self.usage.growth.payload_bytes_per_s
             usage = replace(usage, growth=replace(usage.growth, payload_bytes_per_s=payload))
-        predicted = priced(deployed(self.usual, deployment), usage, self.prices)
+        predicted = price_usage(deployed(self.usual, deployment), usage, self.prices)
         return costs.option_of(deployment, predicted, (TestedLoad(stage="arithmetic"),))
 
     def with_limits_tested(self, best: Option) -> Option:
@@ -286,12 +286,12 @@ class _PlanSearch:
             return
         option, failure = repeated
         scenario = self._with_fresh_seeds(option.deployment, 1)
-        words = label(option.deployment)
+        title = label(option.deployment)
         test = None
         if failure.stopped_after_s:
-            test = self.bench.test_briefly(scenario, "full run", words, self._steady)
+            test = self.bench.test_briefly(scenario, "full run", title, self._steady)
         if test is None:
-            (test,) = self.bench.test(scenario, "full run", words, _lost_in(failure))
+            (test,) = self.bench.test(scenario, "full run", title, _lost_in(failure))
         evidence = (*option.evidence, test.evidence)
         self.options[option.deployment] = replace(option, evidence=evidence)
 
@@ -410,11 +410,11 @@ class _PlanSearch:
         kind = Shape.of(deployment), deployment.block_interval_ns
         usage = self.catalogue.usages.get(kind)
         if usage is None or not first.evidence.missed:
-            usage = costs.at_demand(measured(first.run), self.design, self.usual, first.scale)
+            usage = costs.at_demand(usage_of(first.run), self.design, self.usual, first.scale)
         if not first.evidence.missed:
             # A pilot makes more blocks than real machines do, so it overstates their cost.
             self.catalogue.usages[kind] = usage
-        predicted = priced(deployed(self.usual, deployment), usage, self.prices)
+        predicted = price_usage(deployed(self.usual, deployment), usage, self.prices)
         self.options[deployment] = costs.option_of(deployment, predicted, ())
         return self._record(found, [each.evidence for each in tests])
 
@@ -440,7 +440,7 @@ class _PlanSearch:
     def _confirm(self, found: Candidate) -> bool:
         """Run a candidate in full with another seed: with one loss, without, and to bill."""
         deployment = found.deployment
-        words = label(found.deployment)
+        title = label(found.deployment)
         scenario = self._with_fresh_seeds(deployment, self.request.replicates)
         rehearsed = self.options[deployment]
         losses = [each for each in rehearsed.evidence if each.lost]
@@ -450,14 +450,14 @@ class _PlanSearch:
         )
         self._confirmations += 1
         for places in [worst, []] if worst else [[]]:
-            (test,) = self.bench.test(scenario, "full run", words, places)
+            (test,) = self.bench.test(scenario, "full run", title, places)
             if not self._record(found, [test.evidence]):
                 return False
         usual = self._for_the_bill(deployment)
         billed = bill(self.bench.run(usual, "a run at the demand, for the bill"), self.prices)
         # That run has neither the peak nor the headroom, which the tunnels must carry.
         usage = replace(billed.usage, peak_factor=peak_factor(self.design, self.usual))
-        billed = replace(priced(usual, usage, self.prices), warnings=billed.warnings)
+        billed = replace(price_usage(usual, usage, self.prices), warnings=billed.warnings)
         # The notes of the bill name the spikes as the scenario states them.
         billed = replace(billed, scenario=replace(usual, faults=self.usual.faults))
         option = costs.option_of(deployment, billed, self.options[deployment].evidence)

@@ -57,7 +57,7 @@ def may_shorten(scenario: Scenario) -> bool:
     return scenario.duration_ns >= 2 * SHORT_S * SECOND_NS and not closed_loop_kinds(scenario)
 
 
-def shortened(scenario: Scenario) -> Scenario:
+def shorten_scenario(scenario: Scenario) -> Scenario:
     """Return the first seconds of a scenario without its events, and with its allowed loads."""
     ceilings = (
         check

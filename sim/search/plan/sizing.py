@@ -23,14 +23,14 @@ from sim.engine.judging.machine_use import ON_CORES
 from sim.engine.judging.token_buckets import BUDGET
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
-from sim.scenario.notes.estimate import calm_view_s
+from sim.scenario.notes.estimate import usual_view_s
 from sim.scenario.notes.offered import offered
 from sim.scenario.sections.checks import CountCheck
 from sim.scenario.sizing import fleet, memory_bytes, volumes
 from sim.search.plan.loads import LINKS, MachineWork, gateway_share, memory_needed
 from sim.search.plan.obstacles import WORKLOAD
 from sim.search.plan.records import FULL, Deployment
-from sim.search.plan.variants import STAGES, agents_of, deployed, round_up, servers_of, shaped
+from sim.search.plan.variants import STAGES, agents_of, deployed, round_up, servers_of, with_shape
 from sim.world.cloud.limits import most_volumes, provider_limit
 from sim.world.cloud.machines import Machine
 from sim.world.cloud.zones import is_offered
@@ -58,7 +58,7 @@ _PACES_MS = (100, 250, 500, 1_000, 2_000, 5_000)
 def ample(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
     """Return the scenario of a pilot, whose hardware and rate limits hold nothing back."""
     deployment = replace(
-        as_stated(shaped(scenario, validators, relays=relays)),
+        as_stated(with_shape(scenario, validators, relays=relays)),
         machines=(),
         consensus_share_ppm=PPM // 2,
         dissemination_share_ppm=PPM // 2,
@@ -330,7 +330,7 @@ def _bits_to_a_quorum(scenario: Scenario) -> float:
     """Return the bits that a view waits for on the lane of consensus."""
     unpaced = replace(scenario, consensus=replace(scenario.consensus, min_block_interval_ns=0))
     slow, fast = (
-        calm_view_s(replace(unpaced, network=replace(unpaced.network, bandwidth_bits_per_s=rate)))
+        usual_view_s(replace(unpaced, network=replace(unpaced.network, bandwidth_bits_per_s=rate)))
         for rate in (10**9, 10**18)
     )
     return max(1.0, (slow - fast) * 10**9 * scenario.network.consensus_share_ppm / PPM)

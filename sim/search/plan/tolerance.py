@@ -84,11 +84,11 @@ def worst_halt(
         some = [each for each in some if trials.expected(each).chain != GOES_ON]
     if stopping := trials.first_to_stop(some):
         place, found = stopping
-        remedy = "; `quorum.adaptive: false` avoids this, but changes the design"
+        advice = "; `quorum.adaptive: false` avoids this, but changes the design"
         reason = f"the chain {found.verb}: {found.reason()}"
         if found.has_risen:
             return HaltingLoss(
-                place.name, reason + remedy, obstacles.ADAPTIVE_QUORUM, found.is_confirmed
+                place.name, reason + advice, obstacles.ADAPTIVE_QUORUM, found.is_confirmed
             )
         return HaltingLoss(place.name, reason, obstacles.PLACEMENT, found.is_confirmed)
     return _halt_with_another_deal(scenario, survive)
@@ -110,7 +110,7 @@ def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> HaltingLoss
     return HaltingLoss(place, reason, obstacles.STAKE, is_confirmed=False)
 
 
-def tolerated(scenario: Scenario, validators: int) -> tuple[int, int]:
+def fault_tolerance(scenario: Scenario, validators: int) -> tuple[int, int]:
     """Return how many validators of average weight may stop, and how many may be Byzantine.
 
     The first number keeps the chain live at the highest quorum that it may adopt. The second keeps

@@ -115,7 +115,7 @@ def within_government(scenario: Scenario) -> Scenario:
     return replace(scenario, agents=replace(agents, failover=replace(failover, regions=regions)))
 
 
-def prepared(scenario: Scenario, survive: Survive) -> Scenario:
+def prepare_scenario(scenario: Scenario, survive: Survive) -> Scenario:
     """Return the scenario with the settings that every deployment needs, whatever its size.
 
     A block must hold the transactions and the batches that arrive while one view times out. To
@@ -170,17 +170,17 @@ def re_homing(scenario: Scenario, survive: Survive, fewest: int) -> Scenario:
     return replace(scenario, agents=replace(agents, directory=directory))
 
 
-def shaped(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
+def with_shape(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
     """Return the scenario with a number of validators, and with or without relays for batches.
 
     Zones get relays too if any of them has several validators, since that can only save traffic.
     """
     made = resized(scenario, validators)
     zones = spread_over_zones(made.validators.regions())
-    return _relayed(made, relays=relays, per_zone=len(set(zones)) < len(zones))
+    return _with_relays(made, relays=relays, per_zone=len(set(zones)) < len(zones))
 
 
-def _relayed(scenario: Scenario, *, relays: bool, per_zone: bool) -> Scenario:
+def _with_relays(scenario: Scenario, *, relays: bool, per_zone: bool) -> Scenario:
     agents = agents_of(scenario)
     if not relays:
         return replace(scenario, agents=replace(agents, transaction_relays=None))
@@ -226,7 +226,7 @@ def with_coded_blocks(scenario: Scenario) -> Scenario:
 def deployed(scenario: Scenario, deployment: Deployment) -> Scenario:
     """Return the scenario with all choices of a deployment."""
     made = resized(scenario, deployment.validators)
-    made = _relayed(made, relays=deployment.relays, per_zone=deployment.zone_relays)
+    made = _with_relays(made, relays=deployment.relays, per_zone=deployment.zone_relays)
     made = with_edges(made, deployment.edges)
     made = skipping_lost_leaders(made) if deployment.leader_reputation else made
     made = with_coded_blocks(made) if deployment.coded else made
@@ -258,7 +258,7 @@ def servers_of(scenario: Scenario) -> dict[str, int]:
     return {name: stage.servers for name, stage in stages if hasattr(stage, "servers")}
 
 
-def thinned(scenario: Scenario) -> Scenario:
+def thin_scenario(scenario: Scenario) -> Scenario:
     """Return a scenario that is quicker to simulate, with the same load on the chain.
 
     A few agents submit all transactions, so that consensus, batches and signature checks are as in

@@ -17,10 +17,10 @@ from sim.search.capacity.recovery import Disturbance
 from sim.search.capacity.resize import resized
 from sim.search.capacity.resources import peaks_text
 from sim.search.plan import obstacles, tolerance
-from sim.search.plan.binding import WORTH_EXTRAPOLATING, binding, confirmed_relief
+from sim.search.plan.binding import WORTH_EXTRAPOLATING, binding, confirmed_upgrade
 from sim.search.plan.cautions import cautions
 from sim.search.plan.nearest import deciding
-from sim.search.plan.ranges import range_words
+from sim.search.plan.ranges import range_label
 from sim.search.plan.records import (
     AS_EDGES,
     DemandPlan,
@@ -53,15 +53,15 @@ def fleet_text(option: Option) -> str:
 def _why_not(option: Option) -> str:
     """Say what a deployment is, and in which test it failed."""
     last = option.evidence[-1]
-    words = f"{label(option.deployment)}, {money(option.cost)},"
+    text = f"{label(option.deployment)}, {money(option.cost)},"
     if last.missed:
         when = f"the first {last.stopped_after_s} s of " if last.stopped_after_s else ""
-        return f"{words} {last.outcome} in {when}a {last.stage}: {option.reason}"
-    return f"{words} is a close call: it held in a full run, but failed before: {option.reason}"
+        return f"{text} {last.outcome} in {when}a {last.stage}: {option.reason}"
+    return f"{text} is a close call: it held in a full run, but failed before: {option.reason}"
 
 
-def _time(test: TestedLoad, words: str, name: str) -> str:
-    return f"{words} {time_text(test.metrics[name], 3)}" if test.metrics.get(name) else ""
+def _time(test: TestedLoad, text: str, name: str) -> str:
+    return f"{text} {time_text(test.metrics[name], 3)}" if test.metrics.get(name) else ""
 
 
 def _damage(losses: Sequence[TestedLoad]) -> str:
@@ -74,7 +74,7 @@ def _damage(losses: Sequence[TestedLoad]) -> str:
     lost = costliest.metrics.get("requests_lost")
     where = f" (without {costliest.lost})" if lost else ""
     figures = join(
-        *(_time(most(name), words, name) for name, words in _TIMES_OF_DAMAGE.items()),
+        *(_time(most(name), text, name) for name, text in _TIMES_OF_DAMAGE.items()),
         "" if lost is None else f"{plural(lost, 'request')} failed{where}",
         by=", ",
     )
@@ -153,8 +153,8 @@ class Wording:
                 f"once ({damaged.damage[0]}). That damage does not decide the machines."
             )
         if count < own:
-            down, bad = tolerance.tolerated(self.scenario, count)
-            were_down, were_bad = tolerance.tolerated(self.scenario, own)
+            down, bad = tolerance.fault_tolerance(self.scenario, count)
+            were_down, were_bad = tolerance.fault_tolerance(self.scenario, own)
             sentences.append(
                 f"Fewer validators tolerate fewer faults: {down} may be down instead of "
                 f"{were_down}, and {bad} may be dishonest instead of {were_bad}."
@@ -231,7 +231,7 @@ class Wording:
             self._binding_test(best),
         ]
         if self.price_range():
-            most = range_words(best.cost.ranges[1][0])
+            most = range_label(best.cost.ranges[1][0])
             facts.insert(0, ("range", f"{self.price_range()}, depending most on the {most}"))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.plan.peaks)))
@@ -250,14 +250,14 @@ class Wording:
         """Say which resource of the best deployment fills first, and at about how many agents."""
         assert self.plan.best is not None
         limit, lost = binding(self.plan.best)
-        words = (
+        text = (
             f"{limit.resource} in {place_text(limit.region)}: {limit.used * 100:.0f} % in use at "
             f"{self.design_agents:,} agents{f' with {lost} lost' if lost else ''}"
         )
         if limit.used < WORTH_EXTRAPOLATING:
-            return f"nothing is near its limit; the busiest is the {words}"
+            return f"nothing is near its limit; the busiest is the {text}"
         full_at = float(f"{self.design_agents / limit.used:.2g}")
-        return f"{words}, so it would be full at about {full_at:,.0f} agents"
+        return f"{text}, so it would be full at about {full_at:,.0f} agents"
 
     def _binding_test(self, best: Option) -> tuple[str, str]:
         """Describe whether doubling the bottleneck resource raised the capacity."""
@@ -265,8 +265,8 @@ class Wording:
             return "limit untested", "an earlier release named the limit from utilisations alone"
         if not test.reliefs:
             return "limit unconfirmed" if test.agents else "limit untested", test.why
-        words = f"a rehearsal with {test.agents:,} agents fails, and {tests_text(test.reliefs)}"
-        return "limit confirmed" if confirmed_relief(best) else "limit unconfirmed", words
+        text = f"a rehearsal with {test.agents:,} agents fails, and {tests_text(test.reliefs)}"
+        return "limit confirmed" if confirmed_upgrade(best) else "limit unconfirmed", text
 
     def _full_runs(self, option: Option) -> list[TestedLoad]:
         tests = (test for test in option.evidence if test.stage == "full run")
@@ -293,7 +293,7 @@ class Wording:
         names = dict.fromkeys(name for column in columns for name in column)
         rows = [(name, *(column[name] for column in columns)) for name in names]
         own = self.scenario.validators.count
-        down, bad = tolerance.tolerated(self.scenario, own)
+        down, bad = tolerance.fault_tolerance(self.scenario, own)
         note = (
             f"With the scenario's {own} validators, the chain stays live with {down} down, and "
             f"stays safe with {bad} dishonest. These counts are for validators of average weight."
@@ -319,7 +319,7 @@ class Wording:
 
     def _column(self, option: Option) -> dict[str, str]:
         deployment = option.deployment
-        down, bad = tolerance.tolerated(self.scenario, deployment.validators)
+        down, bad = tolerance.fault_tolerance(self.scenario, deployment.validators)
         machines = {
             f"{provider} machines": f"{option.fleet[name]} x {short_name(name)}"
             for provider, name in deployment.machines
@@ -339,7 +339,7 @@ class Wording:
             "block interval": f"at least {time_text(pace_ns)}" if pace_ns else "no minimum",
             "leader reputation": "added" if self._needs_reputation(option) else "unchanged",
             "first limit": limit.resource if limit else "unknown",
-            "limit confirmed": "yes" if confirmed_relief(option) else "no",
+            "limit confirmed": "yes" if confirmed_upgrade(option) else "no",
             "its utilisation": f"{limit.used * 100:.0f} %" if limit else "unknown",
             "tested by": "untested" if option.is_untested else f"{option.evidence[-1].stage}s",
         }

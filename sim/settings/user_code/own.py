@@ -123,7 +123,7 @@ def imports(tree: ast.AST) -> Iterator[tuple[ast.stmt, list[str]]]:
                 yield node, f"{origin}.{alias.name}".strip(".*").split(".")
 
 
-def located(kind: str) -> OwnKind:
+def locate_kind(kind: str) -> OwnKind:
     """Return a kind with its files. A plain string is relative to the working folder."""
     if isinstance(kind, OwnKind):
         return kind
@@ -139,7 +139,7 @@ def _home(kind: str) -> ModuleType:
         module = importlib.import_module(place)
         vars(module)[OWN_MARK] = not place.startswith("sim.")
         return module
-    found = located(kind)
+    found = locate_kind(kind)
     if found.problem:
         raise AuthorError(f"{found.problem}; it was not executed")
     if not found.sources:
@@ -152,7 +152,7 @@ def is_executed(kind: str) -> bool:
     place = kind.rpartition(":")[0]
     if not place.endswith(".py"):
         return place in sys.modules
-    found = located(kind)
+    found = locate_kind(kind)
     if found.problem or not found.sources:
         return False
     return _name(found.sources, found.sources[0][0]) in sys.modules
@@ -167,7 +167,7 @@ def modules_of(kind: str, wanted: Collection[str] = ()) -> list[ModuleType]:
     home = _home(kind)
     if ".py:" not in kind:
         return [home] if vars(home)[OWN_MARK] else []
-    sources = located(kind).sources
+    sources = locate_kind(kind).sources
     names = {file: _name(sources, file) for file, _ in sources if file.endswith(".py")}
     return [
         _module(sources, f) for f, name in names.items() if name in wanted or name in sys.modules
@@ -180,7 +180,7 @@ def installed_digest(kind: str, *, as_imported: bool = False) -> str:
     With `as_imported`, it is the digest that they had when this process first asked for it, because
     the process does not see later edits until the module is reloaded.
     """
-    digest = _digest(located(kind).sources)
+    digest = _digest(locate_kind(kind).sources)
     if not as_imported:
         return digest
     module = _home(kind)  # Reloading a module gives it a new `__spec__`.

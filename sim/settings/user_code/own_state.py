@@ -35,7 +35,7 @@ def state_of(modules: Iterable[ModuleType]) -> State:
                 held = {name: value for name, value in held.items() if value} | vars(owner)
                 held.pop("__wrapped__", None)
             else:
-                imported = _imported(_source(module)) if owner is module else frozenset()
+                imported = _imported_names(_source(module)) if owner is module else frozenset()
                 held = {
                     name: value
                     for name, value in vars(owner).items()
@@ -116,7 +116,7 @@ def _source(module: ModuleType) -> str:
 
 
 @cache
-def _imported(source: str) -> frozenset[str]:
+def _imported_names(source: str) -> frozenset[str]:
     """Return the names that a source imports from `sim`: they are not the user's state."""
     names: set[str] = {"annotations"}
     for node in ast.walk(ast.parse(source)):

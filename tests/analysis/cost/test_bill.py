@@ -16,7 +16,7 @@ import pytest
 from typer.testing import CliRunner
 
 import sim
-from sim.analysis.cost.bill import MonthlyCosts, priced
+from sim.analysis.cost.bill import MonthlyCosts, price_usage
 from sim.analysis.cost.prices import candidates, mean_usd, price_table
 from sim.analysis.cost.usage import Usage
 from sim.cli.main import app
@@ -61,7 +61,7 @@ def bill_of(
     flows: Any = None, prices: Any = None, growth: Any = (10, 0, 0), **more: Any
 ) -> MonthlyCosts:
     usage = Usage(flows or {}, 100.0, Growth(*growth), more.pop("signatures", {}))
-    return priced(sim.load_scenario(TINY | more), usage, prices)
+    return price_usage(sim.load_scenario(TINY | more), usage, prices)
 
 
 @pytest.mark.integration
@@ -219,8 +219,8 @@ def test_the_disk_is_full_when_it_cannot_hold_the_retention(
 def test_a_machine_with_fewer_cores_than_the_run_keeps_busy_is_reported() -> None:
     scenario = sim.load_scenario(TINY, {"validators.machine": "aws:m6i.xlarge"})
     usage = Usage({}, 0.0, Growth(10, 0, 0), busy_cores={0: 1.9})
-    assert not priced(scenario, usage).warnings
-    (warning,) = priced(scenario, replace(usage, busy_cores={0: 1.9, 1: 2.5})).warnings
+    assert not price_usage(scenario, usage).warnings
+    (warning,) = price_usage(scenario, replace(usage, busy_cores={0: 1.9, 1: 2.5})).warnings
     assert "Validator 1 keeps 2.5 cores busy" in warning
 
 

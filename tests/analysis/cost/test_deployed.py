@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
 import sim
-from sim.analysis.cost.bill import priced
+from sim.analysis.cost.bill import price_usage
 from sim.analysis.cost.prices import price_table
 from sim.analysis.cost.usage import Usage
 from sim.engine.judging.machine_use import MachineAccount
@@ -44,7 +44,7 @@ def network(regions: list[str], rate: str = "10 /s", clouds: Any = None, **valid
 
 
 def bill_of(scenario: Any, flows: Any = None, **more: Any) -> Any:
-    return priced(scenario, Usage(flows or {}, 0, sizing.expected_growth(scenario), **more))
+    return price_usage(scenario, Usage(flows or {}, 0, sizing.expected_growth(scenario), **more))
 
 
 def test_both_sides_pay_for_a_peering_on_azure() -> None:
@@ -134,8 +134,8 @@ def test_too_many_agents_for_a_machine_are_known_before_a_run() -> None:
     words = "az:eastus needs 400 % of the limit of 100,000 connections"
     assert any(words in text for text in sizing.machine_warnings(scenario))
     assert any(words in text for text in sizes(scenario)["warning"])
-    assert not sizing.crowded(scenario.set({"agents.edge_gateways": {EAST: 8}}))
-    assert not sizing.crowded(scenario.set({"validators.max_connections": 10**6}))
+    assert not sizing.crowding_notes(scenario.set({"agents.edge_gateways": {EAST: 8}}))
+    assert not sizing.crowding_notes(scenario.set({"validators.max_connections": 10**6}))
 
 
 def test_a_bill_says_that_a_region_does_not_sell_a_machine() -> None:

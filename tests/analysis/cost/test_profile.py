@@ -11,7 +11,7 @@ import polars as pl
 import pytest
 
 import sim
-from sim.analysis.cost.bill import priced
+from sim.analysis.cost.bill import price_usage
 from sim.analysis.cost.usage import Usage
 from sim.engine.judging.machine_use import MachineAccount
 from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits
@@ -227,7 +227,7 @@ def test_deliveries_are_billed_to_the_region_whose_gateways_serve_the_agents() -
     validators = {"count": 4, "placement": {"aws:us-east-1": 3, "aws:sa-east-1": 1}}
     scenario = network(daily(), ["az:brazilsouth"], validators=validators)
     flows = {("agents", "az:brazilsouth", "az:brazilsouth"): 96_758 / PER_MONTH}
-    bill = priced(scenario, Usage(flows, 0, sizing.Growth(4, 0, 0)))
+    bill = price_usage(scenario, Usage(flows, 0, sizing.Growth(4, 0, 0)))
     (line,) = (line for line in bill.lines if line.item == "egress to agents")
     assert (line.region, line.usd) == ("aws:sa-east-1", pytest.approx(12_930, rel=1e-3))
 
@@ -273,7 +273,7 @@ def test_a_plan_holds_through_a_whole_day_and_has_its_bill(tmp_path: Path) -> No
     sent = traffic.filter(pl.col("lane") != "agents", outcome="offered")
     sums = sent.group_by("lane", "source_region", "destination_region").agg(pl.sum("bytes") / 60)
     flows = {tuple(row[:3]): row[3] for row in sums.collect().iter_rows()}
-    whole = priced(day, Usage(flows, 10_000, sizing.expected_growth(day)))
+    whole = price_usage(day, Usage(flows, 10_000, sizing.expected_growth(day)))
     assert plan.best.cost.usd == pytest.approx(whole.total_usd, rel=0.05)
     fuller = sim.run(day.set(**{"agents.count": 3_000}), tmp_path, progress=False)
     assert fuller.verdict == "met"

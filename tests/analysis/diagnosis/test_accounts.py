@@ -19,7 +19,7 @@ from sim.analysis.diagnosis import Incident
 from sim.analysis.diagnosis.account import FailureKind
 from sim.analysis.diagnosis.account_text import account_sentences
 from sim.analysis.diagnosis.activity import ValidatorActivity
-from sim.analysis.story.incidents import told_in_turn
+from sim.analysis.story.incidents import narrate_incidents
 from tests.analysis.diagnosis.test_incidents import BASE, SLIGHT, THREE, attack, fault
 from tests.export.viewer.test_content import read
 from tests.tiers import slow_after
@@ -167,7 +167,7 @@ def test_each_change_of_view_in_pbft_has_its_own_primary(tmp_path: Path) -> None
         consensus=IN_TURN | {"first_leader": {"ids": [0]}},
         faults=crashes,
     )
-    told = told_in_turn(run.diagnosis(test=False).incidents)
+    told = narrate_incidents(run.diagnosis(test=False).incidents)
     assert [[view.validator for view in each.account.views] for each, _ in told] == [[0, 1], [2, 3]]
     assert [keys(each.suspects) for each, _ in told] == [["faults.0"], ["faults.1"]]
     assert sum("No cause was tested" in text for _, texts in told for text in texts) == 1
@@ -249,7 +249,7 @@ def test_incidents_come_in_the_order_of_time_without_repeating_a_sentence(tmp_pa
     second = {"kind": "fixed", "value": "1 s"}
     often = fault("crash", nodes=THREE, lasting=second, every=second | {"value": "2500 ms"})
     incidents = run_of(tmp_path, duration="9 s", faults=[often]).diagnosis(test=False).incidents
-    told = told_in_turn(incidents[::-1])
+    told = narrate_incidents(incidents[::-1])
     starts = [each.from_ns for each, _ in told]
     assert len(starts) > 1
     assert starts == sorted(starts)

@@ -93,7 +93,7 @@ def test_many_kinds_share_rows_and_none_is_lost(faults: int, attacks: int) -> No
         EventLane(f"{nature}s", f"kind{n}", nature, ((2 * n, 2 * n + 1),))
         for n, nature in enumerate(natures)
     ]
-    fitted = opening._fitted(lanes)
+    fitted = opening._fit_lanes(lanes)
     assert len(fitted) == opening.MOST_ROWS
     assert [lane.nature for lane in fitted for _ in lane.spans] == natures
 

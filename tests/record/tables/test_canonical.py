@@ -86,7 +86,7 @@ def test_canonical_form_equals_its_twin(
 def test_both_ways_of_sorting_are_taken(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "SMALL_ROWS", 0)
     taken = []
-    packed = module._packed
+    packed = module._sort_key
     monkeypatch.setattr(
         module, "_packed", lambda *a: taken.append(packed(*a) is not None) or packed(*a)
     )

@@ -11,7 +11,7 @@ import pytest
 
 from sim.scenario.loading.load import ScenarioErrors, load_scenario
 from sim.settings.document import MAX_CHARACTERS
-from sim.text import TextError, decoded
+from sim.text import TextError, decode_text
 
 CODECS = ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
 
@@ -154,4 +154,4 @@ def test_a_parent_that_is_not_text_is_refused(tmp_path: Path, minimal: str) -> N
 
 def test_text_that_ends_within_a_character_is_refused() -> None:
     with pytest.raises(TextError, match=r"^1:2: not UTF-8 text: byte C3"):
-        decoded("aé".encode()[:-1])
+        decode_text("aé".encode()[:-1])

@@ -36,9 +36,9 @@ def gaps_s(scenario):
 @pytest.mark.integration
 def test_a_pause_exceeds_its_bound_if_enough_lost_leaders_follow_each_other():
     """One lost leader costs 1 + 1.5 s. A second among the next three costs 2.25 s or more."""
-    assert pauses.chance_too_long(paused("2 s"), 0.1, 0) == pytest.approx(1)
-    assert pauses.chance_too_long(paused("3 s"), 0.1, 0) == pytest.approx(1 - 0.9**3)
-    assert pauses.chance_too_long(paused("30 min"), 0.1, 0) == 0
+    assert pauses.overrun_probability(paused("2 s"), 0.1, 0) == pytest.approx(1)
+    assert pauses.overrun_probability(paused("3 s"), 0.1, 0) == pytest.approx(1 - 0.9**3)
+    assert pauses.overrun_probability(paused("30 min"), 0.1, 0) == 0
     in_turn = replace(paused("3 s").consensus, leader="round_robin")
     assert pauses.bound_ns(replace(paused("3 s"), consensus=in_turn)) is None
 
@@ -46,7 +46,9 @@ def test_a_pause_exceeds_its_bound_if_enough_lost_leaders_follow_each_other():
 def test_with_reputation_a_lost_leader_costs_one_timer_and_two_live_ones_commit():
     """It costs 1/3 + 1 s. A second adds 4/3 s or more among the next two, and 1/3 s after them."""
     for bound, chance in [("1300 ms", 1), ("1500 ms", 1 - 0.9**3), ("2 s", 1 - 0.9**2)]:
-        assert pauses.chance_too_long(paused(bound, REPUTATION), 0.1, 0) == pytest.approx(chance)
+        assert pauses.overrun_probability(paused(bound, REPUTATION), 0.1, 0) == pytest.approx(
+            chance
+        )
 
 
 def test_with_reputation_a_single_lost_leader_pauses_the_chain_once_in_101_turns():

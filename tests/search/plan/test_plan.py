@@ -29,10 +29,10 @@ from sim.search.plan.variants import (
     at_demand,
     changes,
     deployed,
-    prepared,
-    shaped,
-    thinned,
+    prepare_scenario,
+    thin_scenario,
     with_losses,
+    with_shape,
 )
 from sim.world.cloud.machines import machine_types
 from tests.search.plan.small import ASKED, busy_cores
@@ -116,10 +116,10 @@ def test_every_region_keeps_a_validator_unless_the_number_is_kept(job):
 @pytest.mark.integration
 def test_tolerance_follows_from_the_quorums(job):
     """At 82 %, 27 of 150 may be missing. Two quorums of 67 % overlap in 51."""
-    assert tolerance.tolerated(job, 150) == (27, 50)
+    assert tolerance.fault_tolerance(job, 150) == (27, 50)
     fixed = replace(job, quorum=replace(job.quorum, adaptive=False))
-    assert tolerance.tolerated(fixed, 150) == (49, 50)
-    assert tolerance.tolerated(fixed, 4) == (1, 1)
+    assert tolerance.fault_tolerance(fixed, 150) == (49, 50)
+    assert tolerance.fault_tolerance(fixed, 4) == (1, 1)
 
 
 @pytest.mark.integration
@@ -155,7 +155,7 @@ def test_a_loss_halts_the_chain_if_the_quorum_rises_too_far(job, regions, quorum
 
 
 def test_a_plan_allows_for_another_deal_of_the_stakes(job):
-    few = shaped(job, 21, relays=False)
+    few = with_shape(job, 21, relays=False)
     why = tolerance.worst_halt(few, "region", only_if_expected=True).reason
     assert "another seed can deal" in why
     assert why.endswith("(not confirmed by a run)")
@@ -163,7 +163,7 @@ def test_a_plan_allows_for_another_deal_of_the_stakes(job):
 
 @pytest.mark.integration
 def test_thinning_keeps_the_transactions_and_shrinks_the_messages(job):
-    thin = thinned(job)
+    thin = thin_scenario(job)
     assert offered(thin)["transactions"] == pytest.approx(offered(job)["transactions"], rel=1e-4)
     assert offered(thin)["messages"] == pytest.approx(offered(job)["messages"] / 10, rel=1e-4)
     least = {each.metric: each.at_least for each in thin.expect if isinstance(each, CountCheck)}
@@ -182,7 +182,7 @@ def test_offline_agents_of_a_lost_region_cannot_be_reached(job):
 @pytest.mark.parametrize("validators", [14, 30, 150])
 def test_spare_bandwidth_is_shared_and_not_all_given_to_consensus(job, validators):
     """A gateway sends 0.75 Gbit/s of batches, which is 0.5 % of the pilot's lane."""
-    made = shaped(job, validators, relays=True)
+    made = with_shape(job, validators, relays=True)
     work = [MachineWork("uplink", "batches", 0, "aws:us-east-1", 0.005, 1, 1)]
     types = offers(made, price_table())
     for each in MachineNeeds(made, [work], 0.1, has_losses=False).candidates(types, 0, 0):
@@ -198,7 +198,7 @@ def test_every_stage_of_a_gateway_gets_twice_the_servers_that_it_keeps_busy(job)
     relaying = sim.load_scenario("million_agents", ["agents.next_hop={kind: entry_gateway}"])
     busy = {"ingress": 5.2, "egress": 0.1, "shard": 1.96, "relay": 40}
     work = [MachineWork(name, "agents", 0, "aws:us-east-1", n, 1, 1) for name, n in busy.items()]
-    made = shaped(relaying, 14, relays=True)
+    made = with_shape(relaying, 14, relays=True)
     found = MachineNeeds(made, [work], 0.1, has_losses=False).candidates(
         offers(made, price_table()), 0, 0
     )
@@ -211,7 +211,7 @@ def test_every_stage_of_a_gateway_gets_twice_the_servers_that_it_keeps_busy(job)
 
 def test_a_block_holds_the_batches_of_one_view_timer(job):
     """In 2 s, 297,000 transactions fill 1,456 batches of 204, and 150 gateways age 1,200 more."""
-    consensus = prepared(at_demand(job, 15_000_000), "none").consensus
+    consensus = prepare_scenario(at_demand(job, 15_000_000), "none").consensus
     assert (consensus.max_block_transactions, consensus.max_block_refs) == (300_000, 2_700)
 
 
@@ -237,7 +237,7 @@ def test_a_machine_also_carries_its_agents_traffic_and_their_stored_messages():
 
 @pytest.mark.integration
 def test_a_loss_keeps_the_service_levels_and_drops_the_story(job):
-    ready = prepared(job, "region")
+    ready = prepare_scenario(job, "region")
     assert [key for key, _, _ in changes(job, ready)] == ["agents.directory.replicas"]
     first, second = with_losses(ready, "region", ["az:eastus", "az:uksouth"]).points()
     assert second.scenario.faults[0].regions == ("az:uksouth",)

@@ -10,7 +10,7 @@ import sim
 from sim.answers.work import Work
 from sim.search.plan.cautions import too_late
 from sim.search.plan.runs import PlanBench
-from sim.search.plan.short_runs import short_pilot, shortened
+from sim.search.plan.short_runs import short_pilot, shorten_scenario
 
 SECOND = 10**9
 INGRESS = "ingress servers"
@@ -84,7 +84,7 @@ def test_an_overload_of_the_start_is_not_taken_for_a_lasting_one(bench):
 def test_a_short_run_has_no_event_that_could_pass():
     crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "1 s", "until": "12 s"}
     silent = {"kind": "silent", "nodes": {"ids": [1]}, "start": "1 s"}
-    short = shortened(gateways(poisson(1), faults=[crash, SPIKE], adversaries=[silent]))
+    short = shorten_scenario(gateways(poisson(1), faults=[crash, SPIKE], adversaries=[silent]))
     assert [fault.kind for fault in short.faults] == ["overload_burst"]
     assert not short.adversaries
 

@@ -126,7 +126,7 @@ def section_for(value: float, sections: NumberFormat) -> Section:
     return next(iter(fitting + with_digits), Section())
 
 
-def shown(stored: str, section: Section, epoch: datetime = EPOCH) -> str:
+def format_cell(stored: str, section: Section, epoch: datetime = EPOCH) -> str:
     """Return a number as a date, a time, a percentage, or with its unit."""
     codes = section.codes
     value = float(stored)

@@ -14,8 +14,8 @@ from sim.readers.table.spreadsheets.number_formats import (
     EPOCH,
     NumberFormat,
     Section,
+    format_cell,
     section_for,
-    shown,
 )
 from sim.readers.table.spreadsheets.sheets import Package, Sheet, Tab, attributes, name_of
 
@@ -153,7 +153,7 @@ def _cell(cell: Element, has: dict[str, str], sections: NumberFormat) -> str:
     if duration := _DURATION.fullmatch(has.get("time-value", "")):
         amounts = zip(duration.groups("0"), _PER_DAY, strict=True)
         days = sum(float(amount) / per_day for amount, per_day in amounts)
-        return shown(str(days), Section(codes="h"))
+        return format_cell(str(days), Section(codes="h"))
     return " ".join(map(_text, cell.iterfind("{*}p"))) or has.get("string-value", "")
 
 
@@ -177,7 +177,7 @@ def _number(has: dict[str, str], section: Section) -> str:
         section = Section(codes="0%")
     elif currency and (not signs or ("$" in signs and currency != "USD")):
         section = replace(section, after=f"{currency} {section.after}".strip())
-    return shown(has["value"], section)
+    return format_cell(has["value"], section)
 
 
 def _text(element: Element) -> str:

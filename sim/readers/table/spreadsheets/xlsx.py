@@ -16,7 +16,7 @@ from typing import NamedTuple
 from xml.etree.ElementTree import Element, iterparse
 
 from sim.readers.table.grid import MAX_COLUMNS, UNCALCULATED, check_size, refuse
-from sim.readers.table.spreadsheets.number_formats import EPOCH, format_of, section_for, shown
+from sim.readers.table.spreadsheets.number_formats import EPOCH, format_cell, format_of, section_for
 from sim.readers.table.spreadsheets.sheets import Package, Sheet, Tab, attributes, name_of
 
 _BUILT_IN = {
@@ -164,7 +164,7 @@ def _cell(strings: list[str], codes: dict[int, str], epoch: datetime, cell: Elem
         return ""
     if kind == "n":
         sections = format_of(codes.get(int(cell.get("s") or 0), ""))
-        return shown(stored, section_for(float(stored), sections), epoch)
+        return format_cell(stored, section_for(float(stored), sections), epoch)
     if kind == "b":
         return "true" if stored == "1" else "false"
     return strings[int(stored)] if kind == "s" else stored

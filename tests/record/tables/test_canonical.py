@@ -88,7 +88,7 @@ def test_both_ways_of_sorting_are_taken(monkeypatch: pytest.MonkeyPatch) -> None
     taken = []
     packed = module._sort_key
     monkeypatch.setattr(
-        module, "_packed", lambda *a: taken.append(packed(*a) is not None) or packed(*a)
+        module, "_sort_key", lambda *a: taken.append(packed(*a) is not None) or packed(*a)
     )
     table = TABLES["levels"]
     for time_ns in (5, 2**62):

@@ -111,7 +111,7 @@ class AnyMessage(ValidatorAttack):
     """Time between two additional messages that each attacker makes up."""
 
     def prepare(self) -> None:
-        self._heard = ReceivedParts()
+        self._seen = ReceivedParts()
         self._made = 0
         self._heavy_ns: dict[int, int] = {}
         """For each attacker, the time from which it may send a heavy message again."""
@@ -124,7 +124,7 @@ class AnyMessage(ValidatorAttack):
             return None
         sender, message, _ = event
         if not self.coalition.owns(sender):
-            self._heard.add(message)
+            self._seen.add(message)
         return None
 
     def change(self, me: int, effect: Edited, now_ns: int) -> tuple[Edited]:
@@ -153,10 +153,10 @@ class AnyMessage(ValidatorAttack):
 
     def _forger(self, me: int) -> Forger | WordForger:
         self._made += 1
-        forger = Forger(self._heard, self.coalition, me, self._made)
-        core = self.coalition.cores[me]
-        if isinstance(core, Replica):
-            return WordForger(core, self.coalition.members, forger.below, self.coalition.sign)
+        forger = Forger(self._seen, self.coalition, me, self._made)
+        validator = self.coalition.cores[me]
+        if isinstance(validator, Replica):
+            return WordForger(validator, self.coalition.members, forger.below, self.coalition.sign)
         return forger
 
 
@@ -194,10 +194,10 @@ class Forger:
     """Builds one message of an attacker, with random numbers keyed by the attack and `number`."""
 
     def __init__(self, heard: ReceivedParts, coalition: Coalition, me: int, number: int) -> None:
-        self._heard = heard
+        self._seen = heard
         self._coalition = coalition
         self._me = me
-        self._core: Validator = coalition.cores[me]
+        self._validator: Validator = coalition.cores[me]
         self._begun = begin(coalition.key, number)
         self._drawn = 0
 
@@ -213,7 +213,7 @@ class Forger:
         """Return a replayed message, a mutated one, or a newly built one."""
         kind = self._pick(_MESSAGES)
         way = self.below(4)
-        old = self._heard.of(kind)
+        old = self._seen.of(kind)
         if way == 0 or not old:
             return self._new(kind)
         return self._pick(old) if way == 1 else self.changed(self._pick(old))
@@ -228,19 +228,19 @@ class Forger:
             case 1:
                 return [EvidenceMessage(self._padded_proof())]
             case 2:
-                return [self._swollen(self._new(self._pick(_SWELLING)))]
+                return [self._inflate(self._new(self._pick(_SWELLING)))]
             case 3:
-                return [self._unverifiable()] * self._pick((1, 4))
+                return [self._costly_response()] * self._pick((1, 4))
             case 4:
-                epoch = self._core.epoch
+                epoch = self._validator.epoch
                 part = self.below(LEDGER + 1)
                 requests = (BlocksRequest(b"", 0, epoch), ChunkRequest(part, epoch, 0))
                 return [self._pick(requests)] * self._pick((8, 64))
         return [self.message()] * self._pick((8, 64))
 
-    def _own(self, block: Block, **changes: Any) -> Block:
+    def _own_block(self, block: Block, **changes: Any) -> Block:
         """Return a changed copy of a block, with the attacker as its proposer."""
-        signed: Block = self._signed(replace(block, proposer=self._me, **changes), None)
+        signed: Block = self._sign(replace(block, proposer=self._me, **changes), None)
         return signed
 
     def _nested_proof(self) -> Evidence:
@@ -249,7 +249,7 @@ class Forger:
         copies = self._pick((1, 4, 9))
         inner: tuple[Evidence, ...] = ()
         for _ in range(self._pick((2, 3))):
-            twins = [self._own(block, height=height, evidence=inner) for height in (1, 2)]
+            twins = [self._own_block(block, height=height, evidence=inner) for height in (1, 2)]
             inner = (double_proposal(*twins),) * copies
         return inner[0]
 
@@ -257,28 +257,28 @@ class Forger:
         """Return valid evidence of the attacker's vote for an invalid block with a long payload."""
         block = self._any(Block, "")
         payload = (PayloadRef(*[_FAR[-1]] * 4),) * self._pick((100, 2_000, 4_000))
-        block = self._own(block, view=block.justify.view, payload=payload)
-        vote = self._signed(Vote(block.epoch, block.view, block.id, self._me), None)
+        block = self._own_block(block, view=block.justify.view, payload=payload)
+        vote = self._sign(Vote(block.epoch, block.view, block.id, self._me), None)
         return Evidence("tc_rule", self._me, block.epoch, block.view, (vote,), outline_of(block))
 
-    def _swollen(self, value: Any) -> Any:
+    def _inflate(self, value: Any) -> Any:
         """Return a message, or a part of one, in which one list is very long."""
         fields = _fields(type(value))
         lists = [name for name, hint in fields.items() if get_origin(hint) is tuple]
         if not lists:
             name = next(iter(fields))
-            return _with(value, name, self._swollen(getattr(value, name)))
+            return _with_field(value, name, self._inflate(getattr(value, name)))
         name = self._pick(lists)
         item = self._pick(getattr(value, name) or (self._any(get_args(fields[name])[0], name),))
         length = self._pick((*_LENGTHS, self._coalition.identities, 1 + self._coalition.identities))
-        return self._signed(_with(value, name, (item,) * length), value)
+        return self._sign(_with_field(value, name, (item,) * length), value)
 
-    def _unverifiable(self) -> BlocksResponse:
+    def _costly_response(self) -> BlocksResponse:
         """Return a full sync response, each of whose blocks has a new certificate to verify."""
         block = self._any(Block, "")
         count = self._coalition.identities
         forged = QC(block.epoch, self.below(1 << 32), block.id, (1 << count) - 1, (FORGED,) * count)
-        views = range(forged.view, forged.view + self._core.parameters.sync_blocks)
+        views = range(forged.view, forged.view + self._validator.parameters.sync_blocks)
         certificates = [forged._replace(view=view) for view in views]
         return BlocksResponse(tuple(Block(0, 0, 0, 0, block.id, each) for each in certificates))
 
@@ -295,7 +295,9 @@ class Forger:
             return self._number(name)
         if hint is bytes:
             return self._any(Block, name).id if self.below(8) else digest(self.below(1 << 32))
-        known = self._heard.of(hint) or ((self._core.chain.tree.final,) if hint is Block else ())
+        known = self._seen.of(hint) or (
+            (self._validator.chain.tree.final,) if hint is Block else ()
+        )
         # A block is never built here, because its parent's id would need another block.
         if known and (hint is Block or self.below(3)):
             return known[-1] if self.below(2) else self._pick(known)
@@ -304,7 +306,7 @@ class Forger:
     def _number(self, name: str) -> int:
         if name in _SIGNERS.values() and self.below(4):
             return int(self._pick(self._coalition.members or (self._me,)))
-        known = self._heard.of(name)
+        known = self._seen.of(name)
         if not known or not self.below(16):
             return int(self._pick(_FAR))
         near = known[-1] if self.below(2) else self._pick(known)
@@ -314,7 +316,7 @@ class Forger:
         if kind in _MAKERS:
             return _MAKERS[kind](self)
         fields = {name: self._any(hint, name) for name, hint in _fields(kind).items()}
-        return self._signed(kind(**fields), None)
+        return self._sign(kind(**fields), None)
 
     def changed(self, value: Any) -> Any:
         """Return a message, or a part of one, with one field replaced or a signature corrupted.
@@ -325,9 +327,9 @@ class Forger:
         names = tuple(_fields(kind))
         name = names[self.below(len(names))]
         if kind is TC:
-            return self._ended(value.epoch, value.view)
+            return self._forge_tc(value.epoch, value.view)
         if kind in _CORRUPTION_ODDS and not self.below(_CORRUPTION_ODDS[kind]):
-            return _corrupted(value)
+            return _corrupt(value)
         other = self._other(getattr(value, name), _fields(kind)[name], name)
         if kind is Chunk and name == "filler_bytes":
             other = min(other, LARGEST_CHUNK_BYTES)  # The wire cannot carry more.
@@ -336,7 +338,7 @@ class Forger:
             return self._certificate(at["epoch"], at["view"], at["block"])
         if kind is EpochProof and not other:
             return value
-        return self._signed(_with(value, name, other), value)
+        return self._sign(_with_field(value, name, other), value)
 
     def _other(self, value: Any, hint: Any, name: str) -> Any:
         """Return a replacement for a field: a mutation of its value, or any value of its type."""
@@ -357,7 +359,7 @@ class Forger:
             return (*before, self._any(get_args(hint)[0], name), item, *after)
         return (*before, self.changed(item), *after)
 
-    def _signed(self, value: Any, before: Any) -> Any:
+    def _sign(self, value: Any, before: Any) -> Any:
         """Sign an attacker's statement. Another signer's statement stays valid only if
         unchanged."""
         kind = type(value)
@@ -378,26 +380,28 @@ class Forger:
         """Return a QC with all obtainable signatures, a subset, none, or an additional forged
         one."""
         place = (epoch, view, block)
-        said = dict[int, bytes]()
-        for qc in self._heard.of(QC):
+        signatures = dict[int, bytes]()
+        for qc in self._seen.of(QC):
             if qc[:3] == place:
-                said.update(zip(members(qc.signers), qc.signatures, strict=True))
-        said.update((v.voter, v.signature) for v in self._heard.of(Vote) if v[:3] == place)
+                signatures.update(zip(members(qc.signers), qc.signatures, strict=True))
+        signatures.update((v.voter, v.signature) for v in self._seen.of(Vote) if v[:3] == place)
         for who in self._coalition.members:
-            said[who] = self._signed(Vote(*place, who), None).signature
+            signatures[who] = self._sign(Vote(*place, who), None).signature
         way = self.below(8)
         if way == 0:
-            said.clear()
+            signatures.clear()
         elif way == 1:
-            said = {who: said[who] for who in sorted(said) if self.below(2)}
+            signatures = {who: signatures[who] for who in sorted(signatures) if self.below(2)}
         elif way == 2:
-            said.setdefault(self.below(self._coalition.identities + 1), FORGED)
-        signers = sorted(said)
-        return QC(*place, sum(1 << who for who in signers), tuple(said[who] for who in signers))
+            signatures.setdefault(self.below(self._coalition.identities + 1), FORGED)
+        signers = sorted(signatures)
+        return QC(
+            *place, sum(1 << who for who in signers), tuple(signatures[who] for who in signers)
+        )
 
     def _certificate_of(self, block: Block) -> QC:
         """Return the real certificate of a block, or a fabricated one."""
-        chain = self._core.chain
+        chain = self._validator.chain
         if self.below(3):
             if block.id == chain.epoch.root:
                 return QC(chain.epoch.epoch, 0, block.id, 0)
@@ -406,39 +410,39 @@ class Forger:
                 return known
         return self._certificate(block.epoch, block.view, block.id)
 
-    def _ended(self, epoch: int, view: int) -> TC:
+    def _forge_tc(self, epoch: int, view: int) -> TC:
         """Return a TC of a view, from a random subset of attackers' and received timeouts."""
-        said = {t.signer: t for t in self._heard.of(Timeout) if (t.epoch, t.view) == (epoch, view)}
+        known = {t.signer: t for t in self._seen.of(Timeout) if (t.epoch, t.view) == (epoch, view)}
         high = self._certificate_of(self._any(Block, ""))
         seen = min(high.view, max(0, view - 1))
         for who in self._coalition.members:
-            said[who] = self._signed(Timeout(epoch, view, seen, high.block, who), None)
-        signers = [who for who in sorted(said) if self.below(4)]
+            known[who] = self._sign(Timeout(epoch, view, seen, high.block, who), None)
+        signers = [who for who in sorted(known) if self.below(4)]
         if not self.below(8):
             signers = signers[::-1] + signers[:1]
-        return TC(epoch, view, tuple(said[who] for who in signers))
+        return TC(epoch, view, tuple(known[who] for who in signers))
 
     def _proposal(self) -> Proposal:
         """Return a proposal for a view that the attacker leads, extending any known block."""
-        core = self._core
-        ahead = range(max(1, core.view), core.view + _VIEWS)
-        view = next((view for view in ahead if core.leader(view) == self._me), core.view)
-        parent = core.chain.tree.get(core.chain.high_qc.block) if self.below(2) else None
+        validator = self._validator
+        ahead = range(max(1, validator.view), validator.view + _VIEWS)
+        view = next((view for view in ahead if validator.leader(view) == self._me), validator.view)
+        parent = validator.chain.tree.get(validator.chain.high_qc.block) if self.below(2) else None
         parent = parent or self._any(Block, "parent")
         justify = self._certificate_of(parent)
         if not self.below(6):
-            justify = self._certificate(core.epoch, view - 1, parent.id)
-        tc = None if justify.view == view - 1 else self._ended(core.epoch, max(0, view - 1))
-        block = Block(core.epoch, view, parent.height + 1, self._me, parent.id, justify, tc)
+            justify = self._certificate(validator.epoch, view - 1, parent.id)
+        tc = None if justify.view == view - 1 else self._forge_tc(validator.epoch, max(0, view - 1))
+        block = Block(validator.epoch, view, parent.height + 1, self._me, parent.id, justify, tc)
         if self.below(2):
             hints = _fields(Block)
             names = ("payload", "operations", "attendance", "evidence")
             block = replace(block, **{name: self._any(hints[name], name) for name in names})
-        return Proposal(self._signed(block, None))
+        return Proposal(self._sign(block, None))
 
     def _branch(self) -> tuple[Block, ...]:
         """Return up to eight blocks of the attacker's own chain, ascending, sometimes mutated."""
-        chain = self._core.chain
+        chain = self._validator.chain
         above = max(0, chain.tree.final.height - self.below(12))
         blocks = chain.tree.path(chain.high_qc.block, above, 1 + self.below(8))
         if self.below(3):
@@ -454,7 +458,7 @@ class Forger:
 
     def _proof(self) -> EpochProof:
         """Return a real epoch proof, or one fabricated from other blocks of the branch."""
-        proofs = list(self._core.chain.proofs.values())
+        proofs = list(self._validator.chain.proofs.values())
         if proofs and self.below(2):
             return proofs[self.below(len(proofs))]
         root, *path = self._branch() or (self._any(Block, ""),)
@@ -471,7 +475,7 @@ class Forger:
         nonce = self.below(4)
         who = self._number("validator")
         operation = Operation(self._pick(_OPERATIONS), who, amount, nonce)
-        signed: Operation = self._signed(operation, None)
+        signed: Operation = self._sign(operation, None)
         return signed
 
     def _outline(self, block: Block | None = None) -> Outline:
@@ -488,34 +492,34 @@ class Forger:
         who = vote.voter
         place = (vote.voter, vote.epoch, vote.view)
         if kind == "double_vote":
-            others = [v for v in self._heard.of(Vote) if v.voter == who] or [vote]
+            others = [v for v in self._seen.of(Vote) if v.voter == who] or [vote]
             return Evidence(kind, *place, votes=(vote, self._pick(others)))
         if kind == "double_proposal":
             pair = (self._any(Block, ""), self._any(Block, ""))
             return double_proposal(*pair)
-        blocks = [b for b in self._heard.of(Block) if b.id == vote.block]
-        late = [t for t in self._heard.of(Timeout) if t.signer == who] or [self._any(Timeout, "")]
+        blocks = [b for b in self._seen.of(Block) if b.id == vote.block]
+        late = [t for t in self._seen.of(Timeout) if t.signer == who] or [self._any(Timeout, "")]
         timeout = self._pick(late) if kind == "stale_timeout" else None
         voted = self._outline(blocks[0] if blocks else None)
         return Evidence(kind, *place, (vote,), voted, timeout)
 
 
-def _with_signature(value: Any, said: bytes) -> Any:
-    return value.signed(said) if isinstance(value, Block) else value._replace(signature=said)
+def _with_signature(value: Any, sig: bytes) -> Any:
+    return value.signed(sig) if isinstance(value, Block) else value._replace(signature=sig)
 
 
-def _corrupted(value: Any) -> Any:
+def _corrupt(value: Any) -> Any:
     """Return the value with an invalid signature in it. Block ids do not cover signatures."""
     if isinstance(value, BlocksResponse):
-        return value._replace(blocks=tuple(map(_corrupted, value.blocks)))
+        return value._replace(blocks=tuple(map(_corrupt, value.blocks)))
     if isinstance(value, Block):
-        return replace(value, justify=_corrupted(value.justify))
+        return replace(value, justify=_corrupt(value.justify))
     if isinstance(value, QC):
         return value._replace(signatures=(FORGED,) * len(value.signatures))
     return value._replace(signature=FORGED)
 
 
-def _with(value: Any, name: str, other: Any) -> Any:
+def _with_field(value: Any, name: str, other: Any) -> Any:
     fields = {name: other}
     return value._replace(**fields) if hasattr(value, "_replace") else replace(value, **fields)
 
@@ -596,6 +600,6 @@ _MAKERS: dict[type, Callable[[Forger], Any]] = {
     Outline: Forger._outline,
     Proposal: Forger._proposal,
     QC: lambda forger: forger._certificate_of(forger._any(Block, "")),
-    TC: lambda forger: forger._ended(forger._core.epoch, forger._core.view),
+    TC: lambda forger: forger._forge_tc(forger._validator.epoch, forger._validator.view),
 }
 """Types that have a builder of their own. All other types are built field by field."""

@@ -53,39 +53,39 @@ class WordForger:
 
     def __init__(
         self,
-        core: Replica,
+        replica: Replica,
         members: Sequence[int],
         below: Callable[[int], int],
         sign: Callable[[int, Any], Any],
     ) -> None:
-        self._core = core
+        self._replica = replica
         self._members = members
         self.below = below
         self._sign = sign
-        self._phases = phases_of(type(core.rules))
+        self._phases = phases_of(type(replica.rules))
 
     def _pick(self, options: Sequence[Any]) -> Any:
         return options[self.below(len(options))]
 
     def message(self) -> Any:
         """Return at random a new or replayed signed message, a certificate, a request or blocks."""
-        core = self._core
+        replica = self._replica
         match self.below(13):
             case 0:
-                return Again((self._certificate(), *self._words(self._slot())))
+                return Again((self._certificate(), *self._messages(self._slot())))
             case 1:
-                return core.heard.missing()._replace(view=0, height=0, of_others=True)
+                return replica.heard.missing()._replace(view=0, height=0, of_others=True)
             case 2:
                 return BlocksRequest(self._block().id, self._pick(_FAR), 0)
             case 3:
                 return self.changed(BlocksResponse((self._block(),)))
             case 4:
-                return self.changed(self._pick(self._words(self._slot())))
+                return self.changed(self._pick(self._messages(self._slot())))
             case 5:
-                return self._of_state_sync()
-        return self._word(self._slot(), core.me)
+                return self._state_sync_message()
+        return self._forge(self._slot(), replica.me)
 
-    def _of_state_sync(self) -> Any:
+    def _state_sync_message(self) -> Any:
         """Return a request for a snapshot or a chunk, or an invented answer to one."""
         block = self._block()
         height = self._near(block.height + self._pick((0, 100)))
@@ -102,23 +102,23 @@ class WordForger:
 
     def heavy(self) -> list[Any]:
         """Return one large, deeply nested or expensive message, or a burst of messages."""
-        core = self._core
-        word = self._sign(core.me, self._word(self._slot(), core.me))
+        replica = self._replica
+        signed = self._sign(replica.me, self._forge(self._slot(), replica.me))
         match self.below(7):
             case 0:
                 # Each level repeats the one below, so a few objects can stand for terabytes.
                 width = self._pick((1, 1, 2, 30))
                 for _ in range(self._pick((2, DEEPEST - 1, DEEPEST, 40))):
-                    word = word._replace(proof=(word,) * width)
-                return [word if self.below(2) else Again((word,))]
+                    signed = signed._replace(proof=(signed,) * width)
+                return [signed if self.below(2) else Again((signed,))]
             case 1:
                 value = bytes(self._pick((1 << 16, 1 << 20, 1 << 22)))
-                return [word._replace(value=value, signature=b"")]
+                return [signed._replace(value=value, signature=b"")]
             case 2:
                 attached = tuple(self._certificate() for _ in range(8)) * self._pick((1, 8, 500))
-                return [word._replace(proof=attached) if self.below(2) else Again(attached)]
+                return [signed._replace(proof=attached) if self.below(2) else Again(attached)]
             case 3:
-                heard = ((type(word), 1, 0, 1, 0),) * self._pick((0, 4_096, 5_000))
+                heard = ((type(signed), 1, 0, 1, 0),) * self._pick((0, 4_096, 5_000))
                 return [Missing(0, 0, heard, True)] * (1 if heard else 64)
             case 4:
                 block = self._block()
@@ -136,16 +136,16 @@ class WordForger:
             return message._replace(block=message.block and twin_of(message.block))
         if not isinstance(message, Word):
             return self.message()
-        if message.by == self._core.me:
-            return self._word((type(message), message.view, message.height), message.by)
+        if message.by == self._replica.me:
+            return self._forge((type(message), message.view, message.height), message.by)
         moved = message._replace(view=message.view + 1)
         return self._pick((message._replace(proof=()), moved, self._pick(self._phases)(*message)))
 
     def _slot(self) -> tuple[Phase, int, int]:
         """Return a phase, a view and a height, mostly near those of recent messages."""
-        core = self._core
-        known = [*islice(reversed(core.heard.slots), _RECENT)]
-        phase, view, height = self._pick([*known, (self._phases[0], core.view, core.epoch)])
+        replica = self._replica
+        known = [*islice(reversed(replica.heard.slots), _RECENT)]
+        phase, view, height = self._pick([*known, (self._phases[0], replica.view, replica.epoch)])
         if not self.below(2):
             phase = self._pick(self._phases)
         return phase, self._near(view), height and self._near(height)
@@ -156,37 +156,38 @@ class WordForger:
 
     def _block(self) -> Block:
         block: Block = self._pick(
-            [*islice(reversed(self._core.blocks.held.values()), self._pick((2, 8)))]
+            [*islice(reversed(self._replica.blocks.held.values()), self._pick((2, 8)))]
         ).block
         return block
 
-    def _word(self, slot: tuple[Phase, int, int], by: int) -> Any:
+    def _forge(self, slot: tuple[Phase, int, int], by: int) -> Any:
         phase, view, height = slot
         value = self._value(phase.holds if self.below(30) else int, slot, by)
         proof = () if self.below(4) else (self._certificate(),)
         if isinstance(value, Block):
-            parent = self._core.blocks.parent(value)
-            found = (self._core.heard.certificate(each, parent) for each in self._phases)
+            parent = self._replica.blocks.parent(value)
+            found = (self._replica.heard.certificate(each, parent) for each in self._phases)
             proof += tuple(filter(None, found))  # type: ignore[assignment]
         return phase(view, height, value, by, proof)
 
-    def _words(self, slot: tuple[Phase, int, int]) -> list[Word]:
+    def _messages(self, slot: tuple[Phase, int, int]) -> list[Word]:
         """Return others' messages for a (phase, view, height), and a new one per attacker."""
-        heard = [w for w in self._core.heard.said(*slot).by.values() if w.by not in self._members]
-        return heard + [self._sign(who, self._word(slot, who)) for who in self._members]
+        received = self._replica.heard.said(*slot).by.values()
+        honest = [each for each in received if each.by not in self._members]
+        return honest + [self._sign(who, self._forge(slot, who)) for who in self._members]
 
     def _value(self, holds: Any, slot: tuple[Phase, int, int], by: int) -> Any:
         _, view, height = slot
         kinds = get_args(holds)
         if holds is bytes:
-            said = [*self._core.heard.said(*slot).weights]
+            values = [*self._replica.heard.said(*slot).weights]
             known = self._block().id
-            return self._pick([*said, *said, known, known, NIL, YES, digest(view)])
+            return self._pick([*values, *values, known, known, NIL, YES, digest(view)])
         if holds is int:
             return self._near(self._pick((0, view, self._block().height)))
         if holds is Block:
             on = self._block()
-            others = () if self._core.chained else (self._block().id,)
+            others = () if self._replica.chained else (self._block().id,)
             salted = QC(self.below(3), on.view, on.id, 0)
             new = Block(height, view, on.height + 1, by, on.id, salted, others=others)
             return new if self.below(6) else on
@@ -195,21 +196,21 @@ class WordForger:
         if get_origin(holds) is UnionType:
             return self._value(self._pick(kinds), slot, by)
         if holds in self._phases and holds is not slot[0]:
-            return self._pick(self._words((holds, view, height)))
+            return self._pick(self._messages((holds, view, height)))
         if kinds[1:] == (...,) and kinds[0] in self._phases:
-            return tuple(word for word in self._words((kinds[0], view, height)) if self.below(8))
+            return tuple(each for each in self._messages((kinds[0], view, height)) if self.below(8))
         inner = tuple(self._value(kind, slot, by) for kind in kinds if kind is not ...)
         return inner if kinds else None
 
     def _certificate(self) -> Certificate:
         """Return a real certificate, or one made of all obtainable signatures for some value."""
         phase, view, height = slot = self._slot()
-        tally = self._core.heard.said(*slot)
+        tally = self._replica.heard.said(*slot)
         if not self.below(3):
-            return tally.certificate or self._core.heard.high(phase)
-        value = self._value(bytes, slot, self._core.me)
-        words = {who: word for who, word in tally.by.items() if word.value == value}
-        words |= {who: self._sign(who, phase(view, height, value, who)) for who in self._members}
-        signers = sum(1 << who for who in words) | (0 if self.below(8) else self.below(1 << 12))
-        signatures = tuple(words[who].signature for who in sorted(words))
+            return tally.certificate or self._replica.heard.high(phase)
+        value = self._value(bytes, slot, self._replica.me)
+        messages = {who: signed for who, signed in tally.by.items() if signed.value == value}
+        messages |= {who: self._sign(who, phase(view, height, value, who)) for who in self._members}
+        signers = sum(1 << who for who in messages) | (0 if self.below(8) else self.below(1 << 12))
+        signatures = tuple(messages[who].signature for who in sorted(messages))
         return Certificate(phase, view, height, value, signers, signatures)

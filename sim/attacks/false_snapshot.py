@@ -40,13 +40,13 @@ class FalseSnapshot(ValidatorAttack):
 
 def _false_offer(true: SnapshotOffer) -> SnapshotOffer:
     checkpoints = tuple(
-        each._replace(height=each.height + 1, chunks=tuple(map(_other, each.chunks)))
+        each._replace(height=each.height + 1, chunks=tuple(map(_rehash, each.chunks)))
         for each in true.checkpoints
     )
-    return true._replace(epochs=tuple(map(_other, true.epochs)), checkpoints=checkpoints)
+    return true._replace(epochs=tuple(map(_rehash, true.epochs)), checkpoints=checkpoints)
 
 
-def _other(digest: bytes) -> bytes:
+def _rehash(digest: bytes) -> bytes:
     return sha256(digest).digest()
 
 

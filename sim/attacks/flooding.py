@@ -63,15 +63,21 @@ class InvalidSignatureFlood(ValidatorAttack):
         if not victims:
             return [again]
         victim = victims[self._sent % len(victims)]
-        return [*(Send(victim, message) for message in self._forged(me)), again]
+        return [*(Send(victim, message) for message in self._forge_votes(me)), again]
 
-    def _forged(self, me: int) -> list[Message]:
+    def _forge_votes(self, me: int) -> list[Message]:
         """Return forged votes for an unknown block, attributed to each validator in turn."""
-        core = self.coalition.cores[me]
+        validator = self.coalition.cores[me]
         block = digest("flood", self.coalition.key, self._sent)
         first = self._sent * self.signatures
         votes = tuple(
-            Vote(core.epoch, core.view, block, (first + i) % self.coalition.identities, FORGED)
+            Vote(
+                validator.epoch,
+                validator.view,
+                block,
+                (first + i) % self.coalition.identities,
+                FORGED,
+            )
             for i in range(self.signatures)
         )
         if len(votes) == 1:
@@ -107,20 +113,20 @@ class PeerFlood(ValidatorAttack):
         return [Alarm(_MESSAGE, self.every_ns)]
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
-        core = self.coalition.cores[me]
+        validator = self.coalition.cores[me]
         message = self._message(me)
-        leaders = {core.leader(core.view + ahead) for ahead in range(_LEADERS)}
+        leaders = {validator.leader(validator.view + ahead) for ahead in range(_LEADERS)}
         victims = sorted(leaders) if self.victims is None else self.coalition.select(self.victims)
         sends = [Send(to, message) for to in victims if not self.coalition.owns(to)]
         return [*sends, Alarm(_MESSAGE, self.every_ns)]
 
     def _message(self, me: int) -> Message:
         if self.what in ("requests", "blocks"):
-            core = self.coalition.cores[me]
-            request = BlocksRequest(b"", core.chain.epoch.root_height, core.epoch)
+            validator = self.coalition.cores[me]
+            request = BlocksRequest(b"", validator.chain.epoch.root_height, validator.epoch)
             if self.what == "requests":
                 return request
-            return answer(core.chain, request, core.parameters.sync_blocks)
+            return answer(validator.chain, request, validator.parameters.sync_blocks)
         if me not in self._votes:
             vote = Vote(0, 0, digest("flood"), me, FORGED)
             if self.what == "valid_votes":

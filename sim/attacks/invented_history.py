@@ -40,9 +40,9 @@ class InventedHistory(ValidatorAttack):
     kind: Literal["invented_history"]
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
-        return _invented_answer(self, me, event, self._certified)
+        return _forge_response(self, me, event, self._forge_qc)
 
-    def _certified(self, block: Block) -> QC:
+    def _forge_qc(self, block: Block) -> QC:
         """Return a certificate of all attackers' votes, valid in everything but its weight."""
         signers = 0
         signatures = []
@@ -76,19 +76,19 @@ class ForgeCertificate(ValidatorAttack):
         self._proposed = 0
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
-        return _invented_answer(self, me, event, _certified_by_nobody)
+        return _forge_response(self, me, event, _unsigned_qc)
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        out = with_blocks(effects, me, lambda block: self._rewritten(me, block))
+        out = with_blocks(effects, me, lambda block: self._forge_block(me, block))
         chain = self.coalition.cores[me].chain
         # Under leader reputation, the same vote is sent to two validators.
         for vote in dict.fromkeys(own_vote(effect, me) for effect in effects):
             if vote is not None and chain.epoch.epoch == vote.epoch:
-                ended = self._timed_out(me, vote.view, chain.high_qc)
+                ended = self._forge_tc(me, vote.view, chain.high_qc)
                 out.append(Broadcast(TimeoutCertificateMessage(ended)))
         return out
 
-    def _rewritten(self, me: int, block: Block) -> Block:
+    def _forge_block(self, me: int, block: Block) -> Block:
         """Return a rival of the final block, or `block` if this epoch has no final block yet."""
         chain = self.coalition.cores[me].chain
         final = chain.tree.final
@@ -99,10 +99,10 @@ class ForgeCertificate(ValidatorAttack):
         tc = None
         if self._proposed % 2 == 0:
             justify = final.justify
-            tc = self._timed_out(me, block.view - 1, justify)
+            tc = self._forge_tc(me, block.view - 1, justify)
         return Block(block.epoch, block.view, final.height, me, final.parent, justify, tc)
 
-    def _timed_out(self, me: int, view: int, high: QC) -> TC:
+    def _forge_tc(self, me: int, view: int, high: QC) -> TC:
         """Return a timeout certificate of a view that only attacker `me` has signed."""
         timeout = Timeout(high.epoch, view, high.view, high.block, me)
         signed = self.coalition.sign(me, TimeoutMessage(timeout))
@@ -110,11 +110,11 @@ class ForgeCertificate(ValidatorAttack):
         return TC(high.epoch, view, (signed.timeout,))
 
 
-def _certified_by_nobody(block: Block) -> QC:
+def _unsigned_qc(block: Block) -> QC:
     return QC(block.epoch, block.view, block.id, 0)
 
 
-def _invented_answer(
+def _forge_response(
     attack: ValidatorAttack, me: int, event: Event, certify: _Certify
 ) -> list[Edited] | None:
     """Answer an honest validator's request for blocks of this epoch with a forged chain."""
@@ -124,11 +124,11 @@ def _invented_answer(
     chain = attack.coalition.cores[me].chain
     if not isinstance(request, BlocksRequest) or request.epoch != chain.epoch.epoch:
         return None
-    answer = _invented(me, chain, request.above_height, certify)
+    answer = _forge_chain(me, chain, request.above_height, certify)
     return None if answer is None else [Send(event.sender, answer)]
 
 
-def _invented(me: int, chain: Chain, height: int, certify: _Certify) -> BlocksResponse | None:
+def _forge_chain(me: int, chain: Chain, height: int, certify: _Certify) -> BlocksResponse | None:
     """Return a forged chain on the final block at `height`, or None if that block is missing."""
     tree = chain.tree
     epoch = chain.epoch

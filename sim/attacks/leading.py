@@ -88,16 +88,17 @@ class CautiousDelay:
         vote = event.message.vote
         return (vote.epoch, vote.view) not in self._undecided
 
-    def changed(self, core: Validator, effect: Edited, now_ns: int) -> Edited:
+    def changed(self, validator: Validator, effect: Edited, now_ns: int) -> Edited:
         """Return an effect of an attacker, delayed if it sends a proposal to the others."""
         if isinstance(effect, ViewChanged):
-            self._entered_ns[core.me] = now_ns
+            self._entered_ns[validator.me] = now_ns
         elif isinstance(effect, Committed):
             self._learn(effect)
         elif isinstance(effect, Broadcast) and (block := proposed_block(effect.message)):
             self._undecided.append((block.epoch, block.view))
-            self._margin_ns = self._margin_ns or delay_ns(core.parameters, 0) // _FIRST_MARGIN
-            deadline_ns = self._entered_ns.get(core.me, now_ns) + core.pacemaker.delay_ns()
+            self._margin_ns = self._margin_ns or delay_ns(validator.parameters, 0) // _FIRST_MARGIN
+            entered_ns = self._entered_ns.get(validator.me, now_ns)
+            deadline_ns = entered_ns + validator.pacemaker.delay_ns()
             return Delayed(effect, max(0, deadline_ns - self._margin_ns - now_ns))
         return effect
 
@@ -201,26 +202,26 @@ class StakeGrinding(ValidatorAttack):
         """Whether a leader has tried candidates, even if none of them was better."""
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        return with_blocks(effects, me, lambda block: self._ground(me, block))
+        return with_blocks(effects, me, lambda block: self._grind_block(me, block))
 
-    def _ground(self, me: int, block: Block) -> Block:
-        core = self.coalition.cores[me]
-        ledger = core.ledger
-        length = core.ledger.parameters.epoch_blocks
+    def _grind_block(self, me: int, block: Block) -> Block:
+        validator = self.coalition.cores[me]
+        ledger = validator.ledger
+        length = validator.ledger.parameters.epoch_blocks
         state = ledger.state(block.parent)
-        room = len(block.operations) < core.parameters.max_block_operations
+        room = len(block.operations) < validator.parameters.max_block_operations
         if state.epoch != block.epoch or state.blocks != length - 1 or not room:
             return block
         self.has_acted = True
         ledger.apply(block)
         following = ledger.next_epoch(block).parameters
-        best = self._score(following, following.beacon, core.parameters.leader)
+        best = self._score(following, following.beacon, validator.parameters.leader)
         chosen = block
         for attempt in range(self.tries):
             nonce = _FAR_NONCE + mix(self.coalition.key, block.view, attempt) % _FAR_NONCE
             idle = Operation("unjail", me, 0, nonce)
             tried = replace(block, operations=(*block.operations, idle), signature=b"")
-            score = self._score(following, ledger.beacon(tried), core.parameters.leader)
+            score = self._score(following, ledger.beacon(tried), validator.parameters.leader)
             if score > best:
                 best = score
                 chosen = tried
@@ -288,9 +289,9 @@ class HideCertificate(ValidatorAttack):
     decides = ("proposals",)
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        return with_blocks(effects, me, lambda block: self._lowered(me, block))
+        return with_blocks(effects, me, lambda block: self._with_older_qc(me, block))
 
-    def _lowered(self, me: int, block: Block) -> Block:
+    def _with_older_qc(self, me: int, block: Block) -> Block:
         hidden = self.coalition.cores[me].chain.tree.get(block.parent)
         if block.tc is None or hidden is None or hidden.epoch != block.epoch:
             return block

@@ -29,26 +29,26 @@ AT_RANDOM = ("invent", "flood")
 _TWINS = 520
 
 
-def told(lie: str, core: Any, message: Message) -> list[Message]:
+def told(lie: str, validator: Any, message: Message) -> list[Message]:
     """Return what a victim receives in place of `message` under the Byzantine action `lie`."""
     if lie == "withhold":
         return []
     if lie == "invent" and isinstance(message, VoteMessage):
-        return [_invented(core, message.vote.view), message]
+        return [_forge_chain(validator, message.vote.view), message]
     if lie == "flood" and isinstance(message, Proposal):
         return [*(_twin(message.block, number) for number in range(_TWINS)), message]
     if lie in AT_RANDOM:
         return [message]
     if isinstance(message, Proposal):
-        return [_proposal(lie, core, message)]
+        return [_falsify_proposal(lie, validator, message)]
     if isinstance(message, BlockWord):
-        return [_block_word(lie, core, message)]
+        return [_falsify_rules_proposal(lie, validator, message)]
     if lie == "two_faced" and isinstance(message, VoteMessage):
         return [VoteMessage(message.vote._replace(block=digest("other"))), message]
     if lie == "two_faced" and isinstance(message, Ballot):
         return []
     if lie == "forge" and isinstance(message, Ballot):
-        alone = Certificate(type(message), *message[:3], 1 << core.me, (MARK,))
+        alone = Certificate(type(message), *message[:3], 1 << validator.me, (MARK,))
         return [message._replace(proof=(alone,))]
     return [message]
 
@@ -72,42 +72,44 @@ def _twin(block: Block, number: int) -> Proposal:
     return Proposal(replace(block, operations=(idle,)))
 
 
-def _invented(core: Any, view: int) -> BlocksResponse:
+def _forge_chain(validator: Any, view: int) -> BlocksResponse:
     """Forge three blocks at the start of the epoch, which would commit the first if accepted."""
-    epoch = core.chain.epoch
+    epoch = validator.chain.epoch
     blocks = []
     on = QC(epoch.epoch, 0, epoch.root, 0)
     for step in (1, 2, 3):
-        block = Block(epoch.epoch, view + step, epoch.root_height + step, core.me, on.block, on)
-        on = QC(epoch.epoch, block.view, block.id, 1 << core.me, (MARK,))
+        block = Block(
+            epoch.epoch, view + step, epoch.root_height + step, validator.me, on.block, on
+        )
+        on = QC(epoch.epoch, block.view, block.id, 1 << validator.me, (MARK,))
         blocks.append(block)
     return BlocksResponse(tuple(blocks))
 
 
-def _proposal(lie: str, core: Any, proposal: Proposal) -> Proposal:
+def _falsify_proposal(lie: str, validator: Any, proposal: Proposal) -> Proposal:
     block = proposal.block
-    epoch = core.chain.epoch
+    epoch = validator.chain.epoch
     if lie == "two_faced":
         return _twin(block, 0)
     on = QC(epoch.epoch, 0, epoch.root, 0)
     height = epoch.root_height + 1
     if lie == "forge" and block.view > 1:
-        on = QC(epoch.epoch, block.view - 1, epoch.root, 1 << core.me, (MARK,))
+        on = QC(epoch.epoch, block.view - 1, epoch.root, 1 << validator.me, (MARK,))
     elif lie == "stale" and block.height > height:
-        on = core.chain.tree.get(block.parent).justify
+        on = validator.chain.tree.get(block.parent).justify
         height = block.height - 1
     return Proposal(replace(block, parent=on.block, height=height, justify=on, attendance=()))
 
 
-def _block_word(lie: str, core: Any, word: BlockWord) -> BlockWord:
-    block = word.value
-    rules = core.rules
+def _falsify_rules_proposal(lie: str, validator: Any, message: BlockWord) -> BlockWord:
+    block = message.value
+    rules = validator.rules
     if lie == "two_faced":
-        return word._replace(value=twin_of(block))
-    on = rules.parent(rules.parent(block)) if lie == "stale" else core.electorate.genesis
+        return message._replace(value=twin_of(block))
+    on = rules.parent(rules.parent(block)) if lie == "stale" else validator.electorate.genesis
     if lie == "forge" or on.id == block.parent:
-        return word
+        return message
     justify = QC(on.epoch, on.view, on.id, 0)
     fork = replace(block, parent=on.id, height=on.height + 1, justify=justify, others=())
     proof = (rules.certificate(phase, on) for phase in phases_of(type(rules)) if on.height)
-    return word._replace(value=fork, proof=tuple(filter(None, proof)))
+    return message._replace(value=fork, proof=tuple(filter(None, proof)))

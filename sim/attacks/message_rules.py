@@ -12,15 +12,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from typing import Annotated, Any, Literal, NamedTuple, Protocol, TypeAlias
 
-from sim.attacks.base import (
-    Alarm,
-    Delayed,
-    Edited,
-    Postponed,
-    ValidatorAttack,
-    Withheld,
-    view_of,
-)
+from sim.attacks.base import Alarm, Delayed, Edited, Postponed, ValidatorAttack, Withheld, view_of
 from sim.attacks.message_kinds import (
     CODED_CHUNK,
     OF_BATCHES,
@@ -86,7 +78,7 @@ class Surroundings(Protocol):
         """Have batches offered to a validator again when it next asks for transactions."""
 
 
-def _selecting(
+def _select_rules(
     rules: Sequence[MessageRule], is_sent: bool, names: tuple[str | None, ...]
 ) -> list[MessageRule]:
     """Return those of some rules that are for traffic in one direction that has some names."""
@@ -109,10 +101,10 @@ def _asks_for_new(request: RequestPayload) -> bool:
     return not request.refs and request.own_from is None and request.any_from is None
 
 
-def _only_watches(core: Any) -> bool:
+def _only_watches(validator: Any) -> bool:
     """Return whether a validator asks for transactions only to see that its leader orders them."""
-    is_watching = isinstance(core, Replica) and core.has_watched()
-    return is_watching and has_role(core, "follower", (core.epoch, core.view))
+    is_watching = isinstance(validator, Replica) and validator.has_watched()
+    return is_watching and has_role(validator, "follower", (validator.epoch, validator.view))
 
 
 def _may_let_through(rule: MessageRule) -> bool:
@@ -151,26 +143,26 @@ class RuleAttack(ValidatorAttack):
         self.seen: dict[tuple[bool, str], None] = {}
         """The kinds of traffic that attackers have met so far, each after whether it was sent."""
 
-    def _named(self, is_sent: bool, names: tuple[str | None, ...]) -> list[MessageRule]:
+    def _rules_named(self, is_sent: bool, names: tuple[str | None, ...]) -> list[MessageRule]:
         """Return the rules for traffic in one direction that has some names."""
         self.seen[is_sent, str(names[0])] = None
-        return _selecting(self._rules, is_sent, names)
+        return _select_rules(self._rules, is_sent, names)
 
     def _rules_of(self, is_sent: bool, message: Any, is_coded: bool = False) -> list[MessageRule]:
         key = (is_sent, type(message), subject_of(message), is_coded)
         if key not in self._by_class:
             names = (*names_of(*key[1:3]), CODED_CHUNK if is_coded else None)
-            self._by_class[key] = self._named(is_sent, names)
+            self._by_class[key] = self._rules_named(is_sent, names)
         return self._by_class[key]
 
     def _due(self, rules: list[MessageRule], me: int, view: View) -> _Due:
         """Return those of some rules whose phase and role hold, with their peers."""
-        core = self.coalition.cores[me]
+        validator = self.coalition.cores[me]
         due: _Due = []
         for rule in rules:
             if rule.phase is not None and self._is_stalled != (rule.phase == "stall"):
                 continue
-            if rule.role is None or has_role(core, rule.role, view):
+            if rule.role is None or has_role(validator, rule.role, view):
                 peers = rule.source or rule.target
                 due.append((rule, None if peers is None else self._peers.of(peers, me, view)))
         return due
@@ -184,7 +176,7 @@ class RuleAttack(ValidatorAttack):
             if (
                 (peers is None or peer in peers)
                 and not is_used
-                and self._is_drawn(rule, rank, bits)
+                and self._is_sampled(rule, rank, bits)
             ):
                 if rule.once:
                     self._used.add((rule, me, peer))
@@ -204,7 +196,7 @@ class RuleAttack(ValidatorAttack):
             return self.coalition.owns(peer)
         return peer == me and self._spared == "itself"
 
-    def _is_drawn(self, rule: MessageRule, rank: int, bits: int | None) -> bool:
+    def _is_sampled(self, rule: MessageRule, rank: int, bits: int | None) -> bool:
         if rule.probability_ppm is None:
             return True
         if bits is None:
@@ -213,9 +205,9 @@ class RuleAttack(ValidatorAttack):
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Sequence[Edited]:
         if type(effect) is RequestBlocks:
-            return self._sent(me, effect, effect.peer, BlocksRequest(*effect[1:]))
+            return self._edit_send(me, effect, effect.peer, BlocksRequest(*effect[1:]))
         if type(effect) is Send:
-            return self._sent(me, self._without_dropped(me, effect), effect.to, effect.message)
+            return self._edit_send(me, self._without_dropped(me, effect), effect.to, effect.message)
         if type(effect) is Broadcast:
             return self._broadcast(me, effect, now_ns)
         return (effect,)
@@ -226,8 +218,8 @@ class RuleAttack(ValidatorAttack):
         view = view_of(Send(to, message), self.coalition.cores[me])
         return self._first(self._due(rules, me, view), me, to)
 
-    def _sent(self, me: int, effect: Edited, to: int, message: Any) -> list[Edited]:
-        return self._acted(self._rule_to(me, to, message), [effect])
+    def _edit_send(self, me: int, effect: Edited, to: int, message: Any) -> list[Edited]:
+        return self._apply_rule(self._rule_to(me, to, message), [effect])
 
     def _without_dropped(self, me: int, effect: Send) -> Send:
         """Return a retransmission without the signed messages that the rules drop."""
@@ -256,7 +248,7 @@ class RuleAttack(ValidatorAttack):
             if to != me:
                 groups.setdefault(self._first(due, me, to), []).append(to)
         if len(groups) == 1:
-            return self._acted(next(iter(groups)), [effect])
+            return self._apply_rule(next(iter(groups)), [effect])
         if coalition.is_relayed(effect.message):
             return self._with_own_hops(me, effect, groups)
         out: list[Edited] = []
@@ -264,7 +256,7 @@ class RuleAttack(ValidatorAttack):
             sends: list[Edited] = [
                 Send(to, effect.message) for to in coalition.shuffled(peers, now_ns)
             ]
-            out += self._acted(rule, sends)
+            out += self._apply_rule(rule, sends)
         return out
 
     def _with_own_hops(
@@ -278,7 +270,7 @@ class RuleAttack(ValidatorAttack):
                 continue
             if rule.action in _COPYING:
                 sends: list[Edited] = [Send(to, effect.message) for to in peers]
-                further += self._acted(rule, sends)[len(sends) :]
+                further += self._apply_rule(rule, sends)[len(sends) :]
                 continue
             for to in self._first_hops(me, effect, peers):
                 self._note_effect(rule)
@@ -296,7 +288,7 @@ class RuleAttack(ValidatorAttack):
         neighbours = self.surroundings.neighbours(me)
         return peers if neighbours is None else [to for to in peers if to in neighbours]
 
-    def _acted(self, rule: MessageRule | None, effects: list[Edited]) -> list[Edited]:
+    def _apply_rule(self, rule: MessageRule | None, effects: list[Edited]) -> list[Edited]:
         """Apply a rule to the effects that send a message, and return the resulting effects."""
         if rule is None:
             return effects
@@ -388,7 +380,7 @@ class MessageRules(RuleAttack):
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
         self._follow_phase(now_ns)
         if type(event) is PayloadReady:
-            return self._offered(me, event, now_ns)
+            return self._filter_payload(me, event, now_ns)
         if not isinstance(event, MessageReceived | BlocksReceived):
             return None
         sender, message, verified = event
@@ -414,11 +406,11 @@ class MessageRules(RuleAttack):
         sends = [Send(to, message) for to in peers]
         return [Alarm(Postponed(event), 0), self._first_replay(rule, sends)]
 
-    def _offered(self, me: int, event: PayloadReady, now_ns: int) -> list[Edited] | None:
+    def _filter_payload(self, me: int, event: PayloadReady, now_ns: int) -> list[Edited] | None:
         """Keep from an attacker the transactions that it could propose, if a rule drops them."""
         # A program is handed its batches unasked, and so needs no answer.
-        core = self.coalition.cores[me]
-        is_program = not hasattr(core, "parameters")
+        validator = self.coalition.cores[me]
+        is_program = not hasattr(validator, "parameters")
         if not is_program and self._asking.get(me) != event.request_id:
             return None
         # All requests of one instant are for the same block, and so share their random draw.
@@ -429,8 +421,8 @@ class MessageRules(RuleAttack):
             self._note_effect(rule)
             return []
         # The mempool may still hold batches of earlier requests, or of abandoned blocks.
-        withheld = (*core.pool.take_refs(), *event.refs)
-        if withheld and not _only_watches(core):
+        withheld = (*validator.pool.take_refs(), *event.refs)
+        if withheld and not _only_watches(validator):
             self._note_effect(rule)
         if withheld and self.surroundings is not None:
             self.surroundings.give_back(me, withheld)
@@ -438,10 +430,10 @@ class MessageRules(RuleAttack):
 
     def _due_carried(self, is_sent: bool, kind: str, me: int) -> _Due:
         if (is_sent, kind) not in self._carried:
-            rules = self._named(is_sent, names_of_carried(kind))
+            rules = self._rules_named(is_sent, names_of_carried(kind))
             self._carried[is_sent, kind] = list(filter(_is_plain, rules))
-        core = self.coalition.cores[me]
-        return self._due(self._carried[is_sent, kind], me, (core.epoch, core.view))
+        validator = self.coalition.cores[me]
+        return self._due(self._carried[is_sent, kind], me, (validator.epoch, validator.view))
 
     def rule_for_carried(
         self, kind: str, me: int, peer: int, now_ns: int, bits: int, *, is_sent: bool
@@ -453,14 +445,14 @@ class MessageRules(RuleAttack):
     def rule_for_hop(self, me: int, hop: Hop, now_ns: int) -> MessageRule | None:
         """Return the rule that drops or delays one hop of a message that peers relay."""
         self._follow_phase(now_ns)
-        core = self.coalition.cores[me]
+        validator = self.coalition.cores[me]
         names = names_of_hop(hop.message, hop.part, is_sent=hop.is_sent)
-        view = view_of(Send(me, hop.message), core)
+        view = view_of(Send(me, hop.message), validator)
         due: _Due = []
-        for rule in _selecting(self._hop_rules, hop.is_sent, names):
+        for rule in _select_rules(self._hop_rules, hop.is_sent, names):
             # A rule for all that is relayed also decides routes, which belong to no message.
             is_for_all = hop.is_sent and rule.message in (None, RELAYED)
-            due += self._due([rule], me, (core.epoch, core.view) if is_for_all else view)
+            due += self._due([rule], me, (validator.epoch, validator.view) if is_for_all else view)
         return self._note_effect(self._first(due, me, hop.peer, hop.bits))
 
     def rules_by_peer(

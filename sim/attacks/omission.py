@@ -57,19 +57,19 @@ class Censor(ValidatorAttack):
         self._agents = frozenset(self.agents.ids if self.agents else ())
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        effects = with_blocks(effects, me, self._censored)
+        effects = with_blocks(effects, me, self._censor_block)
         if self.refuse_votes:
-            effects = [effect for effect in effects if not self._serves(me, effect)]
+            effects = [effect for effect in effects if not self._is_vote_for_victim(me, effect)]
         return effects
 
-    def _censored(self, block: Block) -> Block:
-        payload = tuple(self._permitted(block.payload))
+    def _censor_block(self, block: Block) -> Block:
+        payload = tuple(self._permitted_batches(block.payload))
         operations = tuple(o for o in block.operations if o.validator not in self._validators)
         if len(payload) == len(block.payload) and len(operations) == len(block.operations):
             return block
         return replace(block, payload=payload, operations=operations, signature=b"")
 
-    def _permitted(self, batches: tuple[PayloadRef, ...]) -> Iterator[PayloadRef]:
+    def _permitted_batches(self, batches: tuple[PayloadRef, ...]) -> Iterator[PayloadRef]:
         """Yield each gateway's batches up to the first that holds a victim's transaction."""
         blocked = set(self._gateways)
         for batch in batches:
@@ -80,10 +80,10 @@ class Censor(ValidatorAttack):
             if batch.gateway not in blocked:
                 yield batch
 
-    def _serves(self, me: int, effect: Edited) -> bool:
+    def _is_vote_for_victim(self, me: int, effect: Edited) -> bool:
         vote = own_vote(effect, me)
         block = None if vote is None else self.coalition.cores[me].chain.tree.get(vote.block)
-        return block is not None and self._censored(block) is not block
+        return block is not None and self._censor_block(block) is not block
 
 
 @dataclass(kw_only=True)
@@ -106,7 +106,7 @@ class EvidenceSuppression(ValidatorAttack):
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         kept = [effect for effect in effects if not self._accuses(effect)]
-        return with_blocks(kept, me, self._cleared)
+        return with_blocks(kept, me, self._strip_evidence)
 
     def _accuses(self, effect: Edited) -> bool:
         """Return whether an effect broadcasts evidence against a protected validator."""
@@ -114,7 +114,7 @@ class EvidenceSuppression(ValidatorAttack):
             return False
         return effect.message.evidence.offender in self._protected
 
-    def _cleared(self, block: Block) -> Block:
+    def _strip_evidence(self, block: Block) -> Block:
         kept = tuple(e for e in block.evidence if e.offender not in self._protected)
         if len(kept) == len(block.evidence):
             return block
@@ -153,9 +153,9 @@ class AttendanceTheft(ValidatorAttack):
         if isinstance(message, LateVotes):
             spared = self._without_victims(message.votes)
             if len(spared) < len(message.votes):
-                core = self.coalition.cores[me]
+                validator = self.coalition.cores[me]
                 left = event._replace(message=LateVotes(spared))
-                return self.edit(me, list(core.handle(left, now_ns)), now_ns) if spared else []
+                return self.edit(me, list(validator.handle(left, now_ns)), now_ns) if spared else []
         return None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
@@ -172,7 +172,7 @@ class AttendanceTheft(ValidatorAttack):
                     continue
                 effect = Send(effect.to, LateVotes(votes))
             kept.append(effect)
-        return with_blocks(kept, me, lambda block: self._credited(me, block))
+        return with_blocks(kept, me, lambda block: self._steal_attendance(me, block))
 
     def _without_victims(self, votes: tuple[Vote, ...]) -> tuple[Vote, ...]:
         return tuple(vote for vote in votes if vote.voter not in self._victims)
@@ -189,11 +189,11 @@ class AttendanceTheft(ValidatorAttack):
         bitmap = sum(1 << i for i, w in enumerate(weights) if w and i not in self._victims)
         return bitmap_weight(bitmap, epoch.weights) >= epoch.quorum
 
-    def _credited(self, me: int, block: Block) -> Block:
+    def _steal_attendance(self, me: int, block: Block) -> Block:
         """Remove the victims' late votes from a block, and add attackers' votes that still
         count."""
-        core = self.coalition.cores[me]
-        state = core.ledger.state(block.parent)
+        validator = self.coalition.cores[me]
+        state = validator.ledger.state(block.parent)
         if state.epoch != block.epoch:
             return block
         votes = {vote[:4]: vote for vote in self._without_victims(block.attendance)}
@@ -202,7 +202,7 @@ class AttendanceTheft(ValidatorAttack):
         for vote in self._votes.values():
             if vote.block in open_for and not open_for[vote.block] >> vote.voter & 1:
                 votes.setdefault(vote[:4], vote)
-        limit = core.parameters.max_block_attendance
+        limit = validator.parameters.max_block_attendance
         attendance = tuple(votes[key] for key in sorted(votes))[:limit]
         if attendance == block.attendance:
             return block

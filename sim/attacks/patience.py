@@ -81,11 +81,11 @@ class Sleeper(ValidatorAttack):
 
     def _is_awake(self, me: int) -> bool:
         if not self.awake:
-            core = self.coalition.cores[me]
+            validator = self.coalition.cores[me]
             self.awake = (
                 self.until_reputation_ppm is not None
-                and reputation_ppm(core) >= self.until_reputation_ppm
-            ) or (self.until_height is not None and next_height(core) >= self.until_height)
+                and reputation_ppm(validator) >= self.until_reputation_ppm
+            ) or (self.until_height is not None and next_height(validator) >= self.until_height)
         return self.awake
 
 
@@ -195,7 +195,7 @@ class AdaptiveCorruption(ValidatorAttack):
 
     def _advance(self, me: int, front: tuple[int, int], now_ns: int) -> None:
         """Release targets whose view is over, and choose leaders that can be corrupted in time."""
-        core = self.coalition.cores[me]
+        validator = self.coalition.cores[me]
         if front[0] == self._front[0]:
             gap_ns = (now_ns - self._moved_ns) // (front[1] - self._front[1])
             self._pace_ns = gap_ns if not self._pace_ns else (3 * self._pace_ns + gap_ns) // 4
@@ -205,15 +205,15 @@ class AdaptiveCorruption(ValidatorAttack):
             kept = [t for t in self._targets if (t.epoch, t.view) >= front]
             self.has_acted |= len(kept) < len(self._targets)
             self._targets = kept
-        if core.epoch != front[0]:
+        if validator.epoch != front[0]:
             return
-        reach = -(-self.delay_ns // max(1, self._pace_ns or core.parameters.timer_base_ns))
+        reach = -(-self.delay_ns // max(1, self._pace_ns or validator.parameters.timer_base_ns))
         busy = {target.node for target in self._targets}
         aimed = {target.view for target in self._targets if target.epoch == front[0]}
         for view in range(front[1] + reach, front[1] + reach + _HORIZON):
             if len(self._targets) >= self.budget:
                 return
-            leader = core.leader(view)
+            leader = validator.leader(view)
             if self.coalition.owns(leader) and leader not in busy and view not in aimed:
                 self._targets.append(Target(leader, front[0], view, now_ns + self.delay_ns))
                 busy.add(leader)

@@ -14,21 +14,21 @@ View = tuple[int, int]
 """The epoch, or the height in a `Rules` protocol, and the view."""
 
 
-def leaders_of(core: Any, view: View, ahead: int = 0) -> Sequence[int]:
+def leaders_of(validator: Any, view: View, ahead: int = 0) -> Sequence[int]:
     """Return the leaders of a view, or of one that is `ahead` of it, as a validator sees them."""
     height = max(0, view[0])
     number = max(0, view[1] + ahead)
-    rules = getattr(core, "rules", None)
+    rules = getattr(validator, "rules", None)
     if rules is None:
-        return [core.leader(number)]
+        return [validator.leader(number)]
     if isinstance(rules, DagRules):
         return rules.leaders_of(number)
     return [rules.leader(rules.turn(number, height))]
 
 
-def has_role(core: Any, role: str, view: View) -> bool:
+def has_role(validator: Any, role: str, view: View) -> bool:
     """Return whether a validator is a `leader`, a `next_leader` or a `follower` in a view."""
-    leads = core.me in leaders_of(core, view, ahead=int(role == "next_leader"))
+    leads = validator.me in leaders_of(validator, view, ahead=int(role == "next_leader"))
     return leads != (role == "follower")
 
 
@@ -63,12 +63,12 @@ class PeerSets:
         ring = [who for who in everybody if who not in coalition.cores] or list(everybody)
         earlier = sorted(coalition.cores).index(me) if peers.distinct else 0
         for _ in range(earlier):
-            count = self._fitting(ring, peers.weight_ppm)
+            count = self._count_within(ring, peers.weight_ppm)
             ring = ring[count:] + ring[:count]
-        count = self._fitting(ring, peers.weight_ppm)
+        count = self._count_within(ring, peers.weight_ppm)
         return ring[count:] if peers.others else ring[:count]
 
-    def _fitting(self, validators: list[int], weight_ppm: int) -> int:
+    def _count_within(self, validators: list[int], weight_ppm: int) -> int:
         """Return how many of the first validators fit into a share of the weight; at least one."""
         weights = self._coalition.weights
         room = sum(weights) * weight_ppm // PPM

@@ -53,7 +53,7 @@ class ByProbability:
     probability_ppm: Annotated[int, share()]
     """Probability that the attack acts in a view."""
 
-    def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
+    def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return mix(key, epoch, view) % 1_000_000 < self.probability_ppm
 
 
@@ -64,8 +64,8 @@ class ByHeights:
     heights: Range
     """The block heights at which the attack acts."""
 
-    def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
-        return next_height(core) in self.heights
+    def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
+        return next_height(validator) in self.heights
 
 
 @settings
@@ -75,7 +75,7 @@ class ByViews:
     views: Range
     """The views in which the attack acts. Views are numbered from 1 in each epoch."""
 
-    def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
+    def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return view in self.views
 
 
@@ -86,7 +86,7 @@ class ByEpochs:
     epochs: Range
     """The epochs in which the attack acts. The first epoch is number 1."""
 
-    def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
+    def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return epoch in self.epochs
 
 
@@ -98,13 +98,13 @@ class ByPhase:
     """The phase in which the attack acts: the first three blocks of an epoch (`epoch_start`), its
     last three blocks (`epoch_end`), or a view that follows a timeout (`view_change`)."""
 
-    def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
+    def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         if self.phase == "view_change":
-            return core.chain.high_qc.view + 1 < view
-        done = next_height(core) - core.chain.epoch.root_height - 1
+            return validator.chain.high_qc.view + 1 < view
+        done = next_height(validator) - validator.chain.epoch.root_height - 1
         if self.phase == "epoch_start":
             return done < PHASE_BLOCKS
-        return done >= core.ledger.parameters.epoch_blocks - PHASE_BLOCKS
+        return done >= validator.ledger.parameters.epoch_blocks - PHASE_BLOCKS
 
 
 @settings
@@ -114,8 +114,8 @@ class ByLevel:
     level: LevelRange
     """The quorum levels at which the attack acts."""
 
-    def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
-        return self.level.at_least <= core.chain.epoch.level <= self.level.at_most
+    def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
+        return self.level.at_least <= validator.chain.epoch.level <= self.level.at_most
 
 
 @settings
@@ -125,8 +125,8 @@ class ByReputation:
     reputation_ppm: Annotated[int, share()]
     """Minimum reputation at which an attacker acts."""
 
-    def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
-        return reputation_ppm(core) >= self.reputation_ppm
+    def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
+        return reputation_ppm(validator) >= self.reputation_ppm
 
 
 _Public: TypeAlias = ByProbability | ByHeights | ByViews | ByEpochs | ByPhase | ByLevel
@@ -158,25 +158,25 @@ class Trigger:
     key: int
     has_held: bool = False
 
-    def __call__(self, core: Validator, epoch: int, view: int) -> bool:
+    def __call__(self, validator: Validator, epoch: int, view: int) -> bool:
         """Return whether the attack acts in a view, judged by an attacker's protocol state."""
-        holds = self.when.holds(self.key, core, epoch, view)
+        holds = self.when.holds(self.key, validator, epoch, view)
         self.has_held |= holds
         return holds
 
 
-def trigger_of(when: When | None, chance: Chance, purpose: str) -> Trigger | None:
+def trigger_of(when: When | None, streams: Chance, purpose: str) -> Trigger | None:
     """Return an attack's trigger, or None if it always acts. `purpose` names its random stream."""
-    return None if when is None else Trigger(when, chance.key(f"{purpose}/when"))
+    return None if when is None else Trigger(when, streams.key(f"{purpose}/when"))
 
 
-def next_height(core: Validator) -> int:
+def next_height(validator: Validator) -> int:
     """Return the height of a block that would extend a validator's highest certificate."""
-    block = core.chain.tree.get(core.chain.high_qc.block)
-    return core.chain.tree.final.height + 1 if block is None else block.height + 1
+    block = validator.chain.tree.get(validator.chain.high_qc.block)
+    return validator.chain.tree.final.height + 1 if block is None else block.height + 1
 
 
-def reputation_ppm(core: Validator) -> int:
+def reputation_ppm(validator: Validator) -> int:
     """Return a validator's own reputation as of its last final block."""
-    books = core.ledger.state(core.chain.tree.final.id).books
-    return books.reputation.scores[core.me]
+    books = validator.ledger.state(validator.chain.tree.final.id).books
+    return books.reputation.scores[validator.me]

@@ -99,8 +99,8 @@ class DoubledValidators(ValidatorAttack):
         self._timers[me] = {}
         if me not in self._second:
             self._second[me] = self.coalition.copy(me)
-            return self._handled_by_second(me, events.Started(), now_ns)
-        return self._handled_by_second(me, events.Restarted(self._disk.get(me)), now_ns)
+            return self._run_second_copy(me, events.Started(), now_ns)
+        return self._run_second_copy(me, events.Restarted(self._disk.get(me)), now_ns)
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
         if isinstance(event, events.MessageReceived | events.BlocksReceived):
@@ -108,21 +108,21 @@ class DoubledValidators(ValidatorAttack):
             number = self._receiver(me, event.sender, message, now_ns)
             if number == 0:
                 return None
-            return self._handled_by_second(me, event, now_ns) if number == 1 else []
+            return self._run_second_copy(me, event, now_ns) if number == 1 else []
         if isinstance(event, events.PayloadReady) and event.request_id >= SECOND_COPY_OFFSET:
             own = event._replace(request_id=event.request_id - SECOND_COPY_OFFSET)
-            return self._handled_by_second(me, own, now_ns)
+            return self._run_second_copy(me, own, now_ns)
         return None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        return self._routed(me, effects, 0, now_ns)
+        return self._route(me, effects, 0, now_ns)
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
         timer_id, due_ns = token
         if self._timers[me].get(timer_id[2]) != (timer_id, due_ns):
             return []
         del self._timers[me][timer_id[2]]
-        return self._handled_by_second(me, events.TimerFired(timer_id), now_ns)
+        return self._run_second_copy(me, events.TimerFired(timer_id), now_ns)
 
     def _receiver(self, me: int, sender: int, message: Message, now_ns: int) -> int | None:
         """Return which copy of `me` receives a message: 0, 1, or None if neither does."""
@@ -136,11 +136,11 @@ class DoubledValidators(ValidatorAttack):
         sides = self.sides_at(now_ns)
         return next((number for number in (0, 1) if sender in sides[number]), None)
 
-    def _handled_by_second(self, me: int, event: Event, now_ns: int) -> list[Edited]:
+    def _run_second_copy(self, me: int, event: Event, now_ns: int) -> list[Edited]:
         effects = list[Edited](self._second[me].handle(event, now_ns))
-        return self._routed(me, effects, 1, now_ns)
+        return self._route(me, effects, 1, now_ns)
 
-    def _routed(self, me: int, effects: list[Edited], number: int, now_ns: int) -> list[Edited]:
+    def _route(self, me: int, effects: list[Edited], number: int, now_ns: int) -> list[Edited]:
         """Return the effects of an attacker's copy, sending only to its side and to attackers."""
         doubled = self._same_kind.scheduled_at(now_ns)
         friends = [member for member in doubled if member != me]
@@ -150,29 +150,29 @@ class DoubledValidators(ValidatorAttack):
         for effect in effects:
             if isinstance(effect, Broadcast):
                 for to in self.coalition.shuffled(audience, now_ns):
-                    self._note(me, to, _content(effect.message), second_copies)
+                    self._tag_copy(me, to, _content(effect.message), second_copies)
                     out.append(Send(to, effect.message))
             elif isinstance(effect, Send):
                 if effect.to == me or effect.to in audience:
-                    self._note(me, effect.to, _content(effect.message), second_copies)
+                    self._tag_copy(me, effect.to, _content(effect.message), second_copies)
                     out.append(effect)
             elif isinstance(effect, RequestBlocks):
                 # The driver turns this effect into a BlocksRequest with the same fields.
                 if effect.peer in audience:
-                    self._note(me, effect.peer, ("request", *effect[1:]), second_copies)
+                    self._tag_copy(me, effect.peer, ("request", *effect[1:]), second_copies)
                     out.append(effect)
             elif number == 0:
                 out.append(effect)
             else:
-                out += self._of_second(me, effect, now_ns)
+                out += self._isolate_second(me, effect, now_ns)
         return out
 
-    def _note(self, me: int, to: int, content: object, second_copies: Container[int]) -> None:
+    def _tag_copy(self, me: int, to: int, content: object, second_copies: Container[int]) -> None:
         """Note that a message is for a second copy, if its receiver is one of `second_copies`."""
         if to in second_copies:
             self._sent.setdefault((me, to), deque(maxlen=_SENT_KEPT)).append(content)
 
-    def _of_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
+    def _isolate_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
         """Keep the timers, disk and requests of an attacker's second copy from the first's."""
         if isinstance(effect, SetTimer):
             armed = (effect.timer_id, now_ns + effect.delay_ns)
@@ -345,8 +345,8 @@ class LongRange(DoubledValidators):
                 return []
         return super().receive(me, event, now_ns)
 
-    def _of_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
-        out = super()._of_second(me, effect, now_ns)
+    def _isolate_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
+        out = super()._isolate_second(me, effect, now_ns)
         if isinstance(effect, EpochChanged) and effect.epoch > 1:
             # Send the strongest possible claim: a proof that a quorum closed that epoch with
             # another block.

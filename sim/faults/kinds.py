@@ -10,10 +10,7 @@ from __future__ import annotations
 
 from typing import Annotated, ClassVar, Literal, TypeAlias
 
-from sim.faults.base import (
-    Fault,
-    OwnFault,
-)
+from sim.faults.base import Fault, OwnFault
 from sim.faults.of_agents import AgentFault, MassDisconnect, OverloadBurst, ShardLoss, TrafficKind
 from sim.faults.of_links import (
     CorruptRule,
@@ -47,11 +44,7 @@ from sim.faults.of_machines import (
 from sim.faults.of_places import Outage, ProviderOutage, RegionOutage, ZoneOutage
 from sim.faults.rollout import Rollout
 from sim.readers.table.times import DatedFile
-from sim.settings.fields import (
-    ByKind,
-    Text,
-    settings,
-)
+from sim.settings.fields import ByKind, Text, settings
 
 __all__ = [
     "AgentFault",

@@ -5,29 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated, ClassVar, Literal, TypeAlias
 
-from sim.faults.base import (
-    FAULT_NAME,
-    AgentTargets,
-    Fault,
-    Injection,
-    Span,
-    TimedFault,
-)
+from sim.faults.base import FAULT_NAME, AgentTargets, Fault, Injection, Span, TimedFault
 from sim.protocol.units import PPM
 from sim.settings.distributions import Instant
-from sim.settings.fields import (
-    Count,
-    Flag,
-    decimal,
-    duration,
-    settings,
-    share,
-)
-from sim.settings.selection import (
-    MAX_VALIDATORS,
-    REGION_NAME,
-    Selection,
-)
+from sim.settings.fields import Count, Flag, decimal, duration, settings, share
+from sim.settings.selection import MAX_VALIDATORS, REGION_NAME, Selection
 from sim.world.agents import changes
 from sim.world.agents.kinds import (
     LOOKUP_CAPABILITY,

@@ -5,21 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Annotated, ClassVar, Literal, TypeAlias
 
-from sim.faults.base import (
-    Injection,
-    TimedFault,
-)
+from sim.faults.base import Injection, TimedFault
 from sim.settings.distributions import Instant
-from sim.settings.fields import (
-    ByKind,
-    Flag,
-    duration,
-    probability,
-    settings,
-)
-from sim.settings.selection import (
-    End,
-)
+from sim.settings.fields import ByKind, Flag, duration, probability, settings
+from sim.settings.selection import End
 from sim.world.network.links import (
     CORRUPT,
     DELAY,

@@ -9,20 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 
-from sim.faults.base import (
-    Injection,
-    System,
-    ValidatorFault,
-)
+from sim.faults.base import Injection, System, ValidatorFault
 from sim.protocol.units import PPM
-from sim.settings.fields import (
-    Count,
-    decimal,
-    duration,
-    rate,
-    settings,
-    share,
-)
+from sim.settings.fields import Count, decimal, duration, rate, settings, share
 
 
 @settings

@@ -4,26 +4,11 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from sim.faults.base import (
-    Injection,
-    Strikes,
-    System,
-    TimedFault,
-)
+from sim.faults.base import Injection, Strikes, System, TimedFault
 from sim.faults.of_links import partition_rules
-from sim.settings.fields import (
-    Flag,
-    settings,
-)
-from sim.settings.selection import (
-    PROVIDER_NAME,
-    REGION_NAME,
-    ZONE_NAME,
-)
-from sim.world.network.links import (
-    LinkRule,
-    NodeGroup,
-)
+from sim.settings.fields import Flag, settings
+from sim.settings.selection import PROVIDER_NAME, REGION_NAME, ZONE_NAME
+from sim.world.network.links import LinkRule, NodeGroup
 
 
 @settings

@@ -70,7 +70,7 @@ class _Network:
                     torn += bool(text.strip())
                     continue
                 try:
-                    report = self._identified(line, report)
+                    report = self._check_identity(line, report)
                     self._add(report, line.pop("kind"), int(line.pop("time_ns")), line)
                 except LiveError as error:
                     raise LiveError(f"{file}:{number}:1: {error}") from None
@@ -79,7 +79,7 @@ class _Network:
         if torn:
             log.warning("%s: skipped %s", file, plural(torn, "unreadable line"))
 
-    def _identified(self, line: dict[str, Any], report: ProcessReport | None) -> ProcessReport:
+    def _check_identity(self, line: dict[str, Any], report: ProcessReport | None) -> ProcessReport:
         if report is not None and line["kind"] != "identity":
             return report
         if line["schema"] != SCHEMA:

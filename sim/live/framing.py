@@ -23,8 +23,8 @@ HEAD_BYTES = _HEAD.size
 class Framing:
     """Writes and reads the frames of the protocol that `core` runs."""
 
-    def __init__(self, core: Any, *, has_clients: bool) -> None:
-        self._phases = phases_of(type(core.rules)) if isinstance(core, Replica) else ()
+    def __init__(self, validator: Any, *, has_clients: bool) -> None:
+        self._phases = phases_of(type(validator.rules)) if isinstance(validator, Replica) else ()
         self.codec = codec_of(self._phases) if self._phases else MESSAGE
         self._has_clients = has_clients
         self._last: tuple[Message | None, int, bytes] = (None, 0, b"")
@@ -46,12 +46,12 @@ class Framing:
         return word_kind_in(start, self._phases) if self._phases else kind_in(start)
 
 
-def stamped(stamp_ns: int, length: int, body: bytes) -> bytes:
+def add_stamp(stamp_ns: int, length: int, body: bytes) -> bytes:
     """Return a frame whose message is the first `length` bytes of `body`."""
     return frame(_HEAD.pack(stamp_ns, length) + body)
 
 
-def unstamped(content: bytes) -> tuple[int, bytes]:
+def split_stamp(content: bytes) -> tuple[int, bytes]:
     """Return a frame's time stamp and its encoded message. Raises Malformed."""
     if len(content) < _HEAD.size:
         raise Malformed("truncated")

@@ -40,7 +40,7 @@ _SCHED_SETATTR = {"x86_64": 314, "aarch64": 274}
 _SLICE_NS = 100_000_000
 
 
-def _limit(plan: LivePlan) -> None:
+def _set_deadline(plan: LivePlan) -> None:
     signal.alarm(3 * PATIENCE_S + plan.scenario.duration_ns // 10**9)
 
 
@@ -74,7 +74,7 @@ def _run_validator(
     process: ValidatorProcess, signer: RealSigner, host: Connection, core: int
 ) -> None:
     """Run one validator in this process."""
-    _limit(process.plan)
+    _set_deadline(process.plan)
     _pin_to(core)
     stated = process.plan.scenario.validators.process
     # epoll rounds timers up to milliseconds, select does not.
@@ -97,7 +97,7 @@ class _Host:
 
     def serve(self) -> None:
         plan, place = self._orders.recv()
-        _limit(plan)
+        _set_deadline(plan)
         scenario = plan.scenario
         size = plan.scenario.validators.count
         resolved = resolve(scenario, Chance(scenario.seed, 0))
@@ -105,7 +105,7 @@ class _Host:
         stated = scenario.validators.process
         cores = _cores()[: -(-stated.cores // plan.apart) if stated and stated.cores else None]
         address = plan.machines[place].address
-        ports = {me: _reserved(address) for me in range(place, size, len(plan.machines))}
+        ports = {me: _reserve_port(address) for me in range(place, size, len(plan.machines))}
         self._answers.send((len(cores), {me: s.getsockname()[:2] for me, s in ports.items()}))
         while (book := self._orders.recv()) is None:
             self._answers.send(time.monotonic_ns())
@@ -163,7 +163,7 @@ class _Host:
             os.waitpid(pid, 0)
 
 
-def _reserved(address: str) -> socket.socket:
+def _reserve_port(address: str) -> socket.socket:
     """Return a socket that reserves a port for a validator, even while the validator is down."""
     keeper = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
     try:

@@ -70,13 +70,13 @@ class Journal:
         self._number = max(self._numbers("snapshot"), default=0)
         self._logged_bytes = self._snapshot_bytes = 0
         try:
-            self.start_ns = self._claim()
+            self.start_ns = self._lock_folder()
             """When the network started, in nanoseconds of Unix time; 0 if it has not."""
         except BaseException:
             self.close()
             raise
 
-    def _claim(self) -> int:
+    def _lock_folder(self) -> int:
         import fcntl  # Windows lacks it, and must be able to import this module.
 
         try:
@@ -88,7 +88,7 @@ class Journal:
         except FileNotFoundError:
             return 0
         except ValueError:
-            raise self._damaged("identity.json") from None
+            raise self._corruption_error("identity.json") from None
         for key, what in _DIFFERENT.items():
             if stored.get(key) != self._identity[key]:
                 raise LiveError(
@@ -97,7 +97,7 @@ class Journal:
                 )
         return int(stored["start_ns"])
 
-    def _damaged(self, name: str) -> LiveError:
+    def _corruption_error(self, name: str) -> LiveError:
         return LiveError(
             f"{self._folder / name} is damaged or missing, so this validator no longer knows what "
             "it has signed; delete the folder to rejoin as a validator that has lost its disk"
@@ -121,7 +121,7 @@ class Journal:
         try:
             return read_image(file, self)
         except DamagedImage:
-            raise self._damaged(file.name) from None
+            raise self._corruption_error(file.name) from None
 
     def events(self, messages: Codec) -> Iterator[tuple[Event, int]]:
         """Yield the events since the snapshot with their times, and then open the log for more."""
@@ -138,12 +138,12 @@ class Journal:
             for number in range(self._number, last + 1):
                 yield from self._entries(self._folder / f"log-{number}")
         if (last or self._logged_bytes) and not self.start_ns:
-            raise self._damaged("identity.json")
+            raise self._corruption_error("identity.json")
         self._open(last)
 
     def _entries(self, file: Path) -> Iterator[tuple[Event, int]]:
         if not file.exists():
-            raise self._damaged(file.name)
+            raise self._corruption_error(file.name)
         data = file.read_bytes()
         at = 0
         while at + _ENTRY.size <= len(data):
@@ -152,17 +152,17 @@ class Journal:
             if zlib.crc32(data[at + 4 : at + _ENTRY.size]) != checksum:
                 end = at + _ENTRY.size  # The length cannot be trusted.
             elif data[end - 4 : end] == _checksum(body := data[at + _ENTRY.size : end - 4]):
-                yield self._decoded(_KINDS[code], body), now_ns
+                yield self._decode_event(_KINDS[code], body), now_ns
                 at = end
                 continue
             # A kill or a power failure can tear the last entry, whose effects were not carried out.
             if data[end:].strip(b"\0"):
-                raise self._damaged(file.name)
+                raise self._corruption_error(file.name)
             break
         os.truncate(file, at)
         self._logged_bytes += at
 
-    def _decoded(self, kind: type, body: bytes) -> Any:
+    def _decode_event(self, kind: type, body: bytes) -> Any:
         if kind is TimerFired:
             return TimerFired(tuple(json.loads(body)))
         return decode(body, self._shapes[kind])

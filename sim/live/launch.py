@@ -43,13 +43,13 @@ class _RemoteHost:
             os.close(theirs_out)
 
     def greet(self) -> None:
-        said = b""
+        received = b""
         end_s = time.monotonic() + PATIENCE_S
-        while said != HELLO:
+        while received != HELLO:
             ready = time.monotonic() < end_s and self.answers.poll(end_s - time.monotonic())
             if not (byte := ready and os.read(self.answers.fileno(), 1)):
                 raise LiveError(f"{self.name} did not start")
-            said = (said + byte)[-len(HELLO) :]
+            received = (received + byte)[-len(HELLO) :]
 
     def tell(self, order: Any) -> None:
         with suppress(BrokenPipeError):  # Reading its next answer reports the error.
@@ -59,7 +59,7 @@ class _RemoteHost:
         """Return a round-trip time, and the host's clock offset to within half of that time."""
         before_ns = time.monotonic_ns()
         self.tell(None)
-        there_ns = _answers([self])[0]
+        there_ns = _read_responses([self])[0]
         after_ns = time.monotonic_ns()
         return after_ns - before_ns, there_ns - (before_ns + after_ns) // 2
 
@@ -73,21 +73,21 @@ class _RemoteHost:
             self._process.wait()
 
 
-def _answers(hosts: list[_RemoteHost], more_s: float = 0) -> list[Any]:
+def _read_responses(hosts: list[_RemoteHost], more_s: float = 0) -> list[Any]:
     """Return the next answer of each host; raise the first error of any."""
-    said: dict[_RemoteHost, Any] = {}
-    while silent := [host for host in hosts if host not in said]:
+    received: dict[_RemoteHost, Any] = {}
+    while silent := [host for host in hosts if host not in received]:
         ready = wait([host.answers for host in silent], PATIENCE_S + more_s)
         if not ready:
             raise LiveError(f"{silent[0].name} does not answer, or cannot reach the others")
         host = next(each for each in silent if each.answers in ready)
         try:
-            said[host] = host.answers.recv()
+            received[host] = host.answers.recv()
         except (EOFError, OSError):
             raise LiveError(f"{host.name} ended unexpectedly") from None
-        if isinstance(said[host], Exception):
-            raise said[host]
-    return [said[host] for host in hosts]
+        if isinstance(received[host], Exception):
+            raise received[host]
+    return [received[host] for host in hosts]
 
 
 def run_live(
@@ -107,14 +107,14 @@ def run_live(
         for place, host in enumerate(hosts):
             host.greet()
             host.tell((plan, place))
-        cores, ports = zip(*_answers(hosts), strict=True)
+        cores, ports = zip(*_read_responses(hosts), strict=True)
         clocks = [min(host.clock() for _ in range(_PINGS)) for host in hosts]
         for host in hosts:
             host.tell({me: address for each in ports for me, address in each.items()})
-        _answers(hosts)
+        _read_responses(hosts)
         start_ns = time.monotonic_ns() + _LEAD_NS + max(clocks)[0]
         for host, (_, ahead_ns) in zip(hosts, clocks, strict=True):
             host.tell(start_ns + ahead_ns)
         started()
-        reports = _answers(hosts, plan.scenario.duration_ns / 1e9)
+        reports = _read_responses(hosts, plan.scenario.duration_ns / 1e9)
     return [report for each in reports for report in each], min(cores) * plan.apart

@@ -60,9 +60,9 @@ class _WallClockEvents:
             self._timer_ns = NEVER
         if self._env.peek() < self._timer_ns:
             self._timer_ns = next_ns = int(self._env.peek())
-            self._after(next_ns - self._ahead_ns - self._now_ns(), lambda: self._ring(next_ns))
+            self._after(next_ns - self._ahead_ns - self._now_ns(), lambda: self._on_timer(next_ns))
 
-    def _ring(self, timer_ns: int) -> None:
+    def _on_timer(self, timer_ns: int) -> None:
         if timer_ns == self._timer_ns:
             self._timer_ns = NEVER
         self._run_due()

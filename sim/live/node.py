@@ -66,7 +66,7 @@ def seconds(duration_ns: int) -> float:
     return duration_ns / 1_000_000_000
 
 
-def forget_pruned(validator: Any) -> None:
+def prune_ledger(validator: Any) -> None:
     """Make a validator's ledger, which no other validator shares, forget the pruned blocks."""
     chain = validator.chain
     chain.ledger.forget(((chain.tree.lowest_height, chain.tree.highest_height()),))
@@ -182,7 +182,7 @@ class LiveNode:
     async def open(self) -> None:
         """Listen on the validator's address, and start connecting to every peer."""
         self.life += 1
-        self._server = await asyncio.start_server(self._accepted, *self._cluster.address(self.id))
+        self._server = await asyncio.start_server(self._on_accept, *self._cluster.address(self.id))
         self._cluster.ports[self.id] = self._server.sockets[0].getsockname()[1]
         self.up = True
         for peer in range(self._cluster.size):
@@ -247,7 +247,7 @@ class LiveNode:
             raise
         return reader, writer
 
-    def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def _on_accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Register a connection at once, so that `close` finds it before its task has begun."""
         if self.up and len(self._incoming) < 2 * self._cluster.size:
             self._incoming[writer] = asyncio.create_task(self._take(reader, writer))
@@ -300,7 +300,7 @@ class LiveNode:
             if limits.stakeless_ppm:
                 await self._in_turn(sender, content)
             else:
-                self._arrived(sender, content)
+                self._on_frame(sender, content)
             if self._shut_outs.holds(sender, self._cluster.now_ns()):
                 return
             # A peer that always has more to read must not keep timers and other peers waiting.
@@ -328,7 +328,7 @@ class LiveNode:
         since_ns = time.thread_time_ns()
         if not handled.cancelled():
             try:
-                self._arrived(sender, content)
+                self._on_frame(sender, content)
             except Exception as error:
                 handled.set_exception(error)
             else:
@@ -339,7 +339,7 @@ class LiveNode:
 
     def _blame(self, peer: int) -> None:
         if self._shut_outs.blame(peer, self._cluster.now_ns()):
-            self._observed(Rejected(peer, "peer", SHUT_OUT))
+            self._on_observation(Rejected(peer, "peer", SHUT_OUT))
 
     def _longest_frame(self, start: bytes) -> int:
         return _ENCODING_FACTOR * self._limits.of(self._kind_in(start))
@@ -347,10 +347,10 @@ class LiveNode:
     def _kind_in(self, start: bytes) -> type:
         return kind_in(start)
 
-    def _arrived(self, sender: int, content: bytes) -> None:
-        self._deliver(sender, self._decoded(sender, content, MESSAGE))
+    def _on_frame(self, sender: int, content: bytes) -> None:
+        self._deliver(sender, self._decode(sender, content, MESSAGE))
 
-    def _decoded(self, sender: int, content: bytes, codec: Codec) -> Message:
+    def _decode(self, sender: int, content: bytes, codec: Codec) -> Message:
         """Decode a peer's message. Raises Malformed, also if the message exceeds a limit."""
         since_ns = time.thread_time_ns()
         message: Message = decode(content, codec)
@@ -366,13 +366,13 @@ class LiveNode:
         work_ns = time.thread_time_ns() - since_ns
         self._shares.charge(peer, now_ns, work_ns)
 
-    def _holds(self, sender: int, message: Message) -> bool:
+    def _verify(self, sender: int, message: Message) -> bool:
         return not self.edge.needs_verification(sender) or self.edge.verify(sender, message)
 
     def _deliver(self, sender: int, message: Message) -> None:
         """Verify the signatures of a message that has arrived, and pass it to the validator."""
         since_ns = time.thread_time_ns()
-        verified = sender == self.id or self._holds(sender, message)
+        verified = sender == self.id or self._verify(sender, message)
         if not verified:
             self._blame(sender)
         if type(message) is BlocksResponse:
@@ -408,19 +408,19 @@ class LiveNode:
             if action is not None:
                 action(effect)
             else:
-                self._observed(effect)
+                self._on_observation(effect)
 
     # -- effects out --------------------------------------------------------------------------
 
-    def _observed(self, effect: Any) -> None:
+    def _on_observation(self, effect: Any) -> None:
         if type(effect) is EpochChanged:
-            forget_pruned(self.validator)
+            prune_ledger(self.validator)
         elif type(effect) is Dropped and effect.refs:
             self._cluster.payload.give_back(self.id, effect.refs)
         self._cluster.observed(self, effect)
 
     def _send(self, effect: Send) -> None:
-        message = self._signed(effect.message)
+        message = self._sign_once(effect.message)
         if isinstance(message, Again):
             message = self._limits.shortened(message)
         if effect.to == self.id:
@@ -434,7 +434,7 @@ class LiveNode:
             self._deliver(self.id, message)
 
     def _broadcast(self, effect: Broadcast) -> None:
-        message = self._signed(effect.message)
+        message = self._sign_once(effect.message)
         self._sequence += 1
         others = [peer for peer in range(self._cluster.size) if peer != self.id]
         number = self.id << 32 | self._sequence
@@ -445,7 +445,7 @@ class LiveNode:
         for peer in order:
             self._queue(peer, message)
 
-    def _signed(self, message: Message) -> Message:
+    def _sign_once(self, message: Message) -> Message:
         """Add this validator's signatures to a message, only once if it is sent repeatedly."""
         if self._signed_last is None or self._signed_last[0] is not message:
             owes = self.edge.needs_signature(self.id, message)
@@ -476,9 +476,9 @@ class LiveNode:
             armed.cancel()
         loop = asyncio.get_running_loop()
         delay_s = seconds(effect.delay_ns)
-        self._timers[purpose] = loop.call_later(delay_s, self._timer_due, effect.timer_id)
+        self._timers[purpose] = loop.call_later(delay_s, self._on_timer, effect.timer_id)
 
-    def _timer_due(self, timer_id: tuple[int, int, str]) -> None:
+    def _on_timer(self, timer_id: tuple[int, int, str]) -> None:
         del self._timers[timer_id[2]]
         self.handle(TimerFired(timer_id))
 
@@ -497,13 +497,15 @@ class LiveNode:
         if ready_ns <= now_ns:
             self._answers.append(answer)
         elif ready_ns < NEVER:
-            self._after(ready_ns - now_ns, lambda: self.handle(answer))
+            self._call_later(ready_ns - now_ns, lambda: self.handle(answer))
 
-    def _after(self, wait_ns: int, act: Callable[[], None]) -> None:
+    def _call_later(self, wait_ns: int, act: Callable[[], None]) -> None:
         """Call `act` after `wait_ns`, unless the validator goes down first."""
-        self._later[act] = asyncio.get_running_loop().call_later(seconds(wait_ns), self._due, act)
+        self._later[act] = asyncio.get_running_loop().call_later(
+            seconds(wait_ns), self._on_due, act
+        )
 
-    def _due(self, act: Callable[[], None]) -> None:
+    def _on_due(self, act: Callable[[], None]) -> None:
         del self._later[act]
         act()
 

@@ -23,7 +23,7 @@ from sim.engine.transport.paths import NetworkPaths
 from sim.engine.validators.peer_limits import limits_of
 from sim.engine.validators.processes import CopyDraws
 from sim.live import line
-from sim.live.framing import Framing, stamped, unstamped
+from sim.live.framing import Framing, add_stamp, split_stamp
 from sim.live.links import EmulatedLinks, Write
 from sim.live.node import LiveNode, NodeEnvironment, payload_of, seconds
 from sim.live.plan import LivePlan, downtimes
@@ -73,14 +73,14 @@ class ProcessNode(LiveNode):
         self, process: ValidatorProcess, signer: RealSigner, disk: IO[bytes] | None
     ) -> None:
         self._resolved, self._report = resolved, report = process.resolved, process.report
-        core: Any = resolved.nodes[report.me].validator
-        super().__init__(core, Signatures(signer, 0), signer, process, limits_of(resolved))
+        validator: Any = resolved.nodes[report.me].validator
+        super().__init__(validator, Signatures(signer, 0), signer, process, limits_of(resolved))
         self._links: EmulatedLinks | None = None
         if process.plan.holds_back:
-            self._links = EmulatedLinks(resolved, self.id, process.now_ns, self._after)
+            self._links = EmulatedLinks(resolved, self.id, process.now_ns, self._call_later)
         self._disk = disk
         self._real = signer
-        self._framing = Framing(core, has_clients=resolved.scenario.clients is not None)
+        self._framing = Framing(validator, has_clients=resolved.scenario.clients is not None)
         self._draws = CopyDraws(resolved.chance, self.id, process.size)
         injections = fault_injections(resolved.scenario, resolved.census)
         rules = link_rules(resolved.scenario, resolved.census, injections)
@@ -97,7 +97,7 @@ class ProcessNode(LiveNode):
         """Return this thread's CPU time, less what has been charged to measured steps."""
         return time.thread_time_ns() - self._booked_ns
 
-    def _book(self, cost: str, since_ns: int, count: int = 1) -> int:
+    def _charge_step(self, cost: str, since_ns: int, count: int = 1) -> int:
         """Charge the CPU time since `since_ns` to the kind of step `cost`, and return that time."""
         spent_ns = self._clock_ns() - since_ns
         self._booked_ns += spent_ns
@@ -121,19 +121,19 @@ class ProcessNode(LiveNode):
     def _kind_in(self, start: bytes) -> type:
         return self._framing.kind_in(start)
 
-    def _arrived(self, sender: int, content: bytes) -> None:
-        due_ns, body = unstamped(content)
+    def _on_frame(self, sender: int, content: bytes) -> None:
+        due_ns, body = split_stamp(content)
         if self._links is not None and not body:
             self._links.announce(sender, due_ns, content)
             return
         since_ns = self._clock_ns()
-        message = self._decoded(sender, body, self._framing.codec)
+        message = self._decode(sender, body, self._framing.codec)
         if proposed_block(message):
-            self._book("block", since_ns, 0)
+            self._charge_step("block", since_ns, 0)
         if self._links is not None:
             self._links.receive(sender, due_ns, content, lambda: self._deliver(sender, message))
         elif (wait_ns := due_ns - self._cluster.now_ns()) > 0:
-            self._after(wait_ns, lambda: self._deliver(sender, message))
+            self._call_later(wait_ns, lambda: self._deliver(sender, message))
         else:
             self._deliver(sender, message)
 
@@ -142,22 +142,22 @@ class ProcessNode(LiveNode):
         since_ns = self._clock_ns()
         super()._deliver(sender, message)
         if proposed_block(message):
-            self._book("block", since_ns)
+            self._charge_step("block", since_ns)
 
     def handle(self, event: Event) -> None:
         since_ns = self._clock_ns()
         before = len(self._report.proposals)
         super().handle(event)
         if made := len(self._report.proposals) - before:
-            self._book("propose", since_ns, made)
+            self._charge_step("propose", since_ns, made)
 
-    def _holds(self, sender: int, message: Message) -> bool:
+    def _verify(self, sender: int, message: Message) -> bool:
         moment = self._cluster.now_ns() // PACE_NS
         before = self._real.verified
         since_ns = self._clock_ns()
-        holds = super()._holds(sender, message)
+        holds = super()._verify(sender, message)
         if count := self._real.verified - before:
-            self._report.pace_ns[moment] += self._book("verify", since_ns, count)
+            self._report.pace_ns[moment] += self._charge_step("verify", since_ns, count)
             self._report.verified[moment] += count
         return holds
 
@@ -167,7 +167,7 @@ class ProcessNode(LiveNode):
             self._report.proposals.setdefault(block.id, facts)
         since_ns = self._clock_ns()
         signed = super()._sign(message)
-        self._book("sign", since_ns)
+        self._charge_step("sign", since_ns)
         if self._disk is not None:
             began_ns = time.monotonic_ns() - time.thread_time_ns()
             os.pwrite(self._disk.fileno(), self.persisted or _PAGE, 0)
@@ -184,7 +184,7 @@ class ProcessNode(LiveNode):
             write(0, True, b"")
         else:
             self._send_late(to, message, len(body), write)
-        self._book("send", since_ns)
+        self._charge_step("send", since_ns)
 
     def _send_late(self, to: int, message: Message, size_bytes: int, write: Write) -> None:
         """Send a message over the scenario's link, unless a rule drops it."""
@@ -207,7 +207,7 @@ class ProcessNode(LiveNode):
         self, to: int | None, length: int, body: bytes, due_ns: int, is_whole: bool, end: bytes
     ) -> None:
         """Write a message or its announcement. It is only counted if `to` is None."""
-        content = stamped(due_ns, length, body + end) if is_whole else stamped(due_ns, 0, end)
+        content = add_stamp(due_ns, length, body + end) if is_whole else add_stamp(due_ns, 0, end)
         self._report.sent_bytes += len(content)
         if to is not None and self.lines[to].worth_trying.is_set():
             self.lines[to].send(content)
@@ -223,26 +223,28 @@ class ValidatorProcess(NodeEnvironment):
         super().__init__(resolved.first.root, len(book), order_key, payload_of(resolved))
         self.plan = plan
         self.resolved = resolved
-        self._book = book
+        self._charge_step = book
         self.report = ProcessReport(me)
         self.report.epochs[0] = (resolved.first.weights.weights, resolved.first.quorum, 0)
         self._failure: asyncio.Future[None]
 
     def address(self, node: int) -> tuple[str, int]:
-        return self._book[node]
+        return self._charge_step[node]
 
     def failed(self, error: BaseException) -> None:
         if not self._failure.done():
             self._failure.set_exception(error)
 
     def observed(self, node: LiveNode, observation: Any) -> None:
-        core = node.validator
+        validator = node.validator
         if type(observation) is Committed:
             self.report.commits.append((node.handled_ns, observation.block, observation.height))
-            held: Callable[..., Block] = core.chain.tree.get if self.resolved.ledger else core.block
+            held: Callable[..., Block] = (
+                validator.chain.tree.get if self.resolved.ledger else validator.block
+            )
             self.payload.commit(held(observation.block), node.handled_ns)
         elif type(observation) is EpochChanged:
-            new = core.chain.epoch
+            new = validator.chain.epoch
             self.report.epochs[new.epoch] = (new.weights.weights, new.quorum, new.root_height)
 
     async def _until(self, when_ns: int) -> None:

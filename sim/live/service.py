@@ -31,10 +31,10 @@ from sim.engine.validators.peer_limits import limits_of
 from sim.live import line
 from sim.live.codec import STATE, Malformed, encode
 from sim.live.deployed import TEST_BED, Address, network_id, only_simulated
-from sim.live.framing import Framing, stamped, unstamped
+from sim.live.framing import Framing, add_stamp, split_stamp
 from sim.live.journal import Journal
 from sim.live.metrics import StatusServer, ValidatorMetrics
-from sim.live.node import HOST, LiveNode, NodeEnvironment, forget_pruned, payload_of
+from sim.live.node import HOST, LiveNode, NodeEnvironment, payload_of, prune_ledger
 from sim.live.plan import LiveError, signer_of
 from sim.live.records import SCHEMA, Records
 from sim.protocol.effects import (
@@ -118,7 +118,7 @@ class _Durable:
             if type(effect) is Persist:
                 self.persisted = encode(effect.state, STATE)
             elif type(effect) is EpochChanged:
-                forget_pruned(self.core)
+                prune_ledger(self.core)
             elif isinstance(effect, Committed | SnapshotInstalled):
                 self.height = effect.height
                 if block := self.block(effect.block):
@@ -132,9 +132,9 @@ class _ServiceNode(LiveNode):
     def __init__(self, service: ValidatorService, framing: Framing) -> None:
         resolved = service.resolved
         signer = signer_of(resolved.scenario)
-        core = service.state.core
+        validator = service.state.core
         limits = limits_of(resolved)
-        super().__init__(core, Signatures(signer, 0), signer, service, limits)
+        super().__init__(validator, Signatures(signer, 0), signer, service, limits)
         self._service = service
         self._framing = framing
         self._actions[Persist] = lambda _: None  # `_Durable.step` has kept the state.
@@ -151,10 +151,10 @@ class _ServiceNode(LiveNode):
     def _kind_in(self, start: bytes) -> type:
         return self._framing.kind_in(start)
 
-    def _arrived(self, sender: int, content: bytes) -> None:
+    def _on_frame(self, sender: int, content: bytes) -> None:
         since_ns = time.thread_time_ns()
-        start_ns, body = unstamped(content)
-        message = self._decoded(sender, body, self._framing.codec) if body else None
+        start_ns, body = split_stamp(content)
+        message = self._decode(sender, body, self._framing.codec) if body else None
         height = None if body else int.from_bytes(content[-_HEARTBEAT_BYTES:], "big")
         self._service.heard(sender, start_ns, height)
         if message is None:
@@ -177,7 +177,7 @@ class _ServiceNode(LiveNode):
         return signed
 
     def _queue(self, to: int, message: Message) -> None:
-        content = stamped(self._service.journal.start_ns, *self._framing.body(message))
+        content = add_stamp(self._service.journal.start_ns, *self._framing.body(message))
         self._service.metrics.counts.update(
             {("consensus_messages", ""): 1, ("consensus_bytes", ""): len(content)}
         )
@@ -189,7 +189,7 @@ class _ServiceNode(LiveNode):
         body = height.to_bytes(_HEARTBEAT_BYTES, "big")
         for queue in self.lines.values():
             if queue.is_open:
-                queue.send(stamped(self._service.journal.start_ns, 0, body))
+                queue.send(add_stamp(self._service.journal.start_ns, 0, body))
 
 
 class ValidatorService(NodeEnvironment):
@@ -244,8 +244,8 @@ class ValidatorService(NodeEnvironment):
         ]
 
     def _genesis(self) -> _Durable:
-        core: Any = self.resolved.nodes[self.me].validator
-        return _Durable(core, payload_of(self.resolved, _Clients))
+        validator: Any = self.resolved.nodes[self.me].validator
+        return _Durable(validator, payload_of(self.resolved, _Clients))
 
     def address(self, node: int) -> tuple[str, int]:
         return self._listen if node == self.me else self._peers[node].host, self._peers[node].port
@@ -279,12 +279,12 @@ class ValidatorService(NodeEnvironment):
         except OSError as error:  # The caller would take a failed write for a lost connection.
             self.failed(error)
 
-    def _awaited(self) -> list[int]:
+    def _awaited_peers(self) -> list[int]:
         return [peer for peer in self._senders if peer not in self._heard_s or self.is_silent(peer)]
 
     def _start_if_complete(self) -> None:
         is_late = time.monotonic() - self._opened_s > START_PATIENCE_S
-        missing = len(self._awaited())
+        missing = len(self._awaited_peers())
         if not missing or (is_late and 3 * missing < self.size):
             self._start(time.time_ns())
 
@@ -401,7 +401,7 @@ class ValidatorService(NodeEnvironment):
     def _readiness(self) -> tuple[bool, str]:
         """Return whether the validator takes part in the network, and a sentence on its state."""
         height = self.state.height
-        silent = ", ".join(map(str, self._awaited()))
+        silent = ", ".join(map(str, self._awaited_peers()))
         peers = f"; no heartbeat from validator {silent}" if silent else ""
         if self._refusals().keys() & {"wrong_greeting", "other_start"} and silent:
             peers += "; a peer has another scenario, list of peers, or start of the network"
@@ -468,9 +468,9 @@ class ValidatorService(NodeEnvironment):
         }
         async with AsyncExitStack() as ends:
             ends.push_async_callback(self._node.close)
-            with _listening(listen, own.metrics_port, "metrics"):
+            with _explain_bind_error(listen, own.metrics_port, "metrics"):
                 ends.callback((await StatusServer(pages).listen(listen, own.metrics_port)).close)
-            with _listening(listen, own.port, "validators"):
+            with _explain_bind_error(listen, own.port, "validators"):
                 await self._node.open()
             log.info(
                 "validator %d of %d (%s) listens on %s: port %d for peers, port %d for %s",
@@ -491,7 +491,7 @@ class ValidatorService(NodeEnvironment):
 
 
 @contextmanager
-def _listening(host: str, port: int, key: str) -> Iterator[None]:
+def _explain_bind_error(host: str, port: int, key: str) -> Iterator[None]:
     """Turn a failure to listen on the port that `clouds.ports.KEY` sets into a LiveError."""
     try:
         yield

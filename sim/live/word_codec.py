@@ -29,14 +29,14 @@ from sim.protocol.words import DEEPEST, Again, Certificate, Missing, Phase, fits
 _BYTES = at_most(MAX_BODY_BYTES, 4)
 
 
-def _mapped(shape: Codec, out: Callable[[Any], Any], back: Callable[[Any], Any]) -> Codec:
+def _adapt(shape: Codec, out: Callable[[Any], Any], back: Callable[[Any], Any]) -> Codec:
     return Codec(
         lambda value, to, depth: shape.write(out(value), to, depth),
         lambda source, depth: back(shape.read(source, depth)),
     )
 
 
-def _row(*shapes: Codec) -> Codec:
+def _tuple(*shapes: Codec) -> Codec:
     """Return a codec for a tuple of fixed length."""
 
     def write(value: Any, out: bytearray, depth: int) -> None:
@@ -73,7 +73,7 @@ def _either(kinds: Sequence[Any], shape_of: Callable[[Any], Codec]) -> Codec:
     return Codec(write, read)
 
 
-_WHOLE = _mapped(
+_WHOLE = _adapt(
     at_most(255, 1),
     lambda value: value.to_bytes(value.bit_length() // 8 + 1, "big", signed=True),
     lambda body: int.from_bytes(body, "big", signed=True),
@@ -103,11 +103,11 @@ def codec_of(phases: tuple[Phase, ...]) -> Codec:
             return _either(kinds, shape_of)
         if get_origin(holds) is not tuple:
             raise TypeError(f"a Word whose value has the type {holds} cannot be sent")
-        return many(shape_of(kinds[0])) if kinds[-1] is Ellipsis else _row(*map(shape_of, kinds))
+        return many(shape_of(kinds[0])) if kinds[-1] is Ellipsis else _tuple(*map(shape_of, kinds))
 
     proof = many(_either((Certificate, *phases), shape_of))
     signed = {"signers": BITMAP, "signatures": many(SIGNATURE)}
-    heard = many(_row(phase, NUMBER, NUMBER, BITMAP, NUMBER))
+    heard = many(_tuple(phase, NUMBER, NUMBER, BITMAP, NUMBER))
     known: dict[Any, Codec] = {
         bytes: _BYTES,
         int: _WHOLE,

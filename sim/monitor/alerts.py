@@ -63,23 +63,23 @@ class AlertEvaluator:
                         # evaluation.
                         states[series].history.append((self._seen_ns, 0))
             for series, state in states.items():
-                self._judge(rule, series, state, now_ns, seen.get(series), divisor)
+                self._evaluate_rule(rule, series, state, now_ns, seen.get(series), divisor)
         self._seen_ns = now_ns
 
     def firing(self, severity: str | None = None) -> list[tuple[str, str]]:
         """Return (rule, series) of the firing alerts in rule order, optionally of one severity."""
         return [
             (rule.name, series)
-            for rule, series, _ in self._fired()
+            for rule, series, _ in self._active_alerts()
             if severity in (None, rule.severity)
         ]
 
     def finish(self) -> None:
         """Write the alerts that are still firing at the end of the run."""
-        for rule, series, state in self._fired():
-            self._row(rule, series, state, OPEN)
+        for rule, series, state in self._active_alerts():
+            self._write_row(rule, series, state, OPEN)
 
-    def _fired(self) -> Iterator[tuple[AlertRule, str, _State]]:
+    def _active_alerts(self) -> Iterator[tuple[AlertRule, str, _State]]:
         """Yield the alerts that are firing now, in rule order."""
         for rule, states in zip(self._rules, self._states, strict=True):
             for series, state in states.items():
@@ -95,7 +95,7 @@ class AlertEvaluator:
         _push(per.history, now_ns, total, rule.window_ns)
         return max(1, total - per.history[0][1])
 
-    def _judge(
+    def _evaluate_rule(
         self,
         rule: AlertRule,
         series: str,
@@ -105,12 +105,12 @@ class AlertEvaluator:
         divisor: int | None,
     ) -> None:
         value = _value(rule, state, now_ns, current, divisor)
-        holds = value is not None and _beyond(rule, value)
+        holds = value is not None and _is_breached(rule, value)
         if rule.when == "below" and now_ns < rule.window_ns:
             holds = False
         if not holds:
             if state.fired_ns != OPEN:
-                self._row(rule, series, state, now_ns)
+                self._write_row(rule, series, state, now_ns)
             state.since_ns = state.fired_ns = OPEN
             return
         assert value is not None
@@ -123,7 +123,7 @@ class AlertEvaluator:
         worse = max if rule.when == "above" else min
         state.worst = worse(state.worst, value)
 
-    def _row(self, rule: AlertRule, series: str, state: _State, resolved_ns: int) -> None:
+    def _write_row(self, rule: AlertRule, series: str, state: _State, resolved_ns: int) -> None:
         self._write(
             rule=rule.name,
             severity=rule.severity,
@@ -139,7 +139,7 @@ class AlertEvaluator:
         )
 
 
-def _beyond(rule: AlertRule, value: int) -> bool:
+def _is_breached(rule: AlertRule, value: int) -> bool:
     limit = threshold_of(rule)
     return value > limit if rule.when == "above" else value < limit
 
@@ -212,13 +212,13 @@ def promql(rule: AlertRule) -> str:
     selected = f"{exported_name(rule.metric)}{chosen}"
     window = f"{rule.window_ns // GRID_NS}s"
     if rule.over == "increase":
-        text = _grown(selected, rule.window_ns, whole=rule.when == "below")
+        text = _increase(selected, rule.window_ns, whole=rule.when == "below")
     elif rule.over == "last":
         text = selected
     else:
         text = f"{rule.over}_over_time({selected}[{window}])"
     if rule.per is not None:
-        below = f"clamp_min(sum({_grown(exported_name(rule.per), rule.window_ns)}), 1)"
+        below = f"clamp_min(sum({_increase(exported_name(rule.per), rule.window_ns)}), 1)"
         # Both sides are summed over all validators that are scraped.
         by = f" by ({metric.label})" if metric.label else ""
         text = f"sum({text}){by} /{' on() group_left()' if by else ''} {below}"
@@ -227,7 +227,7 @@ def promql(rule: AlertRule) -> str:
     return f"{text} {sign} {exported_value(dimension, threshold_of(rule))}"
 
 
-def _grown(counter: str, window_ns: int, *, whole: bool = False) -> str:
+def _increase(counter: str, window_ns: int, *, whole: bool = False) -> str:
     """Return PromQL for a counter's growth. With `whole`, the counter must span the window."""
     # `last_over_time` bridges failed scrapes, after which the whole value would count as growth.
     # Adding 0 drops the metric's name, as subtracting does.

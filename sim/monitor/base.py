@@ -87,20 +87,20 @@ class Violation:
             else value
             for key, value in self.proof.items()
         }
-        return f"{self.monitor} broken at {when}{where}{times}: {_facts(proof)}"
+        return f"{self.monitor} broken at {when}{where}{times}: {_format_proof(proof)}"
 
 
-def _facts(proof: Mapping[str, Any]) -> str:
+def _format_proof(proof: Mapping[str, Any]) -> str:
     """Format a proof as text, with its reason first and with abbreviated ids."""
-    rest = [_fact(key, value) for key, value in sorted(proof.items()) if key != "why"]
+    rest = [_format_fact(key, value) for key, value in sorted(proof.items()) if key != "why"]
     return ", ".join([proof["why"], *rest] if "why" in proof else rest)
 
 
-def _fact(key: str, value: Any) -> str:
+def _format_fact(key: str, value: Any) -> str:
     if key.endswith("_ns") and isinstance(value, int):
         return f"{key.removesuffix('_ns')} {DURATION.approximate(value)}"
     if isinstance(value, Mapping):
-        return f"{key} ({_facts(value)})"
+        return f"{key} ({_format_proof(value)})"
     if isinstance(value, str) and len(value) == _WHOLE_ID:
         return f"{key} {value[:_ID_DIGITS]}"
     return f"{key} {value}"

@@ -68,9 +68,9 @@ class OrphansReturned(Monitor):
     def finish(self, now_ns: int) -> None:
         for node, chain in self._chains.items():
             if self._owed.get(node):
-                self._ended_on(now_ns, node, chain.tree, self._owed[node])
+                self._check_final_chain(now_ns, node, chain.tree, self._owed[node])
 
-    def _ended_on(
+    def _check_final_chain(
         self, now_ns: int, node: int, tree: BlockTree, owed: dict[PayloadRef, tuple[int, int]]
     ) -> None:
         held = {ref for block in tree.path(tree.final.id, 0, 1 << 30) for ref in block.payload}
@@ -103,16 +103,16 @@ class ConflictNoticed(Monitor):
 
     def __init__(self, context: MonitorContext) -> None:
         super().__init__(context)
-        self._told: tuple[int, int, Forked] | None = None
+        self._first_report: tuple[int, int, Forked] | None = None
 
     def _forked(self, node: int, now_ns: int, seen: Forked) -> None:
-        if seen.kind == "finality" and self._told is None:
-            self._told = node, now_ns, seen
+        if seen.kind == "finality" and self._first_report is None:
+            self._first_report = node, now_ns, seen
 
     def finish(self, now_ns: int) -> None:
-        if self._told is None or self._context.conflict_ns is not None:
+        if self._first_report is None or self._context.conflict_ns is not None:
             return
-        node, since_ns, fork = self._told
+        node, since_ns, fork = self._first_report
         block, other = fork.branches[:2]
         self._fire(NOBODY, now_ns, since_ns, validator=node, block=block, other_block=other)
 

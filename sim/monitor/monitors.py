@@ -22,14 +22,7 @@ from sim.monitor import (
     votes,
     waits,
 )
-from sim.monitor.base import (
-    Handler,
-    Monitor,
-    MonitorContext,
-    Violation,
-    handlers_of,
-    remember,
-)
+from sim.monitor.base import Handler, Monitor, MonitorContext, Violation, handlers_of, remember
 from sim.monitor.progress import (
     ByteConservation,
     Liveness,

@@ -23,15 +23,15 @@ class SaidOnce(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return context.baseline
 
-    def _word(self, node: int, now_ns: int, word: Word) -> None:
-        if word.durable or not self._context.accountable >> node & 1:
+    def _word(self, node: int, now_ns: int, message: Word) -> None:
+        if message.durable or not self._context.accountable >> node & 1:
             return
-        slot = (node, type(word), word.view, word.height)
-        said = word.signed_bytes()
-        before, since_ns = first(self._shown, slot, (said, now_ns))
-        if before != said:
-            why = f"a second {type(word).__name__}, for something else"
-            self._fire(node, now_ns, since_ns, view=word.view, height=word.height, why=why)
+        slot = (node, type(message), message.view, message.height)
+        content = message.signed_bytes()
+        before, since_ns = first(self._shown, slot, (content, now_ns))
+        if before != content:
+            why = f"a second {type(message).__name__}, for something else"
+            self._fire(node, now_ns, since_ns, view=message.view, height=message.height, why=why)
 
 
 class InvariantMonitor(Monitor):

@@ -115,17 +115,17 @@ class PeerBounds(Monitor):
         trusted = self._context.accountable
         honest = [node for node in range(len(self._cores)) if trusted >> node & 1]
         if self._limits is not None and 0 < len(honest) < len(self._cores):
-            self._search(self._limits, honest[now_ns // SECOND_NS % len(honest)], now_ns)
+            self._check_retained(self._limits, honest[now_ns // SECOND_NS % len(honest)], now_ns)
 
-    def _search(self, limits: Limits, node: int, now_ns: int) -> None:
+    def _check_retained(self, limits: Limits, node: int, now_ns: int) -> None:
         """Check the number and size of the statements that a validator keeps of each attacker."""
-        core = self._cores[node]
+        validator = self._cores[node]
         trusted = self._context.accountable
-        if not isinstance(core, (Validator, Replica)):
+        if not isinstance(validator, (Validator, Replica)):
             return
         counts = Counter[int]()
         twins = Counter[bytes]()
-        for signer, kept in statements_in(core):
+        for signer, kept in statements_in(validator):
             if signer < 0 or trusted >> signer & 1:
                 continue
             size = part_size_bytes(kept, limits.sizes)
@@ -135,27 +135,27 @@ class PeerBounds(Monitor):
                 kind = kind_of(type(kept))
                 facts = {"peer": signer, "kind": kind, "bytes": size, "limit_bytes": limit}
                 self._fire(node, now_ns, now_ns - SECOND_NS, why=why, **facts)
-            if type(kept) is Block and _is_in_chain(core, kept):
+            if type(kept) is Block and _is_in_chain(validator, kept):
                 twins[kept.place] += 1
                 if twins[kept.place] <= TWINS + 1:
                     continue
             counts[signer] += 1
-        most = _most_kept(core)
+        most = _most_kept(validator)
         for signer, count in sorted(counts.items()):
             if count > most:
                 why = "it keeps too many statements of one peer"
                 self._fire(node, now_ns, 0, why=why, peer=signer, kept=count, limit=most)
 
 
-def statements_in(core: Validator | Replica) -> list[tuple[int, Any]]:
+def statements_in(validator: Validator | Replica) -> list[tuple[int, Any]]:
     """Return every signed statement that a validator holds, with its signer.
 
     The search follows all references instead of a list of stores, so it also finds a store that
     somebody adds without a limit.
     """
     found: list[tuple[int, Any]] = []
-    waiting: list[Any] = [core]
-    seen = {id(core)}
+    waiting: list[Any] = [validator]
+    seen = {id(validator)}
     while waiting:
         for held in gc.get_referents(waiting.pop()):
             kind = type(held)
@@ -174,20 +174,22 @@ def statements_in(core: Validator | Replica) -> list[tuple[int, Any]]:
     return found
 
 
-def _is_in_chain(core: Validator | Replica, block: Block) -> bool:
+def _is_in_chain(validator: Validator | Replica, block: Block) -> bool:
     """Return whether a block is one of those whose number grows only with the chain."""
-    if isinstance(core, Validator):
-        return block.id in core.chain.tree
-    held = core.blocks.held.get(block.id)
+    if isinstance(validator, Validator):
+        return block.id in validator.chain.tree
+    held = validator.blocks.held.get(block.id)
     return held is not None and held.final
 
 
-def _most_kept(core: Validator | Replica) -> int:
+def _most_kept(validator: Validator | Replica) -> int:
     """Return how many statements of one signer a validator may keep outside its chain."""
-    if isinstance(core, Validator):
+    if isinstance(validator, Validator):
         return KEPT_STATEMENTS
-    uncertified = KEPT_OF_EACH * (1 if core.chained else core.electorate.size)
+    uncertified = KEPT_OF_EACH * (1 if validator.chained else validator.electorate.size)
     per_phase = uncertified + KEPT_OF_EACH + KEPT_CERTIFICATES
     return (
-        len(phases_of(type(core.rules))) * per_phase + _KEPT_BLOCKS + core.parameters.store_blocks
+        len(phases_of(type(validator.rules))) * per_phase
+        + _KEPT_BLOCKS
+        + validator.parameters.store_blocks
     )

@@ -60,9 +60,9 @@ class QuorumOverlap(Monitor):
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
         for node, chain in chains.items():
-            self._judges_by(node, now_ns, chain.epoch)
+            self._check_parameters(node, now_ns, chain.epoch)
 
-    def _judges_by(self, node: int, now_ns: int, parameters: EpochParameters) -> None:
+    def _check_parameters(self, node: int, now_ns: int, parameters: EpochParameters) -> None:
         """Compare the parameters that validator `node` uses now with those seen in its epoch."""
         known = self._of.setdefault(parameters.epoch, [])
         for seen, weights, _ in known:
@@ -105,9 +105,9 @@ class WeightCap(Monitor):
         for node, chain in chains.items():
             if self._shown.get(chain.epoch.epoch) is not chain.epoch.weights:
                 remember(self._shown, chain.epoch.epoch, chain.epoch.weights, _EPOCHS_KEPT)
-                self._judge(node, now_ns, chain.epoch.epoch, chain.epoch.weights)
+                self._check_cap(node, now_ns, chain.epoch.epoch, chain.epoch.weights)
 
-    def _judge(self, node: int, now_ns: int, epoch: int, table: WeightTable) -> None:
+    def _check_cap(self, node: int, now_ns: int, epoch: int, table: WeightTable) -> None:
         members = sum(1 for weight in table.weights if weight)
         cap_ppm = max(self._context.cap_ppm, -(-PPM // max(1, members)))
         most = (table.total + len(table.weights)) * cap_ppm // PPM + 1

@@ -40,7 +40,7 @@ class Liveness(Monitor):
 
     def set_idle(self, now_ns: int, is_idle: bool) -> None:
         """End the present wait, because an idle period begins or ends."""
-        self._judge(NOBODY, now_ns)
+        self._check_commit_gap(NOBODY, now_ns)
         self._since_ns = max(now_ns, self._start_ns)
         self._is_idle = is_idle
 
@@ -52,13 +52,13 @@ class Liveness(Monitor):
         if seen.height <= self._height:
             return
         self._height = seen.height
-        self._judge(node, now_ns)
+        self._check_commit_gap(node, now_ns)
         self._since_ns = max(now_ns, self._start_ns)
 
     def finish(self, now_ns: int) -> None:
-        self._judge(NOBODY, now_ns)
+        self._check_commit_gap(NOBODY, now_ns)
 
-    def _judge(self, node: int, now_ns: int) -> None:
+    def _check_commit_gap(self, node: int, now_ns: int) -> None:
         waited_ns = now_ns - self._since_ns
         if waited_ns <= self._bound_ns or self._is_idle:
             return

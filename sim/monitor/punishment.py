@@ -38,7 +38,7 @@ class OffenceMonitor(Monitor):
         judged = context.offence_rules is not None and context.knows_blocks
         return judged and not context.baseline
 
-    def _first_committed(self, block_id: BlockId) -> Block | None:
+    def _take_new_block(self, block_id: BlockId) -> Block | None:
         """Return a committed block, or None if it was already seen or is no longer known."""
         if block_id in self._shown:
             return None
@@ -79,9 +79,9 @@ class DoubleVotersConvicted(OffenceMonitor):
 
     def received(self, node: int, now_ns: int, message: Message) -> None:
         if type(message) is VoteMessage:
-            self._voted(node, now_ns, message.vote)
+            self._record_vote(node, now_ns, message.vote)
 
-    def _voted(self, node: int, now_ns: int, vote: Vote) -> None:
+    def _record_vote(self, node: int, now_ns: int, vote: Vote) -> None:
         epoch, view = self._places[node]
         if vote.epoch != epoch or not view - _BEHIND <= vote.view <= view + _AHEAD:
             return
@@ -176,7 +176,7 @@ class EvidenceProposed(OffenceMonitor):
             del held[other]
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
-        block = self._first_committed(seen.block)
+        block = self._take_new_block(seen.block)
         if block is None:
             return
         for evidence in block.evidence:
@@ -215,8 +215,8 @@ class Jail(OffenceMonitor):
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         for epoch in [epoch for epoch in self._due if epoch <= seen.epoch]:
-            self._judge(epoch, self._due.pop(epoch), now_ns)
-        block = self._first_committed(seen.block)
+            self._check_due(epoch, self._due.pop(epoch), now_ns)
+        block = self._take_new_block(seen.block)
         if block is None:
             return
         oldest = block.epoch - self._rules.evidence_epochs + 1
@@ -229,7 +229,7 @@ class Jail(OffenceMonitor):
                 self._due.setdefault(block.epoch + 1, {}).setdefault(evidence.offender, now_ns)
             remember(self._punished, key, None)
 
-    def _judge(self, epoch: int, due: Mapping[int, int], now_ns: int) -> None:
+    def _check_due(self, epoch: int, due: Mapping[int, int], now_ns: int) -> None:
         before, pinned = (self._context.agreed_epoch(number) for number in (epoch - 1, epoch))
         if pinned is None or before is None or pinned.weights == before.weights:
             return
@@ -264,7 +264,7 @@ class Penalty(OffenceMonitor):
         """For each offender of this epoch: holdings, stake at risk, penalty in ppm, and time."""
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
-        block = self._first_committed(seen.block)
+        block = self._take_new_block(seen.block)
         ledger = self._context.ledger
         if block is None or ledger is None or self._context.conflict_ns is not None:
             return
@@ -277,20 +277,20 @@ class Penalty(OffenceMonitor):
             age = block.epoch - evidence.epoch
             if 0 <= age < self._rules.evidence_epochs and not self._convicted >> who & 1:
                 self._convicted |= 1 << who
-                at_stake = _staked(before, who, evidence.epoch + terms.unbonding_epochs)
-                owned = _staked(before, who) + before.free[who]
+                at_stake = _stake_of(before, who, evidence.epoch + terms.unbonding_epochs)
+                owned = _stake_of(before, who) + before.free[who]
                 self._due[who] = (owned, at_stake, terms.slash_ppm(evidence.kind), now_ns)
         if ledger.is_root(block.id):
-            total = sum(_staked(before, who) for who in range(len(before.free)))
+            total = sum(_stake_of(before, who) for who in range(len(before.free)))
             total += sum(max(0, operation.amount) for operation in block.operations)
             guilty = terms.correlation_multiplier * sum(due[1] for due in self._due.values())
             share_ppm = min(PPM, guilty * PPM // max(1, total))
-            self._judge(ledger.state(block.id).books.stake, share_ppm, block.epoch, now_ns)
+            self._check_due(ledger.state(block.id).books.stake, share_ppm, block.epoch, now_ns)
 
-    def _judge(self, after: StakeState, share_ppm: int, epoch: int, now_ns: int) -> None:
+    def _check_due(self, after: StakeState, share_ppm: int, epoch: int, now_ns: int) -> None:
         for who, (owned, at_stake, slash_ppm, since_ns) in self._due.items():
             owed = at_stake - at_stake * (PPM - slash_ppm) * (PPM - share_ppm) // (PPM * PPM)
-            paid = owned - _staked(after, who) - after.free[who]
+            paid = owned - _stake_of(after, who) - after.free[who]
             # Allow for rounding: both penalties round down once for the bonded stake and once for
             # each epoch's unbonding stake.
             if paid < owed - 2 * (min(self._rules.evidence_epochs, epoch) + 2):
@@ -299,7 +299,7 @@ class Penalty(OffenceMonitor):
         self._due.clear()
 
 
-def _staked(stake: StakeState, who: int, released_from: int = 0) -> int:
+def _stake_of(stake: StakeState, who: int, released_from: int = 0) -> int:
     """Return a validator's bonded stake, plus unbonding stake due in `released_from` or later."""
     leaving = [e for e in stake.unbonding if e.validator == who]
     return stake.bonded[who] + sum(e.amount for e in leaving if e.release_epoch >= released_from)

@@ -8,7 +8,7 @@ from typing import Final
 
 from sim.monitor.base import Monitor, MonitorContext
 from sim.protocol.effects import Committed, ViewChanged
-from sim.protocol.leader_reputation import STALE_VIEWS, Suspensions, suspended
+from sim.protocol.leader_reputation import STALE_VIEWS, Suspensions, suspended_bitmap
 from sim.protocol.pacemaker import draw_table, leader
 from sim.protocol.types import Block, EpochParameters
 
@@ -61,7 +61,9 @@ class ChainQuality(Monitor):
         rules = ledger.parameters
         for view in range(block.justify.view + 1, block.view):
             who = leader(epoch, view, rules.leader)
-            was_due = not any(suspended(each, epoch, view) >> who & 1 for each in self._recent)
+            was_due = not any(
+                suspended_bitmap(each, epoch, view) >> who & 1 for each in self._recent
+            )
             if was_due and self._is_honest(who) and (block.epoch, view) > self._unstable:
                 why = "the chain skipped the turn of an honest leader"
                 self._fire(who, now_ns, self._since_ns, why=why, epoch=block.epoch, view=view)
@@ -74,7 +76,7 @@ class ChainQuality(Monitor):
 
     def _attackers_share(self, epoch: EpochParameters, view: int, known: Suspensions) -> float:
         """Return the attackers' chance to lead a view, if none of them were suspended."""
-        away = suspended(known, epoch, view)
+        away = suspended_bitmap(known, epoch, view)
         faulty = 0
         leading = 0
         for who, weight in enumerate(draw_table(epoch).weights):

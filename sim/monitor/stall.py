@@ -30,44 +30,47 @@ def short_name(block: bytes) -> str:
 
 
 def explain_stall(
-    cores: Mapping[int, Any], name: Namer = short_name, cite: Citer = str
+    validators: Mapping[int, Any], name: Namer = short_name, cite: Citer = str
 ) -> list[str]:
     """Return clauses that say where validators stand, what they are locked on and what is missing.
 
-    `cores` has the state machines of the honest validators that are running, by id. `name` names a
+    `validators` has the state machines of the running honest validators, by id. `name` names a
     block, given its id, and `cite` a validator.
     """
-    if not cores:
+    if not validators:
         return ["no honest validator is running"]
-    if all(hasattr(core, "whereabouts") for core in cores.values()):
-        return _grouped(((me, core.whereabouts()) for me, core in cores.items()), "is", "are", cite)
-    found = _grouped(((me, _view(core)) for me, core in cores.items()), "is", "are", cite)
-    if all(isinstance(core, Replica) for core in cores.values()):
-        locks = [(me, text) for me, core in cores.items() for text in _locks(core, name)]
-        short = [*_unproposed(cores), *_unvoted(cores), *_short_quorums(cores, name, cite)]
+    if all(hasattr(each, "whereabouts") for each in validators.values()):
+        positions = ((me, each.whereabouts()) for me, each in validators.items())
+        return _group(positions, "is", "are", cite)
+    found = _group(((me, _view(each)) for me, each in validators.items()), "is", "are", cite)
+    if all(isinstance(each, Replica) for each in validators.values()):
+        locks = [(me, text) for me, each in validators.items() for text in _locks(each, name)]
+        short = [
+            *_missing_proposals(validators),
+            *_missing_votes(validators),
+            *_short_quorums(validators, name, cite),
+        ]
     else:
-        locks = [(me, _highest_certificate(core, name)) for me, core in cores.items()]
-        short = [_short_of_timeouts(cores)]
-    return [*found, *_grouped(locks, "is", "are", cite), *filter(None, short)]
+        locks = [(me, _highest_certificate(each, name)) for me, each in validators.items()]
+        short = [_short_of_timeouts(validators)]
+    return [*found, *_group(locks, "is", "are", cite), *filter(None, short)]
 
 
-def _listed(ids: Iterable[int], cite: Citer) -> str:
+def _list_ids(ids: Iterable[int], cite: Citer) -> str:
     ordered = sorted(ids)
     more = f" and {len(ordered) - _MOST_IDS} more" if len(ordered) > _MOST_IDS else ""
     noun = "validators" if len(ordered) > 1 else "validator"
     return f"{noun} {', '.join(map(cite, ordered[:_MOST_IDS]))}{more}"
 
 
-def _grouped(
-    facts: Iterable[tuple[int, str]], singular: str, plural: str, cite: Citer
-) -> list[str]:
+def _group(facts: Iterable[tuple[int, str]], singular: str, plural: str, cite: Citer) -> list[str]:
     """Join the validators of which the same is true into one clause, the largest groups first."""
     groups: dict[str, list[int]] = {}
     for me, text in facts:
         groups.setdefault(text, []).append(me)
     largest = sorted(groups.items(), key=lambda group: -len(group[1]))
     found = [
-        f"{_listed(ids, cite)} {plural if ids[1:] else singular} {text}" for text, ids in largest
+        f"{_list_ids(ids, cite)} {plural if ids[1:] else singular} {text}" for text, ids in largest
     ]
     rest = len(found) - _MOST_GROUPS
     return [*found[:_MOST_GROUPS], f"{rest} smaller groups differ"] if rest > 1 else found
@@ -77,24 +80,24 @@ def _place(view: int, height: int) -> str:
     return f"view {view}" + (f" of height {height}" if height else "")
 
 
-def _view(core: Any) -> str:
-    if core.halted:
+def _view(validator: Any) -> str:
+    if validator.halted:
         return "halted after conflicting commits"
-    if isinstance(core, Replica):
-        return f"in {_place(core.view, core.epoch)}"
-    return f"in view {core.view} of epoch {core.epoch}"
+    if isinstance(validator, Replica):
+        return f"in {_place(validator.view, validator.epoch)}"
+    return f"in view {validator.view} of epoch {validator.epoch}"
 
 
 # Protocols that are written as `Rules`
 
 
-def _locks(core: Replica, name: Namer) -> Iterator[str]:
+def _locks(validator: Replica, name: Namer) -> Iterator[str]:
     """Describe what a validator's rules keep above its final block."""
-    final = core.heard.final
-    for key, value in vars(core.rules).items():
+    final = validator.heard.final
+    for key, value in vars(validator.rules).items():
         is_lock = "lock" in key.lower().replace("block", "").replace("clock", "")
         if isinstance(value, Certificate) and value.value not in (final.id, NIL, YES):
-            if core.heard.age(value.view, value.height) < 0:
+            if validator.heard.age(value.view, value.height) < 0:
                 proof = f"{value.phase.__name__} certificate of view {value.view}"
                 yield f"locked on {name(value.value)} (`{key}`: {proof})"
         elif isinstance(value, Block) and value.height > final.height:
@@ -105,40 +108,42 @@ def _locks(core: Replica, name: Namer) -> Iterator[str]:
             yield f"locked on {shown}"
 
 
-def _open_messages(cores: Mapping[int, Replica]) -> list[Word]:
+def _open_messages(validators: Mapping[int, Replica]) -> list[Word]:
     """Return the messages that the validators have signed since their last final blocks."""
     return [
-        word
-        for core in cores.values()
-        for word in core.mine.values()
-        if core.heard.age(word.view, word.height) < 0
-        or (core.epoch == 0 < word.height and word.view > core.heard.final.view)
+        message
+        for each in validators.values()
+        for message in each.mine.values()
+        if each.heard.age(message.view, message.height) < 0
+        or (each.epoch == 0 < message.height and message.view > each.heard.final.view)
     ]
 
 
-def _unproposed(cores: Mapping[int, Replica]) -> Iterator[str]:
+def _missing_proposals(validators: Mapping[int, Replica]) -> Iterator[str]:
     """Yield a finding if no honest leader has proposed for a whole rotation of leaders."""
-    words = _open_messages(cores)
-    size = next(iter(cores.values())).electorate.size
-    last = max((word.view for word in words if isinstance(word, BlockWord)), default=0)
-    last = last or max(0 if core.epoch else core.heard.final.view for core in cores.values())
-    if max(core.view for core in cores.values()) > last + size:
+    messages = _open_messages(validators)
+    size = next(iter(validators.values())).electorate.size
+    last = max((message.view for message in messages if isinstance(message, BlockWord)), default=0)
+    last = last or max(0 if each.epoch else each.heard.final.view for each in validators.values())
+    if max(each.view for each in validators.values()) > last + size:
         yield "no honest leader has proposed a block" + (f" since view {last}" if last else "")
 
 
-def _unvoted(cores: Mapping[int, Replica]) -> Iterator[str]:
+def _missing_votes(validators: Mapping[int, Replica]) -> Iterator[str]:
     """Yield a finding if only their proposers voted for the latest blocks of honest leaders."""
-    signed = [word for core in cores.values() for word in core.mine.values()]
+    signed = [message for each in validators.values() for message in each.mine.values()]
     voters: dict[bytes, set[int]] = {}
-    for word in signed:
-        if isinstance(word, Ballot) and word.value not in (NIL, YES):
-            voters.setdefault(word.value, set()).add(word.by)
+    for message in signed:
+        if isinstance(message, Ballot) and message.value not in (NIL, YES):
+            voters.setdefault(message.value, set()).add(message.by)
     if not voters:
         return  # The votes of this protocol may not name blocks.
-    current = min(core.view for core in cores.values())
-    proposals = [w for w in _open_messages(cores) if isinstance(w, BlockWord) and w.view < current]
+    current = min(each.view for each in validators.values())
+    proposals = [
+        w for w in _open_messages(validators) if isinstance(w, BlockWord) and w.view < current
+    ]
     voted = [w.view for w in proposals if voters.get(w.value.id, set()) - {w.by}]
-    views = {word.view for word in proposals if word.view > max(voted, default=-1)}
+    views = {message.view for message in proposals if message.view > max(voted, default=-1)}
     if len(views) >= _HABIT:
         yield (
             f"honest leaders have proposed in {len(views)} views since view {min(views)}, "
@@ -146,53 +151,55 @@ def _unvoted(cores: Mapping[int, Replica]) -> Iterator[str]:
         )
 
 
-def _short_quorums(cores: Mapping[int, Replica], name: Namer, cite: Citer) -> Iterator[str]:
+def _short_quorums(validators: Mapping[int, Replica], name: Namer, cite: Citer) -> Iterator[str]:
     """Describe, for each phase, the last view in which it has failed to reach its quorum."""
     slots: dict[tuple[Any, int, int], list[Word]] = {}
-    current = min(core.view for core in cores.values())
-    recent = current - 2 * next(iter(cores.values())).electorate.size
+    current = min(each.view for each in validators.values())
+    recent = current - 2 * next(iter(validators.values())).electorate.size
     # A phase in which only a leader speaks has no quorum.
-    tallies = [each for core in cores.values() for each in core.heard.slots.items()]
+    tallies = [each for validator in validators.values() for each in validator.heard.slots.items()]
     collective = {slot[0] for slot, tally in tallies if len(tally.by) > 1}
-    for word in _open_messages(cores):
-        is_counted = isinstance(word, Ballot) or type(word) in collective
-        if is_counted and word.view >= recent and not isinstance(word, BlockWord):
-            slots.setdefault((type(word), word.view, word.height), []).append(word)
+    for message in _open_messages(validators):
+        is_counted = isinstance(message, Ballot) or type(message) in collective
+        if is_counted and message.view >= recent and not isinstance(message, BlockWord):
+            slots.setdefault((type(message), message.view, message.height), []).append(message)
     # A view that some validator has not left may still reach its quorum, so it comes last.
     # If its phase has kept reaching the quorum, its messages are merely under way.
-    told = set()
+    reported = set()
     reached = Counter[Any]()
     for slot in sorted(slots, key=lambda slot: (slot[1] >= current, -slot[2], -slot[1])):
         phase, view, _ = slot
-        if phase in told or (view >= current and reached[phase] >= _HABIT):
+        if phase in reported or (view >= current and reached[phase] >= _HABIT):
             continue
-        if text := _shortfall(cores, slots[slot], name, cite):
-            told.add(phase)
+        if text := _shortfall(validators, slots[slot], name, cite):
+            reported.add(phase)
             yield text
         else:
             reached[phase] += 1
 
 
-def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer, cite: Citer) -> str:
+def _shortfall(
+    validators: Mapping[int, Replica], messages: list[Word], name: Namer, cite: Citer
+) -> str:
     """Describe how the honest messages of one phase and view miss their quorum, if they do."""
-    phase = type(words[0])
-    view = words[0].view
-    height = words[0].height
-    sample = next(iter(cores.values()))
+    phase = type(messages[0])
+    view = messages[0].view
+    height = messages[0].height
+    sample = next(iter(validators.values()))
     needed = sample.heard.quorum(phase, height)
     weigh = sample.electorate.at(height).weight
-    tallies = [core.heard.said(phase, view, height) for core in cores.values()]
-    is_vote = phase.holds is bytes and words[0].value != YES
+    tallies = [each.heard.said(phase, view, height) for each in validators.values()]
+    is_vote = phase.holds is bytes and messages[0].value != YES
     received = max(tally.weight for tally in tallies)
     certified = any(value != NIL for tally in tallies for value in tally.certificates)
     if certified or (not is_vote and received >= needed):
         return ""
     voters: dict[bytes, list[int]] = {}
-    for word in words:
-        voters.setdefault(word.value if is_vote else YES, []).append(word.by)
+    for message in messages:
+        voters.setdefault(message.value if is_vote else YES, []).append(message.by)
     subjects = {value: f" for {name(value)}" for value in voters} | {NIL: " for nil", YES: ""}
     parts = [
-        f"weight {weigh(ids):,}{subjects[value]} ({_listed(ids, cite)})"
+        f"weight {weigh(ids):,}{subjects[value]} ({_list_ids(ids, cite)})"
         for value, ids in list(voters.items())[:_MOST_GROUPS]
     ]
     text = f"{phase.__name__} of {_place(view, height)} needs weight {needed:,}"
@@ -200,24 +207,26 @@ def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer, cit
     text += " and ".join(parts)
     if max(map(weigh, voters.values())) >= needed > received:
         return f"{text}, but {NOT_RECEIVED} {received:,}"
-    silent = {me for me in cores if weigh([me])} - {word.by for word in words}
-    return f"{text}, but nothing from {_listed(silent, cite)}" if silent else text
+    silent = {me for me in validators if weigh([me])} - {message.by for message in messages}
+    return f"{text}, but nothing from {_list_ids(silent, cite)}" if silent else text
 
 
 # The main protocol
 
 
-def _highest_certificate(core: Any, name: Namer) -> str:
-    high = core.chain.high_qc
+def _highest_certificate(validator: Any, name: Namer) -> str:
+    high = validator.chain.high_qc
     return f"locked on {name(high.block)} (certificate of view {high.view})"
 
 
-def _short_of_timeouts(cores: Mapping[int, Any]) -> str:
+def _short_of_timeouts(validators: Mapping[int, Any]) -> str:
     """Compare the quorum with the weight in the newest view, which it takes to leave that view."""
-    front = max(cores.values(), key=lambda core: (core.epoch, core.view))
+    front = max(validators.values(), key=lambda validator: (validator.epoch, validator.view))
     epoch = front.chain.epoch
     there = [
-        me for me, core in cores.items() if (core.epoch, core.view) == (front.epoch, front.view)
+        me
+        for me, each in validators.items()
+        if (each.epoch, each.view) == (front.epoch, front.view)
     ]
     weight = sum(epoch.weights.weights[me] for me in there)
     total = epoch.weights.total

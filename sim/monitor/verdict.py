@@ -168,14 +168,14 @@ def judge(
         match check:
             case Safety():
                 expected |= SAFETY if check.safety == "held" else CONFLICT
-                lines.append(_safety(check, violations, complete))
+                lines.append(_judge_safety(check, violations, complete))
             case LivenessCheck():
                 expected.add(LivenessMonitor.name)
-                lines.append(_liveness(check, violations, metrics, complete, coverage))
+                lines.append(_judge_liveness(check, violations, metrics, complete, coverage))
             case Level():
-                lines.append(_level(check, levels, complete))
+                lines.append(_judge_level(check, levels, complete))
             case CountCheck() | DurationCheck() | SizeCheck() | ShareCheck():
-                lines.append(_bounds(check, metrics, complete))
+                lines.append(_judge_metric(check, metrics, complete))
             case _:
                 raise TypeError(f"unknown kind of check: {type(check).__name__}")
     if complete and coverage is not None:
@@ -188,13 +188,13 @@ def judge(
     if (since_ns := metrics.get("machine_overloaded_since_ns")) is not None:
         began = DURATION.approximate(since_ns, 3) if since_ns else "the start"
         why = f"a machine is overloaded from {began} on"
-        for index, (check, (words, outcome, found)) in enumerate(zip(checks, lines, strict=False)):
+        for index, (check, (text, outcome, found)) in enumerate(zip(checks, lines, strict=False)):
             if outcome == "met" and _needs_speed(check):
-                lines[index] = VerdictLine(words, NOT_TESTED, f"{found}, but {why}")
+                lines[index] = VerdictLine(text, NOT_TESTED, f"{found}, but {why}")
     explanation = explanation or Explanation()
     for index, check in enumerate(checks):
         if isinstance(check, Safety | LivenessCheck):
-            lines[index] = _explained(
+            lines[index] = _explain(
                 lines[index], explanation, is_live=isinstance(check, LivenessCheck)
             )
     of_forks = [index for index, check in enumerate(checks) if isinstance(check, Safety)]
@@ -203,7 +203,7 @@ def judge(
             line = VerdictLine(f"{violation.monitor} holds", "violated", str(violation))
             is_promise = violation.monitor in SAFETY
             of_forks += [len(lines)] if violation.monitor == "agreement" else []
-            lines.append(_explained(line, explanation, is_live=False) if is_promise else line)
+            lines.append(_explain(line, explanation, is_live=False) if is_promise else line)
     of_safety = [index for index in of_forks if lines[index].outcome in ("met", "missed")]
     of_unused = of_safety if of_forks or not checks else [0]
     after_fork = "" if coverage is None else coverage.after_fork
@@ -235,15 +235,15 @@ def _needs_speed(check: Any) -> bool:
     return at_most is not None and (traits.is_wait or traits.is_unserved)
 
 
-def _explained(line: VerdictLine, explanation: Explanation, *, is_live: bool) -> VerdictLine:
+def _explain(line: VerdictLine, explanation: Explanation, *, is_live: bool) -> VerdictLine:
     """Add an explanation to a line about safety or liveness."""
-    words, outcome, found = line
+    text, outcome, found = line
     if outcome == "violated" and explanation.excuse:
         found = f"outside the protocol's fault model, since {explanation.excuse}; {found}"
-        return VerdictLine(words, NOT_TESTED, found)
+        return VerdictLine(text, NOT_TESTED, found)
     if is_live and outcome != "met" and explanation.stall:
         found += f". At the end, {explanation.stall}"
-    return VerdictLine(words, outcome, found)
+    return VerdictLine(text, outcome, found)
 
 
 def _why_untested(
@@ -292,10 +292,10 @@ def _is_settled(
         case LivenessCheck():
             return outcome != "met"
     if outcome == "met":
-        return shortened and _bounds(check, metrics, complete=False).outcome == "met"
+        return shortened and _judge_metric(check, metrics, complete=False).outcome == "met"
     if outcome != "missed":
         return False
-    if check.metric == "longest_commit_gap" and _halt(metrics):
+    if check.metric == "longest_commit_gap" and _halt_text(metrics):
         return True
     low = (metrics[summary_name(check)] or 0) < (bounds(check)[0] or 0)
     traits = traits_of(check.metric)
@@ -304,8 +304,8 @@ def _is_settled(
     return not low and not (shortened and traits.is_final)
 
 
-def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> VerdictLine:
-    words = f"safety {check.safety}"
+def _judge_safety(check: Safety, violations: Sequence[Violation], complete: bool) -> VerdictLine:
+    text = f"safety {check.safety}"
     held = check.safety == "held"
     watched = SAFETY if held else CONFLICT
     broken = [violation for violation in violations if violation.monitor in watched]
@@ -313,22 +313,22 @@ def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> V
     found = "; ".join(map(str, broken))
     if held:
         if broken:
-            return VerdictLine(words, "violated", found)
+            return VerdictLine(text, "violated", found)
         # Violations of other invariants have their own lines, which this one must not contradict.
         found = "no consensus safety invariant broke" if violations else "no invariant broke"
         if complete:
-            return VerdictLine(words, "met", found)
-        return VerdictLine(words, "inconclusive", f"{found} so far")
+            return VerdictLine(text, "met", found)
+        return VerdictLine(text, "inconclusive", f"{found} so far")
     if any(violation.monitor == "agreement" for violation in broken):
-        return VerdictLine(words, "met", found)
+        return VerdictLine(text, "met", found)
     if broken:
-        return VerdictLine(words, "violated", f"no conflicting blocks became final, but {found}")
+        return VerdictLine(text, "violated", f"no conflicting blocks became final, but {found}")
     return VerdictLine(
-        words, "missed" if complete else "inconclusive", "no conflicting blocks became final"
+        text, "missed" if complete else "inconclusive", "no conflicting blocks became final"
     )
 
 
-def _halt(metrics: Mapping[str, int | None]) -> str:
+def _halt_text(metrics: Mapping[str, int | None]) -> str:
     """Return a phrase that says when the chain halted, or an empty string if it did not."""
     since_ns = metrics.get("halted_since_ns")
     if since_ns is None:
@@ -336,7 +336,7 @@ def _halt(metrics: Mapping[str, int | None]) -> str:
     return f"the chain halted at {DURATION.approximate(since_ns, 3)} and has no quorum left"
 
 
-def _liveness(
+def _judge_liveness(
     check: LivenessCheck,
     violations: Sequence[Violation],
     metrics: Mapping[str, int | None],
@@ -344,33 +344,33 @@ def _liveness(
     coverage: Coverage | None,
 ) -> VerdictLine:
     """A pause that is too long misses the bound. Only a chain that stays stopped violates it."""
-    halt = _halt(metrics)
+    halt = _halt_text(metrics)
     within_ns = check.liveness.commit_within_ns
     after_ns = check.liveness.after_ns or 0
-    words = f"a commit within {DURATION.format(within_ns)}"
+    text = f"a commit within {DURATION.format(within_ns)}"
     if after_ns:
-        words += f" after {DURATION.format(after_ns)}"
+        text += f" after {DURATION.format(after_ns)}"
     for each in violations:
         ours = each.proof.get("bound_ns", within_ns) == within_ns
         if each.monitor == LivenessMonitor.name and ours and each.window_from_ns >= after_ns:
             longest = each.worst or each
             if halt:
-                return VerdictLine(words, "violated", f"{halt}; {longest}")
+                return VerdictLine(text, "violated", f"{halt}; {longest}")
             if complete and coverage and _stalled_ns(check, metrics, coverage.end_ns) > within_ns:
                 since_ns = metrics["stalled_since_ns"] or 0
-                stall = _stall_words(since_ns)
+                stall = _stall_text(since_ns)
                 if longest.window_to_ns <= since_ns:
-                    return VerdictLine(words, "violated", f"{stall}; earlier, {longest}")
-                return VerdictLine(words, "violated", f"{stall}; {longest}")
-            return VerdictLine(words, "missed", str(longest))
+                    return VerdictLine(text, "violated", f"{stall}; earlier, {longest}")
+                return VerdictLine(text, "violated", f"{stall}; {longest}")
+            return VerdictLine(text, "missed", str(longest))
     if halt:
-        return VerdictLine(words, "violated", halt)
+        return VerdictLine(text, "violated", halt)
     if complete:
-        return VerdictLine(words, "met", "no gap was longer")
-    return VerdictLine(words, "inconclusive", "no gap was longer so far")
+        return VerdictLine(text, "met", "no gap was longer")
+    return VerdictLine(text, "inconclusive", "no gap was longer so far")
 
 
-def _stall_words(since_ns: int) -> str:
+def _stall_text(since_ns: int) -> str:
     if not since_ns:
         return "the chain never committed a block"
     return f"the chain stalled at {DURATION.approximate(since_ns, 3)} and did not resume"
@@ -384,29 +384,31 @@ def _stalled_ns(check: LivenessCheck, metrics: Mapping[str, int | None], end_ns:
     return max(0, end_ns - max(since_ns, check.liveness.after_ns or 0))
 
 
-def _level(check: Level, levels: Sequence[int], complete: bool) -> VerdictLine:
+def _judge_level(check: Level, levels: Sequence[int], complete: bool) -> VerdictLine:
     course = check.level
     unmet = "missed" if complete else "inconclusive"
-    words = []
+    text = []
     outcomes = []
     if course.reached is not None:
-        words.append(f"level {course.reached} reached")
+        text.append(f"level {course.reached} reached")
         outcomes.append("met" if max(levels, default=-1) >= course.reached else unmet)
     if course.returned is not None:
-        words.append(f"level back to {course.returned}")
+        text.append(f"level back to {course.returned}")
         came_back = bool(levels) and levels[-1] <= course.returned < max(levels)
         # The level could rise again in a later epoch, so only a complete run settles this.
         outcomes.append("met" if came_back and complete else unmet)
-    found = "no epoch" if not levels else "by epoch: " + _course(levels)
-    return VerdictLine(" and ".join(words), _worst(outcomes), found)
+    found = "no epoch" if not levels else "by epoch: " + _format_levels(levels)
+    return VerdictLine(" and ".join(text), _worst(outcomes), found)
 
 
-def _course(levels: Sequence[int]) -> str:
+def _format_levels(levels: Sequence[int]) -> str:
     """Format the levels of successive epochs with run lengths: `0 x 3, 2 x 1, 0 x 2`."""
     return ", ".join(f"{level} x {len(list(same))}" for level, same in groupby(levels))
 
 
-def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: bool) -> VerdictLine:
+def _judge_metric(
+    check: MetricCheck, metrics: Mapping[str, int | None], complete: bool
+) -> VerdictLine:
     name = summary_name(check)
     at_least, at_most = bounds(check)
     sides = [
@@ -414,10 +416,10 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
         for word, bound in (("at least", at_least), ("at most", at_most))
         if bound is not None
     ]
-    words = f"{subject(check)} {' and '.join(sides)}"
+    text = f"{subject(check)} {' and '.join(sides)}"
     value = metrics.get(name)
     if value is None:
-        return VerdictLine(words, "inconclusive", "nothing to measure")
+        return VerdictLine(text, "inconclusive", "nothing to measure")
     figure = _text(check, value, digits=6)
     found = f"> {figure}" if isinstance(value, AtLeast) else figure
     low = at_least is not None and value < at_least
@@ -425,15 +427,15 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     if complete and isinstance(value, Approximate) and is_too_close(check, value):
         least, most = (_text(check, end, digits=6) for end in (value.least, value.most))
         found = f"between {least} and {most}, and the recorded data cannot tell more exactly"
-        return VerdictLine(words, NOT_TESTED, found)
+        return VerdictLine(text, NOT_TESTED, found)
     if isinstance(value, Between):
         found = f"between {figure} and {_text(check, value.most, digits=6)}"
         if complete and at_least is not None and value.most < at_least:
-            return VerdictLine(words, "missed", found)
-    halt = _halt(metrics)
+            return VerdictLine(text, "missed", found)
+    halt = _halt_text(metrics)
     if halt and name == "longest_commit_gap_ns":
         # The last gap of a halted chain never ends, so it exceeds every upper bound.
-        return VerdictLine(words, "met" if at_most is None else "missed", f"> {figure}: {halt}")
+        return VerdictLine(text, "met" if at_most is None else "missed", f"> {figure}: {halt}")
     # A running chain always waits for its next blocks, and that wait may be the longest. That
     # alone does not leave an expectation untested.
     stopped = bool(halt) or metrics.get("stalled_since_ns") is not None
@@ -445,17 +447,17 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     upper_end = value.most if isinstance(value, Between) else inf
     may_be_high = at_most is not None and upper_end > at_most
     if complete and is_open and not high and (low or may_be_high):
-        return VerdictLine(words, NOT_TESTED, f"{found} when the run ended")
+        return VerdictLine(text, NOT_TESTED, f"{found} when the run ended")
     if complete:
-        return VerdictLine(words, "missed" if low or high else "met", found)
+        return VerdictLine(text, "missed" if low or high else "met", found)
     # The run is incomplete. A metric that only grows stays past a bound that it has passed. Any
     # other metric could still move either way.
     grows = not traits.is_final and not traits.is_statistic
     if grows and high:
-        return VerdictLine(words, "missed", f"{found} so far")
+        return VerdictLine(text, "missed", f"{found} so far")
     if grows and not low and at_most is None:
-        return VerdictLine(words, "met", f"{found} so far")
-    return VerdictLine(words, "inconclusive", f"{found} so far")
+        return VerdictLine(text, "met", f"{found} so far")
+    return VerdictLine(text, "inconclusive", f"{found} so far")
 
 
 def is_too_close(check: MetricCheck, value: int | None) -> bool:
@@ -497,8 +499,8 @@ def by_point(
         if verdict.remarked and len(verdict.lines) == 1:
             remarked.append(len(lines))
         shown = [line for line in verdict.lines if line.outcome != "met" or len(verdict.lines) == 1]
-        for words, outcome, found in shown or [VerdictLine("every expectation", "met", "in 1 run")]:
-            lines.append(VerdictLine(f"point {point}, {words}", outcome, found))
+        for text, outcome, found in shown or [VerdictLine("every expectation", "met", "in 1 run")]:
+            lines.append(VerdictLine(f"point {point}, {text}", outcome, found))
     worst = _worst([verdict.outcome for verdict in each])
     return Verdict(worst, tuple(lines), each, tuple(remarked))
 
@@ -526,19 +528,19 @@ def combine(verdicts: Sequence[Verdict], wanted: int = 0) -> Verdict:
             if line.outcome != "met":
                 alike.setdefault((line.expectation, line.outcome), []).append((number, line.found))
     lines += [
-        _joined(words, worse, cases, len(verdicts)) for (words, worse), cases in alike.items()
+        _join_runs(text, worse, cases, len(verdicts)) for (text, worse), cases in alike.items()
     ]
     return Verdict(outcome, tuple(lines))
 
 
-def _joined(words: str, outcome: str, cases: Sequence[tuple[int, str]], runs: int) -> VerdictLine:
+def _join_runs(text: str, outcome: str, cases: Sequence[tuple[int, str]], runs: int) -> VerdictLine:
     """Return one line for an expectation that some runs did not meet."""
     if len(cases) == 1:
         ((number, found),) = cases
-        return VerdictLine(f"run {number}: {words}", outcome, found)
+        return VerdictLine(f"run {number}: {text}", outcome, found)
     named = "; ".join(f"run {number}: {found}" for number, found in cases[:_NAMED])
     rest = f"; and {len(cases) - _NAMED:,} more" if len(cases) > _NAMED else ""
-    return VerdictLine(f"{words}, in {len(cases):,} of {runs:,} runs", outcome, named + rest)
+    return VerdictLine(f"{text}, in {len(cases):,} of {runs:,} runs", outcome, named + rest)
 
 
 def bound_line(verdicts: Sequence[Verdict]) -> str:

@@ -18,7 +18,7 @@ _VOTES_KEPT = 16
 
 
 @dataclass(slots=True)
-class _Signed:
+class _SigningRecord:
     """What a validator has signed in its current epoch. A view of 0 means nothing yet."""
 
     epoch: int
@@ -65,7 +65,7 @@ class VoteSafety(Monitor):
     def __init__(self, context: MonitorContext) -> None:
         super().__init__(context)
         self._signed = [
-            _Signed(0, 0) if context.honest >> node & 1 else None
+            _SigningRecord(0, 0) if context.honest >> node & 1 else None
             for node in range(context.validators)
         ]
         """The state of each validator, or None if it is not expected to follow the rules."""
@@ -90,7 +90,7 @@ class VoteSafety(Monitor):
         latest[view % _VOTES_KEPT] = vote
         known = self._judged.get(block)
         if known is None or known[0] or view <= signed.spent_view or epoch != signed.epoch:
-            self._voted(node, now_ns, vote)
+            self._check_vote(node, now_ns, vote)
             return
         # Fast path for nearly all votes: the first in its view, for a block known to be valid.
         signed.voted_view = signed.spent_view = view
@@ -101,9 +101,9 @@ class VoteSafety(Monitor):
 
     def _timeout(self, node: int, now_ns: int, message: TimeoutMessage) -> None:
         if self._signed[node] is not None:
-            self._timed_out(node, now_ns, message.timeout)
+            self._check_timeout(node, now_ns, message.timeout)
 
-    def _in_epoch(self, node: int, now_ns: int, statement: Vote | Timeout) -> _Signed | None:
+    def _in_epoch(self, node: int, now_ns: int, statement: Vote | Timeout) -> _SigningRecord | None:
         """Return the record of a validator's signatures in the epoch of a statement.
 
         A statement of an earlier epoch is reported as a violation, and the result is None.
@@ -111,13 +111,13 @@ class VoteSafety(Monitor):
         signed = self._signed[node]
         assert signed is not None, "who may do as it likes is not judged"
         if statement.epoch > signed.epoch:
-            signed = self._signed[node] = _Signed(statement.epoch, now_ns)
+            signed = self._signed[node] = _SigningRecord(statement.epoch, now_ns)
         elif statement.epoch < signed.epoch:
             self._accuse(node, now_ns, signed, "past_epoch", statement)
             return None
         return signed
 
-    def _voted(self, node: int, now_ns: int, vote: Vote) -> None:
+    def _check_vote(self, node: int, now_ns: int, vote: Vote) -> None:
         signed = self._in_epoch(node, now_ns, vote)
         view = vote.view
         if signed is None:
@@ -137,7 +137,7 @@ class VoteSafety(Monitor):
         signed.lock_view = max(justified, signed.lock_view)
         signed.since_ns = now_ns
 
-    def _timed_out(self, node: int, now_ns: int, timeout: Timeout) -> None:
+    def _check_timeout(self, node: int, now_ns: int, timeout: Timeout) -> None:
         signed = self._in_epoch(node, now_ns, timeout)
         reason = None
         if signed is None:
@@ -190,7 +190,7 @@ class VoteSafety(Monitor):
         return sum(weights[who] for who in signers if who < len(weights)) < parameters.quorum
 
     def _accuse(
-        self, node: int, now_ns: int, signed: _Signed, rule: str, statement: Vote | Timeout
+        self, node: int, now_ns: int, signed: _SigningRecord, rule: str, statement: Vote | Timeout
     ) -> None:
         self._fire(
             node,

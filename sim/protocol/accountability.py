@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from sim.protocol.evidence import double_vote, stale_timeout, tc_rule, vote_rule
-from sim.protocol.gate import VerifiedBlock, VerifiedQC, VerifiedTC, ticket
+from sim.protocol.gate import VerifiedBlock, VerifiedQC, VerifiedTC, tc_of
 from sim.protocol.multi_signature import members
 from sim.protocol.types import Evidence, ValidatorId, Vote
 
@@ -72,7 +72,7 @@ def convict(one: Sequence[Certified], other: Sequence[Certified]) -> list[Eviden
             charges = rule_breakers(block, qc)
             if twin is not None:
                 charges += double_votes(twin, qc)
-            tc = ticket(block)
+            tc = tc_of(block)
             if tc is not None:
                 charges += stale_timeouts(tc, mine)
             for evidence in charges:

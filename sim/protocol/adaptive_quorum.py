@@ -130,12 +130,12 @@ def next_level(
     if not parameters.adaptive:
         return state, "steady"
     window = (*state.window, signals)[-parameters.window_epochs :]
-    called, cause = _called_level(window, parameters, offenders_ppm, uptime_ppm)
+    called, cause = _required_level_and_cause(window, parameters, offenders_ppm, uptime_ppm)
     allowed = called
     if parameters.liveness_guard:
         # A quorum that the remaining validators cannot reach would halt the chain, and a halted
         # chain can never commit a lower level.
-        while allowed > 0 and not _guard_allows(allowed, window, parameters):
+        while allowed > 0 and not _passes_liveness_guard(allowed, window, parameters):
             allowed -= 1
     since = state.epochs_since_change + 1
     if allowed > state.level:
@@ -150,7 +150,7 @@ def next_level(
     return LevelState(allowed if parameters.direct_fall else state.level - 1, window, 0), reason
 
 
-def _called_level(
+def _required_level_and_cause(
     window: tuple[EpochSignals, ...],
     parameters: QuorumParameters,
     offenders_ppm: int,
@@ -171,7 +171,7 @@ def _called_level(
     return max(called, key=lambda each: each[0])
 
 
-def _guard_allows(
+def _passes_liveness_guard(
     level: int, window: tuple[EpochSignals, ...], parameters: QuorumParameters
 ) -> bool:
     numerator, denominator = LEVELS[level]

@@ -33,7 +33,7 @@ from sim.protocol.units import PPM
 
 PENDING_CERTIFICATES = 16
 """Maximum number of certificates kept whose block has not arrived."""
-_EPOCHS_JUDGED = 4
+_VERIFIABLE_EPOCHS = 4
 """Number of recent epochs whose certificates can be checked and whose proofs are always kept."""
 
 
@@ -50,7 +50,7 @@ class Chain:
         self._keep = keep
         self._gates: dict[int, Gate] = {}
         first = genesis(ledger.genesis_block)
-        self.tree = BlockTree(first, self._weigh, keep=keep)
+        self.tree = BlockTree(first, self._qc_weight, keep=keep)
         self.proofs: dict[int, VerifiedProof] = {}
         self.history: dict[int, EpochStart] = {}
         """The starts of the last `keep` epochs, for peers that need a snapshot."""
@@ -61,19 +61,19 @@ class Chain:
         self.halted = False
         self.conflict: tuple[list[Certified], list[Certified]] | None = None
         """After a finality fork, the certified blocks of our branch and of the other branch."""
-        self._open(first)
+        self._open_epoch(first)
 
-    def _open(self, root: VerifiedBlock) -> None:
+    def _open_epoch(self, root: VerifiedBlock) -> None:
         """Start the epoch that follows `root`, the last block of the previous epoch."""
         opened = self.ledger.next_epoch(root)
         self.epoch = opened.parameters
         self.change = opened.change
         self.gate = self._gates[self.epoch.epoch] = Gate(self.epoch)
-        self._gates.pop(self.epoch.epoch - _EPOCHS_JUDGED, None)
+        self._gates.pop(self.epoch.epoch - _VERIFIABLE_EPOCHS, None)
         self.high_qc = root_certificate(self.epoch)
         self.pending.clear()
 
-    def _weigh(self, qc: VerifiedQC) -> int:
+    def _qc_weight(self, qc: VerifiedQC) -> int:
         gate = self._gates.get(qc.epoch)
         return 0 if gate is None else max(0, bitmap_weight(qc.signers, gate.epoch.weights))
 
@@ -171,13 +171,13 @@ class Chain:
         # only form the proof that closes the epoch.
         above = self.tree.path(qc.block, root.height, 1 << 30)
         if self._finalize(root.id, out):
-            self._close(derived_proof(root, above, qc))
+            self._close_epoch(derived_proof(root, above, qc))
 
     def _finalize(self, block_id: BlockId, out: list[Effect]) -> bool:
         """Make a block final and return True, unless it loses a conflict with the final chain."""
         block = self.tree.advance(block_id)
         if block is not None:
-            self._report((block,), out)
+            self._emit_commits((block,), out)
             return True
         finalized = self.tree.finalize(block_id)
         if finalized.fork is not None:
@@ -195,7 +195,7 @@ class Chain:
                 return False
             self._reconcile(block_id, out)
             return self.tree.final.id == block_id
-        self._report(finalized.final, out)
+        self._emit_commits(finalized.final, out)
         if finalized.orphaned:
             self._return_payload(finalized.orphaned)
         return True
@@ -209,7 +209,7 @@ class Chain:
         held = (block for block in orphaned if self.tree.certificate(block.id) is not None)
         self.returned.extend(ref for block in held for ref in block.payload)
 
-    def contradicting(self, proof: EpochProof) -> VerifiedProof | Refused | None:
+    def verify_conflict(self, proof: EpochProof) -> VerifiedProof | Refused | None:
         """Verify a peer's proof that a past epoch ended with another block (root) than ours.
 
         Returns None if the root is ours or the epoch has been forgotten. Every valid root of an
@@ -225,7 +225,7 @@ class Chain:
             return Refused("epochproof", "not_the_last_block")
         return gate.proof(proof)
 
-    def contradict(self, proof: VerifiedProof, out: list[Effect]) -> None:
+    def halt_on_conflict(self, proof: VerifiedProof, out: list[Effect]) -> None:
         """Record a valid proof that a past epoch closed with another root than ours, and halt.
 
         This is a finality fork that no branch of the current epoch can reconcile.
@@ -239,8 +239,8 @@ class Chain:
         root, *above = proven_blocks(known)
         ours = (*self.tree.path(root.id, gate.epoch.root_height, 1 << 30), *above)
         self.conflict = (
-            _certified(ours, closing_certificate(known)),
-            _certified(proven_blocks(proof), closing_certificate(proof)),
+            _with_certificates(ours, closing_certificate(known)),
+            _with_certificates(proven_blocks(proof), closing_certificate(proof)),
         )
         self.halted = True
 
@@ -249,7 +249,7 @@ class Chain:
         orphaned = tuple(block.id for block in verdict.orphaned)
         out.append(Reconciled(verdict.depth, orphaned, verdict.returned))
         self._return_payload(verdict.orphaned)
-        self._report(verdict.adopted, out)
+        self._emit_commits(verdict.adopted, out)
 
     def _branches(self, fork: Forked) -> tuple[list[Certified], list[Certified]]:
         """Return the certified blocks of both branches that diverge at `fork.parent`."""
@@ -267,18 +267,18 @@ class Chain:
                     found.append((block, qc))
         return ours, theirs
 
-    def _report(self, blocks: tuple[VerifiedBlock, ...], out: list[Effect]) -> None:
+    def _emit_commits(self, blocks: tuple[VerifiedBlock, ...], out: list[Effect]) -> None:
         for block in blocks:
             out.append(self.ledger.committed(block))  # noqa: PERF401 (mostly one)
 
-    def _close(self, proof: VerifiedProof) -> None:
-        self._open(proven_blocks(proof)[0])
+    def _close_epoch(self, proof: VerifiedProof) -> None:
+        self._open_epoch(proven_blocks(proof)[0])
         self.record(proof, self.epoch)
 
     def record(self, proof: VerifiedProof, following: EpochParameters) -> None:
         """Keep the proof that an epoch has closed, and the parameters of the one that follows."""
         self.proofs[following.epoch - 1] = proof
-        self._forget_proofs(following.epoch - _EPOCHS_JUDGED)
+        self._forget_proofs(following.epoch - _VERIFIABLE_EPOCHS)
         if following.epoch - 1 not in self.history:
             # A snapshot has skipped epochs. Peers can only use a history without a gap.
             self.history.clear()
@@ -294,7 +294,7 @@ class Chain:
             self._gates = {epoch.epoch: self.gate}
             self.proofs.clear()
             self.pending.clear()
-        self.tree = BlockTree(block, self._weigh, keep=self._keep)
+        self.tree = BlockTree(block, self._qc_weight, keep=self._keep)
         self.tree.certify(qc)
         self.high_qc = qc
         self.pending = {key: each for key, each in self.pending.items() if each.view > qc.view}
@@ -341,10 +341,10 @@ class Chain:
         if root.id not in self.tree and self.insert(root, out, certified=True) is not None:
             return "unknown_root"
         if self._finalize(proof.root.id, out):
-            self._close(proof)
+            self._close_epoch(proof)
         return None
 
 
-def _certified(chain: tuple[VerifiedBlock, ...], qc: VerifiedQC) -> list[Certified]:
+def _with_certificates(chain: tuple[VerifiedBlock, ...], qc: VerifiedQC) -> list[Certified]:
     """Pair each block of a chain with its certificate. `qc` certifies the last block."""
     return list(zip(chain, (*map(justification, chain[1:]), qc), strict=True))

@@ -11,6 +11,7 @@ evidence in turn, one offender could make honest leaders propose blocks of any s
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 from sim.protocol.messages import outline_size_bytes
 from sim.protocol.types import TC, Block, Evidence, Header, Outline, Timeout, Vote, canonical
@@ -57,9 +58,9 @@ def check_evidence(evidence: Evidence) -> str | None:
     if evidence.kind not in KINDS:
         return "unknown_kind"
     if evidence.kind == "double_vote":
-        return _check_double_vote(evidence)
+        return _check_equivocation(evidence, evidence.votes)
     if evidence.kind == "double_proposal":
-        return _check_double_proposal(evidence)
+        return _check_equivocation(evidence, evidence.headers)
     block = evidence.voted
     if len(evidence.votes) != 1 or block is None or evidence.headers:
         return "malformed"
@@ -68,7 +69,7 @@ def check_evidence(evidence: Evidence) -> str | None:
         return "wrong_offender"
     if vote.epoch != evidence.epoch or vote.view != evidence.view:
         return "wrong_view"
-    if not _speaks_of(vote, block):
+    if not _is_vote_for(vote, block):
         return "vote_of_other_block"
     if evidence.kind == "stale_timeout":
         return _check_stale_timeout(evidence, vote, block)
@@ -77,28 +78,16 @@ def check_evidence(evidence: Evidence) -> str | None:
     return None if vote_rule(block) is not None else "rule_obeyed"
 
 
-def _check_double_vote(evidence: Evidence) -> str | None:
-    if len(evidence.votes) != 2 or evidence.headers or evidence.voted or evidence.timeout:
+def _check_equivocation(evidence: Evidence, pair: tuple[Any, ...]) -> str | None:
+    """Return why two votes or two headers do not show that the offender equivocated, or None."""
+    has_other_parts = (evidence.votes and evidence.headers) or evidence.voted or evidence.timeout
+    if len(pair) != 2 or has_other_parts:
         return "malformed"
-    first, second = evidence.votes
-    if not first.voter == second.voter == evidence.offender:
+    if any(signer != evidence.offender for _, _, _, signer, _ in pair):
         return "wrong_offender"
-    place = (evidence.epoch, evidence.view)
-    if (first.epoch, first.view) != place or (second.epoch, second.view) != place:
+    if any((each.epoch, each.view) != (evidence.epoch, evidence.view) for each in pair):
         return "wrong_view"
-    return "same_block" if first.block == second.block else None
-
-
-def _check_double_proposal(evidence: Evidence) -> str | None:
-    if len(evidence.headers) != 2 or evidence.votes or evidence.voted or evidence.timeout:
-        return "malformed"
-    first, second = evidence.headers
-    if not first.proposer == second.proposer == evidence.offender:
-        return "wrong_offender"
-    place = (evidence.epoch, evidence.view)
-    if (first.epoch, first.view) != place or (second.epoch, second.view) != place:
-        return "wrong_view"
-    return "same_block" if first.block == second.block else None
+    return "same_block" if pair[0].block == pair[1].block else None
 
 
 def _check_stale_timeout(evidence: Evidence, vote: Vote, block: Outline) -> str | None:
@@ -114,7 +103,7 @@ def _check_stale_timeout(evidence: Evidence, vote: Vote, block: Outline) -> str 
     return None
 
 
-def _speaks_of(vote: Vote, block: Outline) -> bool:
+def _is_vote_for(vote: Vote, block: Outline) -> bool:
     return (vote.epoch, vote.view, vote.block) == (block.epoch, block.view, block.id)
 
 

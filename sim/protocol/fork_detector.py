@@ -93,11 +93,7 @@ class BlockTree:
     """
 
     def __init__(
-        self,
-        root: VerifiedBlock,
-        weigh: Callable[[VerifiedQC], int],
-        *,
-        keep: int = 128,
+        self, root: VerifiedBlock, weigh: Callable[[VerifiedQC], int], *, keep: int = 128
     ) -> None:
         node = TreeNode(root, _FINAL, None)
         node.marked = True
@@ -210,7 +206,7 @@ class BlockTree:
         twin = self._by_place.setdefault(place, node)
         if twin is not node:
             self._twins[place] = self._twins.get(place, 1) + 1
-            base = self._common(twin, node)
+            base = self._common_ancestor(twin, node)
             if base is not None:
                 pair = (twin.block.id, block.id)
                 forks.append(Forked("equivocation", base.block.id, pair))
@@ -237,13 +233,13 @@ class BlockTree:
             parent = node.parent
             if parent is None:
                 break
-            fork = self._settle(parent, node)
+            fork = self._certified_fork(parent, node)
             if fork is not None:
                 forks.append(fork)
             node = parent
         return forks
 
-    def _settle(self, parent: TreeNode, node: TreeNode) -> Forked | None:
+    def _certified_fork(self, parent: TreeNode, node: TreeNode) -> Forked | None:
         """Return the fork between a newly certified branch and its latest certified rival."""
         if len(parent.children) == 1:
             return None
@@ -270,7 +266,7 @@ class BlockTree:
         previous epoch's last one are discarded. Only descendants of the final block are considered,
         so no length or weight can override finality.
         """
-        return self._best(self._chain[-1], self._chain[-1]).block.id
+        return self._best_tip(self._chain[-1], self._chain[-1]).block.id
 
     def advance(self, block_id: BlockId) -> VerifiedBlock | None:
         """Finalize and return the block if it is the only child of the final block.
@@ -290,7 +286,7 @@ class BlockTree:
         chain.append(node)
         self.final = block
         if len(chain) > self._keep + 1:
-            self._prune()
+            self._prune_old_blocks()
         return block
 
     def finalize(self, block_id: BlockId) -> Finalized:
@@ -298,27 +294,27 @@ class BlockTree:
 
         Raises ValueError if the block is unknown.
         """
-        node = self._known(block_id)
+        node = self._require_node(block_id)
         if node.state == _FINAL:
             return Finalized((), (), (), None)
         tip = self._chain[-1]
         if node.state == _DEAD:
             # The block is on an abandoned branch. Report the conflict and leave the final chain as
             # it is: the caller decides whether to halt or reconcile.
-            base = self._common(tip, node)
+            base = self._common_ancestor(tip, node)
             assert base is not None, "a dead block's branch is pruned with its fork point"
             fork = Forked("finality", base.block.id, (tip.block.id, block_id))
             return Finalized((), (), (), fork)
-        path = self._down_from(tip, node)
+        path = self._path_between(tip, node)
         above = tip
         for step in path:
-            self._extend_chain(above, step)
+            self._finalize_child(above, step)
             above = step
         dead = self._unreported
         self._unreported = []
         orphaned = tuple(n.block for n in dead if not n.tail)
         tail = tuple(n.block for n in dead if n.tail)
-        self._prune()
+        self._prune_old_blocks()
         return Finalized(tuple(n.block for n in path), orphaned, tail, None)
 
     def advantage(self, conflicting: BlockId) -> int:
@@ -327,12 +323,12 @@ class BlockTree:
         The result is negative if the winner is longer but lighter.
         """
         tip = self._chain[-1]
-        other = self._known(conflicting)
-        base = self._common(tip, other)
+        other = self._require_node(conflicting)
+        base = self._common_ancestor(tip, other)
         assert base is not None, "a dead block's branch is pruned with its fork point"
-        ours = self._best(tip, base)
-        theirs = self._best(other, base)
-        lead = self._votes(ours, base) - self._votes(theirs, base)
+        ours = self._best_tip(tip, base)
+        theirs = self._best_tip(other, base)
+        lead = self._branch_weight(ours, base) - self._branch_weight(theirs, base)
         return -lead if self._outranks(theirs, ours, base) else lead
 
     def reconcile(self, conflicting: BlockId) -> Reconciliation:
@@ -342,17 +338,17 @@ class BlockTree:
         `on_safety_violation: reconcile`. Raises ValueError if the block is unknown or does not
         conflict with the final chain.
         """
-        other = self._known(conflicting)
+        other = self._require_node(conflicting)
         if other.state != _DEAD:
             raise ValueError(f"block {conflicting.hex()[:8]} does not conflict with finality")
         tip = self._chain[-1]
-        base = self._common(tip, other)
+        base = self._common_ancestor(tip, other)
         assert base is not None, "a dead block's branch is pruned with its fork point"
-        ours = self._best(tip, base)
-        theirs = self._best(other, base)
-        kept = self._down_from(base, tip)
-        lost = self._down_from(base, other)
-        if _rank(ours, self._votes(ours, base)) <= _rank(theirs, self._votes(theirs, base)):
+        ours = self._best_tip(tip, base)
+        theirs = self._best_tip(other, base)
+        kept = self._path_between(base, tip)
+        lost = self._path_between(base, other)
+        if not self._outranks(theirs, ours, base):
             # Our branch wins, so the final chain stays as it is.
             return _reconciliation(tip, 0, _subtree(lost[0]), kept, ())
         # The other branch wins. Undo our final blocks down to the fork and adopt its blocks.
@@ -375,13 +371,13 @@ class BlockTree:
 
     # Internals
 
-    def _known(self, block_id: BlockId) -> TreeNode:
+    def _require_node(self, block_id: BlockId) -> TreeNode:
         node = self._nodes.get(block_id)
         if node is None:
             raise ValueError(f"block {block_id.hex()[:8]} is unknown")
         return node
 
-    def _common(self, one: TreeNode, other: TreeNode) -> TreeNode | None:
+    def _common_ancestor(self, one: TreeNode, other: TreeNode) -> TreeNode | None:
         a: TreeNode | None = one
         b: TreeNode | None = other
         while a is not None and b is not None and a is not b:
@@ -391,7 +387,7 @@ class BlockTree:
                 b = b.parent
         return a if a is b else None
 
-    def _down_from(self, base: TreeNode, node: TreeNode) -> list[TreeNode]:
+    def _path_between(self, base: TreeNode, node: TreeNode) -> list[TreeNode]:
         path = []
         step: TreeNode | None = node
         while step is not None and step is not base:
@@ -400,7 +396,7 @@ class BlockTree:
         path.reverse()
         return path
 
-    def _best(self, start: TreeNode, base: TreeNode) -> TreeNode:
+    def _best_tip(self, start: TreeNode, base: TreeNode) -> TreeNode:
         """Return the best certified block in the subtree of `start`, or else `start` itself."""
         best = start
         for node in _subtree(start):
@@ -411,16 +407,18 @@ class BlockTree:
         return best
 
     def _outranks(self, one: TreeNode, other: TreeNode, base: TreeNode) -> bool:
+        """Return whether `fork_choice` prefers `one` to `other`, counting votes above `base`."""
         a, b = one.block, other.block
         if a.epoch != b.epoch or a.height != b.height:  # No need to count votes.
             return a.epoch > b.epoch or (a.epoch == b.epoch and a.height > b.height)
-        return _rank(one, self._votes(one, base)) < _rank(other, self._votes(other, base))
+        lead = self._branch_weight(one, base) - self._branch_weight(other, base)
+        return lead > 0 or (lead == 0 and a.id < b.id)
 
-    def _votes(self, node: TreeNode, base: TreeNode) -> int:
-        certificates = (step.qc for step in self._down_from(base, node))
+    def _branch_weight(self, node: TreeNode, base: TreeNode) -> int:
+        certificates = (step.qc for step in self._path_between(base, node))
         return sum(self._weigh(qc) for qc in certificates if qc is not None)
 
-    def _extend_chain(self, parent: TreeNode, node: TreeNode) -> None:
+    def _finalize_child(self, parent: TreeNode, node: TreeNode) -> None:
         node.state = _FINAL
         node.marked = True
         self._chain.append(node)
@@ -445,16 +443,16 @@ class BlockTree:
             node.tail = node.block.epoch < successor.block.epoch
         self._unreported.append(node)
 
-    def _prune(self) -> None:
+    def _prune_old_blocks(self) -> None:
         while len(self._chain) > self._keep + 1:
             oldest = self._chain.popleft()
             for child in oldest.children:
                 if child is not self._chain[0]:
                     for node in _subtree(child):
-                        self._drop(node)
-            self._drop(oldest)
+                        self._remove_node(node)
+            self._remove_node(oldest)
 
-    def _drop(self, node: TreeNode) -> None:
+    def _remove_node(self, node: TreeNode) -> None:
         for child in node.children:
             child.parent = None
         node.children = ()
@@ -465,11 +463,6 @@ class BlockTree:
             del self._by_place[place]
             if self._twins:
                 self._twins.pop(place, None)
-
-
-def _rank(node: TreeNode, votes: int) -> tuple[int, int, int, BlockId]:
-    """Return a sort key that puts the best first: latest epoch, longest, heaviest, lowest id."""
-    return (-node.block.epoch, -node.block.height, -votes, node.block.id)
 
 
 def _subtree(node: TreeNode) -> list[TreeNode]:

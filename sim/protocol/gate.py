@@ -146,7 +146,7 @@ def justification(block: VerifiedBlock) -> VerifiedQC:
     return VerifiedQC(block.justify)
 
 
-def ticket(block: VerifiedBlock) -> VerifiedTC | None:
+def tc_of(block: VerifiedBlock) -> VerifiedTC | None:
     """Return the timeout certificate that a block carries, if any."""
     return None if block.tc is None else VerifiedTC(block.tc)
 

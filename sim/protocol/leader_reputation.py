@@ -40,7 +40,7 @@ def turn_of(epoch: EpochParameters, view: int) -> int:
     return epoch.root_height + view
 
 
-def after(
+def next_suspensions(
     suspensions: Suspensions, block: Block, epoch: EpochParameters, schedule: str, blocks: int
 ) -> Suspensions:
     """Return the suspensions after a block that has skipped the views since its parent."""
@@ -49,7 +49,7 @@ def after(
     before = suspensions
     for view in range(block.justify.view + 1, block.view)[-STALE_VIEWS:]:
         who = leader(epoch, view, schedule)
-        if suspended(before, epoch, view) >> who & 1:
+        if suspended_bitmap(before, epoch, view) >> who & 1:
             # Its substitute has failed.
             continue
         views_per_turn = len(members(epoch))
@@ -61,7 +61,7 @@ def after(
     return tuple([each for each in suspensions if each.until > turn])
 
 
-def suspended(suspensions: Suspensions, epoch: EpochParameters, view: int) -> int:
+def suspended_bitmap(suspensions: Suspensions, epoch: EpochParameters, view: int) -> int:
     """Return a bitmap of the members that do not lead in a view.
 
     The others remain a quorum, which bounds what anybody gains as a substitute. The members whose
@@ -80,7 +80,7 @@ def suspended(suspensions: Suspensions, epoch: EpochParameters, view: int) -> in
     return bitmap
 
 
-def elected(
+def effective_leader(
     scheduled: ValidatorId,
     view: int,
     epoch: EpochParameters,
@@ -90,7 +90,7 @@ def elected(
     """Return `scheduled` or its substitute, given the last final block's suspensions and view."""
     if view > final_view + STALE_VIEWS:
         return scheduled
-    return active_or_substitute(scheduled, view, epoch, ~suspended(suspensions, epoch, view))
+    return active_or_substitute(scheduled, view, epoch, ~suspended_bitmap(suspensions, epoch, view))
 
 
 def active_or_substitute(

@@ -39,7 +39,7 @@ from sim.protocol.ledger_state import (
     LedgerState,
     OffenceKey,
 )
-from sim.protocol.membership import approach, seated
+from sim.protocol.membership import limit_churn, seated
 from sim.protocol.multi_signature import members
 from sim.protocol.pacemaker import shared_seed
 from sim.protocol.reputation_tracker import Activity
@@ -117,12 +117,12 @@ class Ledger:
             return known
         before = self._states[block.parent]
         if block.epoch == before.epoch and not before.is_tail:
-            state = _step(before, block, self.parameters)
+            state = _apply_block(before, block, self.parameters)
             if self.parameters.leader_window and block.view > before.view + 1:
                 state = self._blame_leaders(state, block)
             if state.blocks == self.parameters.epoch_blocks:
-                self._note_attendance(state, block.id)
-                state = _close(state, block.id, self.parameters)
+                self._record_missed_vote_share(state, block.id)
+                state = _close_epoch(state, block.id, self.parameters)
         else:
             # A tail block only helps to commit the epoch's last block, and changes nothing.
             state = replace(before, height=before.height + 1)
@@ -134,13 +134,13 @@ class Ledger:
         """Suspend the leaders of the views that a block has skipped."""
         known = self._epochs.get(state.root) or self._epoch_of(state)
         rules = self.parameters
-        suspensions = leader_reputation.after(
+        suspensions = leader_reputation.next_suspensions(
             state.suspensions, block, known.parameters, rules.leader, rules.leader_window
         )
         return replace(state, suspensions=suspensions)
 
-    def _note_attendance(self, state: LedgerState, root: BlockId) -> None:
-        signals = _signals(state)
+    def _record_missed_vote_share(self, state: LedgerState, root: BlockId) -> None:
+        signals = _quorum_signals(state)
         self._missed_ppm[root] = signals.missed_weight * PPM // max(1, signals.total_weight)
         if len(self._missed_ppm) > _EPOCHS_KEPT:
             del self._missed_ppm[next(iter(self._missed_ppm))]
@@ -164,7 +164,7 @@ class Ledger:
 
         The reason is unknown_gateway, empty_range or gap.
         """
-        return _run_payload(self._states[parent_id].next_tx, refs)[2]
+        return _apply_payload(self._states[parent_id].next_tx, refs)[2]
 
     def check_content(self, block: Block) -> str | None:
         """Return why an honest validator must not vote for this block's content, or None.
@@ -196,7 +196,7 @@ class Ledger:
             reason = check_evidence(evidence)
             if reason is not None:
                 return f"evidence:{reason}"
-        return _run_payload(before.next_tx, block.payload)[2]
+        return _apply_payload(before.next_tx, block.payload)[2]
 
     def check_operation(self, parent_id: BlockId, operation: Operation) -> str | None:
         """Return why `operation` would have no effect in a child of `parent_id`, or None."""
@@ -208,7 +208,7 @@ class Ledger:
     def check_accusation(self, parent_id: BlockId, evidence: Evidence) -> str | None:
         """Return why `evidence` would punish no validator in a child of `parent_id`, or None."""
         state = self._states[parent_id]
-        return check_evidence(evidence) or _check_key(
+        return check_evidence(evidence) or _why_not_slashable(
             state, state.books.punished, evidence.key(), self.parameters
         )
 
@@ -226,7 +226,7 @@ class Ledger:
             if len(known) >= _ELECTIONS_KEPT:
                 known.clear()
             turns = (state.suspensions, state.view)
-            known[key] = leader_reputation.elected(scheduled, view, epoch, *turns)
+            known[key] = leader_reputation.effective_leader(scheduled, view, epoch, *turns)
         return known[key]
 
     def is_root(self, block_id: BlockId) -> bool:
@@ -247,16 +247,16 @@ class Ledger:
 
     def beacon(self, root: Block) -> bytes:
         """Return the seed of the leaders of the epoch that starts at `root`."""
-        return self._seed(root.id, root.epoch)
+        return self._leader_seed(root.id, root.epoch)
 
-    def _seed(self, root: BlockId, closed_epoch: int) -> bytes:
+    def _leader_seed(self, root: BlockId, closed_epoch: int) -> bytes:
         if self.parameters.seed_by_vrf and closed_epoch:
             return shared_seed(self.genesis_block.id, closed_epoch)
         return root
 
     def _epoch_of(self, state: LedgerState) -> NextEpoch:
         """Return the parameters of the epoch to which the next block after a state belongs."""
-        return _pin(state, self._seed(state.root, state.epoch - 1))
+        return _derive_epoch(state, self._leader_seed(state.root, state.epoch - 1))
 
     def next_epoch(self, root: Block) -> NextEpoch:
         """Return the parameters of the epoch that starts at `root`, and any change of level.
@@ -317,23 +317,23 @@ def _genesis_state(
         )
     weights = weight_table(voting, scores.scores, uptimes, parameters.weights)
     level = parameters.quorum.initial_level
-    books = LedgerAccounts(
+    accounts = LedgerAccounts(
         weights, LevelState(level), level, "initial", False, stake, scores, uptimes, zeros, ()
     )
-    return LedgerState(0, 1, block.id, 0, 0, 0, books, zeros, 0, _blank(n))
+    return LedgerState(0, 1, block.id, 0, 0, 0, accounts, zeros, 0, _empty_tally(n))
 
 
-def _blank(n: int) -> EpochTally:
+def _empty_tally(n: int) -> EpochTally:
     return EpochTally(0, (0,) * n, (0,) * n, (0,) * n, 0, ())
 
 
-def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> LedgerState:
+def _apply_block(state: LedgerState, block: Block, parameters: LedgerParameters) -> LedgerState:
     """Return the ledger state after a block that counts, that is, one before its epoch's end."""
     tally = state.tally
-    books, offences = _apply_evidence(state, block, parameters)
-    books = _apply_operations(books, block.operations, state.epoch, parameters)
-    next_tx, count, _ = _run_payload(state.next_tx, block.payload)
-    recent = _credit(state, block)
+    accounts, offences = _apply_evidence(state, block, parameters)
+    accounts = _apply_operations(accounts, block.operations, state.epoch, parameters)
+    next_tx, count, _ = _apply_payload(state.next_tx, block.payload)
+    recent = _credit_voters(state, block)
     expected = tally.expected
     attended = tally.attended
     if len(recent) > parameters.late_blocks + 1:
@@ -348,21 +348,21 @@ def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> Led
         expected = expected + 1
     proposals = tally.proposals
     if 0 <= block.proposer < len(proposals):
-        proposals = _add(proposals, block.proposer)
+        proposals = _increment_at(proposals, block.proposer)
     timeouts = tally.timeouts + max(0, block.view - state.view - 1)
     return replace(
         state,
         height=state.height + 1,
         view=block.view,
         blocks=state.blocks + 1,
-        books=books,
+        books=accounts,
         next_tx=next_tx,
         transactions=state.transactions + count,
         tally=EpochTally(expected, attended, proposals, offences, timeouts, recent),
     )
 
 
-def _credit(state: LedgerState, block: Block) -> tuple[Credit, ...]:
+def _credit_voters(state: LedgerState, block: Block) -> tuple[Credit, ...]:
     """Credit the voters in a block's QC and late votes with having voted for its ancestors.
 
     Also add an empty attendance record for the block itself.
@@ -390,20 +390,20 @@ def _apply_evidence(
     state: LedgerState, block: Block, parameters: LedgerParameters
 ) -> tuple[LedgerAccounts, tuple[int, ...]]:
     """Slash the offenders that a block's evidence convicts. Repeated or old evidence is ignored."""
-    books = state.books
+    accounts = state.books
     offences = state.tally.offences
     for evidence in block.evidence:
         key = evidence.key()
-        if _check_key(state, books.punished, key, parameters) is not None:
+        if _why_not_slashable(state, accounts.punished, key, parameters) is not None:
             continue
         kind, who, since, _ = key
-        stake = stakes.slash(books.stake, who, kind, since, state.epoch, parameters.stake)
-        offences = _add(offences, who)
-        books = replace(books, stake=stake, punished=(*books.punished, key))
-    return books, offences
+        stake = stakes.slash(accounts.stake, who, kind, since, state.epoch, parameters.stake)
+        offences = _increment_at(offences, who)
+        accounts = replace(accounts, stake=stake, punished=(*accounts.punished, key))
+    return accounts, offences
 
 
-def _check_key(
+def _why_not_slashable(
     state: LedgerState,
     punished: tuple[OffenceKey, ...],
     key: OffenceKey,
@@ -420,16 +420,19 @@ def _check_key(
 
 
 def _apply_operations(
-    books: LedgerAccounts, operations: Sequence[Operation], epoch: int, parameters: LedgerParameters
+    accounts: LedgerAccounts,
+    operations: Sequence[Operation],
+    epoch: int,
+    parameters: LedgerParameters,
 ) -> LedgerAccounts:
     """Apply the valid stake operations of a block, and ignore the others."""
-    stake = books.stake
-    nonces = books.nonces
+    stake = accounts.stake
+    nonces = accounts.nonces
     for operation in operations:
         if _check_operation(stake, nonces, operation, epoch, parameters) is None:
             stake = stakes.apply_operation(stake, operation, epoch, parameters.stake)
-            nonces = _add(nonces, operation.validator)
-    return books if nonces is books.nonces else replace(books, stake=stake, nonces=nonces)
+            nonces = _increment_at(nonces, operation.validator)
+    return accounts if nonces is accounts.nonces else replace(accounts, stake=stake, nonces=nonces)
 
 
 def _check_operation(
@@ -445,7 +448,7 @@ def _check_operation(
     return reason
 
 
-def _run_payload(
+def _apply_payload(
     next_tx: tuple[int, ...], refs: Sequence[PayloadRef]
 ) -> tuple[tuple[int, ...], int, str | None]:
     """Apply a block's references to transaction batches, skipping the invalid ones.
@@ -470,15 +473,15 @@ def _run_payload(
     return (tuple(after), count, reason) if count else (next_tx, 0, reason)
 
 
-def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> LedgerState:
+def _close_epoch(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> LedgerState:
     """Close the epoch at its last block, and fix the next one's weights, level and members."""
-    books = state.books
+    accounts = state.books
     tally = state.tally
     terms = parameters.stake
-    weights = books.weights.weights
-    stake = books.stake
+    weights = accounts.weights.weights
+    stake = accounts.stake
     # The keys of this epoch's convictions are the last ones that were added.
-    convicted = books.punished[len(books.punished) - sum(tally.offences) :]
+    convicted = accounts.punished[len(accounts.punished) - sum(tally.offences) :]
     offences = [(key[0], key[1]) for key in convicted]
     absences = _absences(state, terms.min_signed_ppm)
     for who, epochs in absences:
@@ -487,35 +490,35 @@ def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> L
             offences.append(("downtime", who))
     stake = stakes.end_epoch(stake, state.epoch, terms)
     activities = _activities(state, offences, parameters)
-    scores = reputation.update(books.reputation, activities, parameters.reputation)
+    scores = reputation.update(accounts.reputation, activities, parameters.reputation)
     uptimes = _uptimes(state, parameters)
-    level, reason = _next_level(state, uptimes, parameters.quorum)
+    level, reason = _next_quorum_level(state, uptimes, parameters.quorum)
     voting = seated(stakes.eligible(stake, terms), weights, parameters.max_seats)
     # If too few validators qualify, keep the old members: a chain must not vote itself away.
     least_uptime = parameters.weights.min_uptime_ppm
     able = sum(1 for s, uptime in zip(voting, uptimes, strict=True) if s and uptime >= least_uptime)
     kept = able < parameters.least_members
-    table = books.weights
+    table = accounts.weights
     if not kept:
         table = weight_table(voting, scores.scores, uptimes, parameters.weights)
         if parameters.max_join_ppm is not None:
-            held = stakes.without_unbonded(weights, books.stake, state.epoch, terms)
-            table = approach(held, table, parameters.max_join_ppm, parameters.weights.cap_ppm)
+            held = stakes.without_unbonded(weights, accounts.stake, state.epoch, terms)
+            table = limit_churn(held, table, parameters.max_join_ppm, parameters.weights.cap_ppm)
     window = parameters.quorum.window_epochs if parameters.quorum.distinct_offenders else 0
     oldest = state.epoch + 2 - max(terms.evidence_epochs, window)
-    books = LedgerAccounts(
+    accounts = LedgerAccounts(
         weights=table,
         level=level,
-        old_level=books.level.level,
+        old_level=accounts.level.level,
         level_reason=reason,
         membership_kept=kept,
         stake=stake,
         reputation=scores,
         uptimes=uptimes,
-        nonces=books.nonces,
-        punished=tuple(key for key in books.punished if key[2] >= oldest),
+        nonces=accounts.nonces,
+        punished=tuple(key for key in accounts.punished if key[2] >= oldest),
         absences=tuple([each for each in absences if each[1] < terms.downtime_epochs]),
-        draw_weights=books.weights if parameters.seed_by_vrf else None,
+        draw_weights=accounts.weights if parameters.seed_by_vrf else None,
     )
     return replace(
         state,
@@ -524,8 +527,8 @@ def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> L
         root_height=state.height,
         view=0,
         blocks=0,
-        books=books,
-        tally=_blank(len(weights)),
+        books=accounts,
+        tally=_empty_tally(len(weights)),
     )
 
 
@@ -555,7 +558,7 @@ def _uptimes(state: LedgerState, parameters: LedgerParameters) -> tuple[int, ...
     return tuple(uptimes)
 
 
-def _next_level(
+def _next_quorum_level(
     state: LedgerState, uptimes: tuple[int, ...], parameters: QuorumParameters
 ) -> tuple[LevelState, str]:
     voters = [uptimes[who] for who, weight in enumerate(state.weights.weights) if weight]
@@ -565,14 +568,14 @@ def _next_level(
     nodes = len(voters) + sum(1 for who in offenders if not state.weights.weights[who])
     return next_level(
         state.level,
-        _signals(state),
+        _quorum_signals(state),
         parameters,
         offenders_ppm=len(offenders) * PPM // max(1, nodes),
         uptime_ppm=sum(voters) // max(1, len(voters)),
     )
 
 
-def _signals(state: LedgerState) -> EpochSignals:
+def _quorum_signals(state: LedgerState) -> EpochSignals:
     (weights, total) = state.weights
     tally = state.tally
     proven = sum(w for w, offences in zip(weights, tally.offences, strict=True) if offences)
@@ -597,20 +600,20 @@ def _activities(
     ]
 
 
-def _pin(state: LedgerState, beacon: bytes) -> NextEpoch:
+def _derive_epoch(state: LedgerState, beacon: bytes) -> NextEpoch:
     """Return the parameters of the epoch that starts at this state."""
-    books = state.books
+    accounts = state.books
     root = state.root
-    old = books.old_level
-    new = books.level.level
-    table = books.weights
+    old = accounts.old_level
+    new = accounts.level.level
+    table = accounts.weights
     quorum = quorum_weight(table.total, new)
     join = table.total - quorum
     place = (state.epoch, root, state.root_height)
-    pinned = EpochParameters(*place, table, new, quorum, join, beacon, books.draw_weights)
-    change = LevelChanged(state.epoch, old, new, books.level_reason) if new != old else None
+    pinned = EpochParameters(*place, table, new, quorum, join, beacon, accounts.draw_weights)
+    change = LevelChanged(state.epoch, old, new, accounts.level_reason) if new != old else None
     return NextEpoch(pinned, change)
 
 
-def _add(values: tuple[int, ...], index: int) -> tuple[int, ...]:
+def _increment_at(values: tuple[int, ...], index: int) -> tuple[int, ...]:
     return (*values[:index], values[index] + 1, *values[index + 1 :])

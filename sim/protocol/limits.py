@@ -74,11 +74,11 @@ TOO_LARGE: Final = "too_large"
 OVER_SHARE: Final = "over_share"
 """The reason for dropping a message because too many already wait for their peer's share."""
 
-_CERTIFICATES_PER_WORD = 4
-_WORDS_PER_VALIDATOR = 2
+_CERTIFICATES_PER_MESSAGE = 4
+_BALLOTS_PER_VALIDATOR = 2
 _VALUE_BYTES = 1 << 20
 """The room in a signed message of a `Rules` protocol for values of its own."""
-_WORDS_PER_REPLY = 8
+_MESSAGES_PER_REPLY = 8
 """The limit of a reply with lost messages, as a multiple of the limit of one signed message."""
 _PARENTS_PER_VALIDATOR = 16
 _ENCODED_REF_BYTES = 64
@@ -160,11 +160,11 @@ class Limits:
             self.block += parameters.max_block_evidence * self.evidence
         path = FIELD_BYTES + PROOF_BLOCKS * self._size(Block(0, 0, 0, 0, nothing, qc, tc))
         self.proof = 1 if phases else self.block + path + self.certificate
-        self.word = self._word_bytes(phases, chained, self._size(vote))
-        contents = self._catching_up()
+        self.word = self._max_signed_bytes(phases, chained, self._size(vote))
+        contents = self._sync_limits()
         if phases:
             contents[Missing] = (1 + MISSING_SLOTS) * (3 * FIELD_BYTES + (identities + 7) // 8)
-            contents[Again] = _WORDS_PER_REPLY * self.word
+            contents[Again] = _MESSAGES_PER_REPLY * self.word
         else:
             contents[Proposal] = self.block
             contents[VoteMessage] = self._size(vote)
@@ -182,7 +182,7 @@ class Limits:
     def _size(self, part: Any) -> int:
         return part_size_bytes(part, self.sizes)
 
-    def _catching_up(self) -> dict[type, int]:
+    def _sync_limits(self) -> dict[type, int]:
         """Return the limits of the messages of block sync and state sync, without their frame."""
         closing = self.proof + self.certificate
         return {
@@ -194,14 +194,14 @@ class Limits:
             Chunk: 5 * FIELD_BYTES + LARGEST_CHUNK_BYTES + self.block + closing,
         }
 
-    def _word_bytes(self, phases: tuple[Phase, ...], chained: bool, ballot_bytes: int) -> int:
+    def _max_signed_bytes(self, phases: tuple[Phase, ...], chained: bool, ballot_bytes: int) -> int:
         """Return the limit of a signed message of a `Rules` protocol, or 0 for the main one."""
         if not phases:
             return 0
         # A block of a DAG may come with a certificate for each of its parents.
-        certificates = _CERTIFICATES_PER_WORD + (0 if chained else self._identities)
+        certificates = _CERTIFICATES_PER_MESSAGE + (0 if chained else self._identities)
         attached = certificates * self.certificate
-        attached += _WORDS_PER_VALIDATOR * self._identities * ballot_bytes
+        attached += _BALLOTS_PER_VALIDATOR * self._identities * ballot_bytes
         return max([self.block + attached + _VALUE_BYTES, *(each.max_bytes for each in phases)])
 
     def of(self, kind: type) -> int:
@@ -235,13 +235,13 @@ class Limits:
             data_bytes = len(message.data) + max(0, message.filler_bytes)
             fits = data_bytes <= LARGEST_CHUNK_BYTES and self._response_fits(blocks_in(message))
         elif isinstance(message, (Word, Again)):
-            words = message.proof if isinstance(message, Again) else (message,)
-            for word in words:
-                if isinstance(word, Word) and is_too_deep(word):
+            messages = message.proof if isinstance(message, Again) else (message,)
+            for signed in messages:
+                if isinstance(signed, Word) and is_too_deep(signed):
                     return "too_deep"
             blocks = [part for part in parts(message) if isinstance(part, Block)]
             fits = all(self._block_fits(block) for block in blocks) and (
-                size_bytes <= self.word or all(self._size(each) <= self.word for each in words)
+                size_bytes <= self.word or all(self._size(each) <= self.word for each in messages)
             )
         return None if fits else "part_too_large"
 

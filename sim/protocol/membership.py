@@ -21,7 +21,9 @@ def seated(stakes: Sequence[int], weights: Sequence[int], seats: int | None) -> 
     return tuple([stake if who in chosen else 0 for who, stake in enumerate(stakes)])
 
 
-def approach(held: Sequence[int], target: WeightTable, limit_ppm: int, cap_ppm: int) -> WeightTable:
+def limit_churn(
+    held: Sequence[int], target: WeightTable, limit_ppm: int, cap_ppm: int
+) -> WeightTable:
     """Return the weights that lie as close to `target` as a gain of `limit_ppm` in all allows.
 
     `held` is the weight that validators carry over from the last epoch. Those that have no weight

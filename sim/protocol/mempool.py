@@ -67,7 +67,7 @@ class Mempool:
             if not queue or queue[-1].last < first:
                 at = len(queue)
             else:
-                at = bisect_left(queue, first, key=_first)
+                at = bisect_left(queue, first, key=_first_tx)
                 if at < len(queue) and queue[at].first <= last:
                     continue
                 if at and queue[at - 1].last >= first:
@@ -88,7 +88,7 @@ class Mempool:
         """Drop the references to transaction batches that the final chain has committed."""
         for gateway, queue in self._queues.items():
             if queue and queue[0].first < next_tx[gateway]:
-                del queue[: bisect_left(queue, next_tx[gateway], key=_first)]
+                del queue[: bisect_left(queue, next_tx[gateway], key=_first_tx)]
 
     def draw_refs(
         self,
@@ -113,7 +113,7 @@ class Mempool:
         runs = []
         for gateway in gateways[shift:] + gateways[:shift]:
             queue = self._queues[gateway]
-            at = bisect_left(queue, next_tx[gateway], key=_first)
+            at = bisect_left(queue, next_tx[gateway], key=_first_tx)
             if at < len(queue) and queue[at].first == next_tx[gateway]:
                 runs.append((queue, at))
         chosen: list[PayloadRef] = []
@@ -192,5 +192,5 @@ class Mempool:
         return "full"
 
 
-def _first(ref: PayloadRef) -> int:
+def _first_tx(ref: PayloadRef) -> int:
     return ref.first

@@ -257,7 +257,7 @@ def part_size_bytes(value: Any, sizes: Sizes) -> int:
     raise TypeError(f"no wire size for {kind.__name__}")
 
 
-def _as_sent(items: tuple[Any, ...], sizes: Sizes) -> tuple[tuple[Any, ...], int]:
+def _aggregate(items: tuple[Any, ...], sizes: Sizes) -> tuple[tuple[Any, ...], int]:
     """Return the items of a list that travel, and the bytes of bitmaps that stand for the others.
 
     With aggregation, one of several equal messages travels, with a bitmap of all their signers.
@@ -268,10 +268,10 @@ def _as_sent(items: tuple[Any, ...], sizes: Sizes) -> tuple[tuple[Any, ...], int
     sent: list[Any] = []
     merged: set[int] = set()
     for group in equal_words(items):
-        bitmap_bytes += max([word.by for word in group]) // 8 + 1
-        for word in group[1:]:
-            merged.add(id(word))
-            sent += word.proof
+        bitmap_bytes += max([signed.by for signed in group]) // 8 + 1
+        for signed in group[1:]:
+            merged.add(id(signed))
+            sent += signed.proof
     for item in items:
         if id(item) in merged:
             merged.remove(id(item))  # A repetition of the same message is not merged.
@@ -289,11 +289,11 @@ def _nested_size(value: Any, sizes: Sizes, known: dict[int, int], depth: int) ->
     if isinstance(value, Word):
         # The size of a block already includes its proposer's signature.
         size = 3 * FIELD_BYTES + (0 if isinstance(value.value, Block) else sizes.signature)
-        attached, bitmap_bytes = _as_sent(value.proof, sizes)
+        attached, bitmap_bytes = _aggregate(value.proof, sizes)
         size += bitmap_bytes
         inner = (value.value, *attached)
     elif type(value) is tuple:
-        inner, bitmap_bytes = _as_sent(value, sizes)
+        inner, bitmap_bytes = _aggregate(value, sizes)
         size = FIELD_BYTES + bitmap_bytes
     elif type(value) is Again:
         # Its receiver needs each signature by itself, to add it to those that it has.
@@ -316,9 +316,7 @@ def _nested_size(value: Any, sizes: Sizes, known: dict[int, int], depth: int) ->
 def outline_size_bytes(outline: Outline) -> int:
     """Return the size on the wire of a block's outline, which holds no signatures."""
     unsigned = Sizes(0)
-    certificates = part_size_bytes(outline.justify, unsigned) + part_size_bytes(
-        outline.tc, unsigned
-    )
+    certificates = sum([part_size_bytes(each, unsigned) for each in (outline.justify, outline.tc)])
     return 5 * FIELD_BYTES + ID_BYTES + certificates + len(outline.body)
 
 
@@ -339,7 +337,7 @@ def signed_statements(message: Message) -> tuple[Statement, ...]:
     equivocator. For evidence, they are the signatures that convict.
     """
     if isinstance(message, BlocksResponse):
-        return _certified(message.blocks) + _of(message.certificate) + _of(message.proof)
+        return _block_statements(message.blocks) + _of(message.certificate) + _of(message.proof)
     if isinstance(message, Chunk):
         return signed_statements(blocks_in(message))
     if isinstance(message, _UNSIGNED):
@@ -365,17 +363,17 @@ def _of(value: Any) -> tuple[Statement, ...]:
         return ((value.by, value.signed_bytes(), value.signature),)
     if isinstance(value, (QC, Certificate)):
         vote = Vote(value.epoch, value.view, value.block, 0) if isinstance(value, QC) else value
-        said = vote.signed_bytes()
+        content = vote.signed_bytes()
         signers = members(value.signers)
         if len(signers) != len(value.signatures):
             return (_NOBODY,)
         pairs = zip(signers, value.signatures, strict=True)
-        return tuple((signer, said, signature) for signer, signature in pairs)
+        return tuple((signer, content, signature) for signer, signature in pairs)
     if isinstance(value, EpochProof):
-        return _certified((value.root, *value.path)) + _of(value.qc)
+        return _block_statements((value.root, *value.path)) + _of(value.qc)
     if isinstance(value, Block):
         inner = (value.justify, value.tc, value.operations, value.attendance, value.evidence)
-        return (_proposer(value), *(s for part in inner for s in _of(part)))
+        return (_proposer_statement(value), *(s for part in inner for s in _of(part)))
     if isinstance(value, Evidence):
         return _of(value.votes) + _of(value.headers) + _of(value.timeout)
     if isinstance(value, TC):
@@ -383,17 +381,17 @@ def _of(value: Any) -> tuple[Statement, ...]:
     return tuple(statement for item in value for statement in _of(item))
 
 
-def _certified(blocks: tuple[Block, ...]) -> tuple[Statement, ...]:
+def _block_statements(blocks: tuple[Block, ...]) -> tuple[Statement, ...]:
     """Return the signatures to verify in blocks that a quorum has already certified."""
     found: list[Statement] = []
     for block in blocks:
         if block.signature:
-            found.append(_proposer(block))
+            found.append(_proposer_statement(block))
         found += _of(block.justify) + _of(block.tc)
     return tuple(found)
 
 
-def _proposer(block: Block) -> Statement:
+def _proposer_statement(block: Block) -> Statement:
     return (block.proposer, block.signed_bytes(), block.signature)
 
 

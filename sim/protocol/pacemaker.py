@@ -111,7 +111,7 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
 
     The members and their weights are those of `draw_table`. One that has left since is replaced.
     """
-    who = _drawn_leader(parameters, view, kind)
+    who = _scheduled_leader(parameters, view, kind)
     if parameters.weights.weights[who]:
         return who
     other = substitute(parameters, view, -1)
@@ -119,15 +119,15 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
     return present[view % len(present)] if other is None else other
 
 
-def _drawn_leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
+def _scheduled_leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
     if kind == "weighted":
         draw = digest("leader", parameters.beacon, parameters.epoch, view)
         return drawn_by_weight(parameters, draw)
     if kind == "shuffled":
-        order = _order(parameters, 1)
+        order = _leader_order(parameters, 1)
         return order[view % len(order)]
-    number, place = divmod(view, _ROTATIONS_PER_ORDER * len(_in_the_draw(parameters)))
-    order = _order(parameters, number)
+    number, place = divmod(view, _ROTATIONS_PER_ORDER * len(_leader_candidates(parameters)))
+    order = _leader_order(parameters, number)
     return order[place % len(order)]
 
 
@@ -136,7 +136,7 @@ def draw_table(parameters: EpochParameters) -> WeightTable:
     return parameters.draw_weights or parameters.weights
 
 
-def _in_the_draw(parameters: EpochParameters) -> tuple[ValidatorId, ...]:
+def _leader_candidates(parameters: EpochParameters) -> tuple[ValidatorId, ...]:
     if parameters.draw_weights is None:
         return members(parameters)
     return tuple([who for who, weight in enumerate(parameters.draw_weights.weights) if weight])
@@ -179,7 +179,7 @@ def drawn_by_weight(parameters: EpochParameters, draw: bytes) -> ValidatorId:
     return bisect_right(sums, point)
 
 
-def _order(parameters: EpochParameters, number: int) -> tuple[ValidatorId, ...]:
+def _leader_order(parameters: EpochParameters, number: int) -> tuple[ValidatorId, ...]:
     """Return an epoch's `number`-th order of leaders.
 
     Order 0 goes round the members by id from a random start. The others are random permutations.
@@ -189,7 +189,7 @@ def _order(parameters: EpochParameters, number: int) -> tuple[ValidatorId, ...]:
         return orders[number]
     if len(orders) >= _ORDERS_KEPT:
         orders.clear()
-    everyone = _in_the_draw(parameters)
+    everyone = _leader_candidates(parameters)
     beacon = parameters.beacon
     if number:
         order = tuple(sorted(everyone, key=lambda who: digest("order", beacon, number, who)))
@@ -220,7 +220,7 @@ def views_of(epoch: EpochParameters, parameters: ConsensusParameters) -> Views:
     return shared[1] if shared[0] is parameters or shared[0] == parameters else {}
 
 
-def look_at(
+def cache_view(
     known: Views, number: int, epoch: EpochParameters, parameters: ConsensusParameters
 ) -> View:
     """Compute a view's leader and timer, add them to the cache `known`, and return them."""
@@ -310,6 +310,6 @@ class Pacemaker:
         collector = self._collectors.get(view)
         return 0 if collector is None else collector.weight
 
-    def joins(self, view: int) -> bool:
+    def should_join(self, view: int) -> bool:
         """Return whether so much weight has timed out in `view` that the rest is not a quorum."""
         return self.weight(view) > self._epoch.join

@@ -114,7 +114,7 @@ class FairOrder:
         queue = ranks.queue_of(peer)
         if queue not in self._queues:
             self._queues[queue] = deque()
-            self._line_up(ranks, queue)
+            self._schedule_queue(ranks, queue)
         self._queues[queue].append(work)
 
     def first(self) -> Any:
@@ -132,11 +132,11 @@ class FairOrder:
         if owner == _NON_MEMBERS:
             queue = self._non_members.popleft()
             if self._non_members:
-                self._push(_NON_MEMBERS)
+                self._schedule_turn(_NON_MEMBERS)
         if is_done:
             self._queues[queue].popleft()
         if self._queues[queue]:
-            self._line_up(ranks, queue)
+            self._schedule_queue(ranks, queue)
         else:
             del self._queues[queue]
         if not self._turns:
@@ -144,15 +144,15 @@ class FairOrder:
             self._clocks_ns.clear()
             self._earliest_ns = 0
 
-    def _line_up(self, ranks: PeerRanks, queue: int) -> None:
+    def _schedule_queue(self, ranks: PeerRanks, queue: int) -> None:
         if queue in ranks.members_ppm:
-            self._push(queue)
+            self._schedule_turn(queue)
             return
         self._non_members.append(queue)
         if len(self._non_members) == 1:
-            self._push(_NON_MEMBERS)
+            self._schedule_turn(_NON_MEMBERS)
 
-    def _push(self, owner: int) -> None:
+    def _schedule_turn(self, owner: int) -> None:
         self._serial += 1
         start_ns = max(self._earliest_ns, self._clocks_ns.get(owner, 0))
         heappush(self._turns, (start_ns, self._serial, owner))

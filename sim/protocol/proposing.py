@@ -61,9 +61,9 @@ def assemble(
             transactions=parameters.max_block_transactions,
             size_bytes=parameters.max_block_size_bytes,
         ),
-        _operations(chain, pool, parent, parameters.max_block_operations),
-        _attendance(chain, pool, parent, parameters.max_block_attendance),
-        _evidence(chain, pool, parent, parameters.max_block_evidence),
+        _select_operations(chain, pool, parent, parameters.max_block_operations),
+        _select_late_votes(chain, pool, parent, parameters.max_block_attendance),
+        _select_evidence(chain, pool, parent, parameters.max_block_evidence),
     )
 
 
@@ -80,7 +80,7 @@ def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str 
     if known is not None and known[0] is block and known[1] is parameters:
         return known[2]  # type: ignore[no-any-return]
     reason = chain.ledger.check_content(block)
-    if reason is None and _too_large(block, chain, parameters):
+    if reason is None and _is_too_large(block, chain, parameters):
         reason = "too_large"
     if reason is None and chain.ledger.parameters.leader_window and _is_padded(block, chain):
         reason = "padded"
@@ -99,7 +99,7 @@ def is_padded_copy(block: Block, chain: Chain, parameters: ConsensusParameters) 
     return is_refused and chain.ledger.knows(block.parent) and _is_padded(block, chain)
 
 
-def _too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> bool:
+def _is_too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> bool:
     """Return whether a block with valid content exceeds a size limit."""
     most_bytes = parameters.max_block_size_bytes
     if most_bytes is not None and sum([ref.size_bytes for ref in block.payload]) > most_bytes:
@@ -133,7 +133,7 @@ def _has_idle_votes(block: Block, chain: Chain) -> bool:
     by_voter = Counter([vote.voter for vote in block.attendance])
     if max(by_voter.values(), default=0) > LATE_VOTES_PER_VOTER:
         return True
-    credited = _credited(chain, block.justify) if block.attendance else {}
+    credited = _credited_voters(chain, block.justify) if block.attendance else {}
     weights = chain.epoch.weights.weights
     for vote in block.attendance:
         is_member = 0 <= vote.voter < len(weights) and weights[vote.voter] > 0
@@ -156,7 +156,7 @@ def _has_idle_evidence(block: Block, chain: Chain) -> bool:
     return sum(sizes) - max(sizes, default=0) >= OUTLINE_BYTES
 
 
-def _credited(chain: Chain, justify: QC) -> dict[tuple[BlockId, int], int]:
+def _credited_voters(chain: Chain, justify: QC) -> dict[tuple[BlockId, int], int]:
     """Return the voters so far of each block and view whose late votes a child may still credit."""
     recent = chain.ledger.state(justify.block).tally.recent
     credited = {(credit.block, credit.view): credit.voters for credit in recent}
@@ -199,7 +199,9 @@ def _drop_committed(chain: Chain, pool: Mempool) -> bool:
     return bool(used)
 
 
-def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Operation, ...]:
+def _select_operations(
+    chain: Chain, pool: Mempool, parent: Block, limit: int
+) -> tuple[Operation, ...]:
     """Choose a block's stake operations: at most one per validator, each valid on `parent`.
 
     If there are too many, the oldest go first, so that no validators can crowd out the others.
@@ -215,7 +217,9 @@ def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
     return tuple([chosen[validator] for validator in sorted(chosen)])
 
 
-def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Evidence, ...]:
+def _select_evidence(
+    chain: Chain, pool: Mempool, parent: Block, limit: int
+) -> tuple[Evidence, ...]:
     """Drop evidence that the final chain has made useless, and choose from the rest.
 
     If there is too much, what can burn the most stake goes first. Identities without any could
@@ -237,7 +241,7 @@ def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[E
     return tuple(sorted(chosen, key=lambda each: each.key()))
 
 
-def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Vote, ...]:
+def _select_late_votes(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Vote, ...]:
     """Choose votes that missed their certificate and that no block has credited yet.
 
     If there are too many, the oldest go first, and among those the heaviest. Taking an honest
@@ -247,7 +251,7 @@ def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
     if not pool.votes or not recent:
         return ()
     # A vote that names a block with another view would earn no credit, and only fill the block.
-    credited = _credited(chain, chain.high_qc)
+    credited = _credited_voters(chain, chain.high_qc)
     oldest = recent[0].view
     weights = chain.epoch.weights.weights
     ranked = []

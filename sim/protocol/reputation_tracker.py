@@ -90,14 +90,14 @@ def update(
     """Return the state for the next epoch. `activities` is indexed by validator."""
     decays = state.epoch % parameters.decay_every_epochs == 0
     scores = tuple(
-        _moved(score, activity, parameters, decays=decays)
+        _next_score(score, activity, parameters, decays=decays)
         for score, activity in zip(state.scores, activities, strict=True)
     )
     past = (*state.past, (state.epoch, state.scores))[-parameters.history_epochs :]
     return ReputationState(state.epoch + 1, scores, past)
 
 
-def decayed(score: int, epochs: int, parameters: ReputationParameters) -> int:
+def decayed_score(score: int, epochs: int, parameters: ReputationParameters) -> int:
     """Return `score` after `epochs` inactive epochs of exponential decay towards the prior."""
     for _ in range(epochs):
         distance = score - parameters.prior_ppm
@@ -123,13 +123,13 @@ def top(state: ReputationState, count: int) -> tuple[tuple[ValidatorId, int], ..
     return tuple(ranked[:count])
 
 
-def _moved(
+def _next_score(
     score: int, activity: Activity, parameters: ReputationParameters, *, decays: bool
 ) -> int:
     """Return a score after one epoch's activity."""
     expected, attended, proposals, offences, penalty_ppm = activity
     if decays and attended == 0 and proposals == 0:
-        idle = decayed(score, 1, parameters)
+        idle = decayed_score(score, 1, parameters)
         # A member that stays away must not recover a low score through decay alone.
         score = idle if expected == 0 else min(score, idle)
     if expected:

@@ -239,7 +239,7 @@ class AuthorError(Exception):
         if place is None:
             return error
         file, line, column, text = place
-        said = f"{type(error).__name__}: {error}"
+        summary = f"{type(error).__name__}: {error}"
         # If the line itself reads an attribute that a message lacks, the call is not at fault.
         is_misspelled = (
             isinstance(error, AttributeError)
@@ -249,7 +249,7 @@ class AuthorError(Exception):
         if isinstance(error, TypeError | AttributeError) and not is_misspelled:
             calls = [each for each in _CALLS if f"self.{each.partition('(')[0]}(" in text]
             occasion += "".join(f"\n  the call is {each}" for each in calls)
-        return cls(f"{file}:{line}:{column}: {said}\n    {text}\n  {occasion}")
+        return cls(f"{file}:{line}:{column}: {summary}\n    {text}\n  {occasion}")
 
 
 _CALLS = (

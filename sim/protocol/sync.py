@@ -51,29 +51,29 @@ def check_response(chain: Chain, response: BlocksResponse) -> tuple[VerifiedBloc
     blocks = response.blocks
     gate = chain.gate
     if any(block.epoch != chain.epoch.epoch for block in blocks):
-        return _refused("wrong_epoch")
+        return _blocks_refusal("wrong_epoch")
     for parent, block in pairwise(blocks):
         if block.parent != parent.id or block.justify.block != parent.id:
-            return _refused("broken_chain")
+            return _blocks_refusal("broken_chain")
     if blocks[0].parent not in chain.tree:
-        return _refused("unconnected")
-    reason = _uncertified(chain, response)
+        return _blocks_refusal("unconnected")
+    reason = _why_uncertified(chain, response)
     if reason is not None:
-        return _refused(reason)
+        return _blocks_refusal(reason)
     verified = []
     for block in blocks:
         verdict = gate.block(block)
         if isinstance(verdict, Refused):
-            return _refused(verdict.reason)
+            return _blocks_refusal(verdict.reason)
         verified.append(verdict)
     return tuple(verified)
 
 
-def _refused(reason: str) -> Refused:
+def _blocks_refusal(reason: str) -> Refused:
     return Refused("blocks", reason)
 
 
-def _uncertified(chain: Chain, response: BlocksResponse) -> str | None:
+def _why_uncertified(chain: Chain, response: BlocksResponse) -> str | None:
     """Return why the last block of a response is not certified, or None if it is."""
     last = response.blocks[-1]
     known = chain.pending.get(last.id)
@@ -90,6 +90,6 @@ def _uncertified(chain: Chain, response: BlocksResponse) -> str | None:
     return certificate.reason if isinstance(certificate, Refused) else None
 
 
-def concerns(message: Message) -> str:
+def message_name(message: Message) -> str:
     """Return the name of a message's type in lower case, as a rejection reports it."""
     return type(message).__name__.removesuffix("Message").lower()

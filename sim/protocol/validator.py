@@ -58,7 +58,7 @@ from sim.protocol.pacemaker import (
     ConsensusParameters,
     Pacemaker,
     View,
-    look_at,
+    cache_view,
     members,
     views_of,
 )
@@ -67,7 +67,7 @@ from sim.protocol.state_sync.download import TIMER as DOWNLOAD_TIMER
 from sim.protocol.state_sync.messages import Chunk, ChunkRequest, SnapshotOffer, SnapshotRequest
 from sim.protocol.state_sync.of_chain import ChainSource
 from sim.protocol.state_sync.service import StateSync
-from sim.protocol.sync import concerns
+from sim.protocol.sync import message_name
 from sim.protocol.types import Timeout, ValidatorId
 
 
@@ -104,7 +104,7 @@ class Validator:
             if event.verified:
                 self.receive(event.sender, event.message, out)
             else:
-                out.append(Rejected(event.sender, concerns(event.message), "invalid_signature"))
+                out.append(Rejected(event.sender, message_name(event.message), "invalid_signature"))
         elif isinstance(event, PayloadReady):
             if event.request_id == self.leading.request_id:
                 self.leading.on_payload(self, event, out)
@@ -166,7 +166,7 @@ class Validator:
         elif isinstance(message, EpochProofMessage):
             self.epochs.on_proof(self, sender, message.proof, out)
         elif isinstance(message, EvidenceMessage):
-            pools.accuse(self, message.evidence, out, tell=False)
+            pools.accuse(self, message.evidence, out, gossip=False)
         elif isinstance(message, OperationMessage):
             pools.on_operation(self, sender, message.operation, out)
         elif isinstance(message, (SnapshotRequest, SnapshotOffer, ChunkRequest, Chunk)):
@@ -331,6 +331,9 @@ class Validator:
         """Return the leader of a view of the current epoch."""
         return self.elected(self._view_facts(view).leader, view)
 
+    def leads(self, view: int) -> bool:
+        return self.leader(view) == self.me
+
     def elected(self, scheduled: ValidatorId, view: int) -> ValidatorId:
         """Return the scheduled leader, or its substitute if leader reputation skips it."""
         if not self.has_reputation:
@@ -339,9 +342,9 @@ class Validator:
 
     def _view_facts(self, view: int) -> View:
         views = self._views
-        return views.get(view) or look_at(views, view, self.chain.epoch, self.parameters)
+        return views.get(view) or cache_view(views, view, self.chain.epoch, self.parameters)
 
-    def progressed(self, out: list[Effect]) -> None:
+    def on_new_qc(self, out: list[Effect]) -> None:
         """Resume everything that was waiting for a higher certificate."""
         if self.chain.high_qc.view >= self.view:
             self.enter(self.chain.high_qc.view + 1, "certificate", out)

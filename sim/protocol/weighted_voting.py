@@ -81,7 +81,7 @@ def weight_table(
     elif parameters.combine == "raw_scores":
         raw = _raw_scores(columns, parameters)
     else:
-        raw = _stake_multiplied(columns, parameters)
+        raw = _stake_times_scores(columns, parameters)
     weights = [0] * len(stakes)
     for i, share in zip(members, raw, strict=True):
         if uptimes[i] >= parameters.min_uptime_ppm:
@@ -113,7 +113,7 @@ def _raw_scores(columns: list[list[int]], parameters: WeightParameters) -> list[
     return [s * a + r * b + u * c for a, b, c in zip(*columns, strict=True)]
 
 
-def _stake_multiplied(columns: list[list[int]], parameters: WeightParameters) -> list[int]:
+def _stake_times_scores(columns: list[list[int]], parameters: WeightParameters) -> list[int]:
     base = parameters.stake_ppm * PPM
     r = parameters.reputation_ppm
     u = parameters.uptime_ppm

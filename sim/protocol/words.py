@@ -54,8 +54,8 @@ class Word(_WordFields):
 
     def signed_bytes(self) -> bytes:
         value = _content(self.value)
-        said = value if type(self.value) in (bytes, Block) else digest(value)
-        return _statement(self.counts_as or type(self), self.view, self.height, said)
+        content = value if type(self.value) in (bytes, Block) else digest(value)
+        return _bytes_to_sign(self.counts_as or type(self), self.view, self.height, content)
 
     def signed(self, signature: bytes) -> Word:
         """Return a copy of this message with the given signature."""
@@ -97,7 +97,7 @@ class Certificate(NamedTuple):
     """The signatures, in ascending signer order."""
 
     def signed_bytes(self) -> bytes:
-        return _statement(self.phase, self.view, self.height, self.value)
+        return _bytes_to_sign(self.phase, self.view, self.height, self.value)
 
 
 class Missing(NamedTuple):
@@ -118,7 +118,7 @@ class Again(NamedTuple):
     proof: tuple[Any, ...]
 
 
-def _statement(phase: Phase, view: int, height: int, value: bytes) -> bytes:
+def _bytes_to_sign(phase: Phase, view: int, height: int, value: bytes) -> bytes:
     return f"word {phase.__name__} {view} {height} ".encode() + value
 
 
@@ -154,13 +154,13 @@ def equal_words(items: tuple[Any, ...]) -> list[list[Word]]:
     """
     groups: dict[tuple[Any, ...], dict[ValidatorId, Word]] = {}
     for item in items:
-        if isinstance(item, Word) and item.by >= 0 and (value := _flattened(item.value)):
+        if isinstance(item, Word) and item.by >= 0 and (value := _flatten(item.value)):
             statement = (type(item), item.view, item.height, value)
             groups.setdefault(statement, {}).setdefault(item.by, item)
     return [list(group.values()) for group in groups.values() if len(group) > 1]
 
 
-def _flattened(value: Any) -> tuple[Any, ...]:
+def _flatten(value: Any) -> tuple[Any, ...]:
     """Return what a signature covers of a value, or nothing if it is large or has signed parts."""
     found: list[Any] = []
     waiting = [value]
@@ -177,9 +177,9 @@ def _flattened(value: Any) -> tuple[Any, ...]:
     return tuple(found)
 
 
-def is_too_deep(word: Word) -> bool:
+def is_too_deep(message: Word) -> bool:
     """Return whether signed messages and tuples are nested in more than `DEEPEST` levels."""
-    level: Iterable[Any] = (word,)
+    level: Iterable[Any] = (message,)
     for _ in range(DEEPEST):
         level = {
             id(part): part

@@ -29,7 +29,7 @@ _MULTIPLIER_2 = np.uint64(_M2)
 _SHIFT_27 = np.uint64(27)
 _SHIFT_30 = np.uint64(30)
 _SHIFT_31 = np.uint64(31)
-_NO_WORDS: Final = (0, 0, 0, 0)
+_ZEROS: Final = (0, 0, 0, 0)
 
 U64: TypeAlias = NDArray[np.uint64]
 I64: TypeAlias = NDArray[np.int64]
@@ -44,17 +44,17 @@ class Chance:
 
     def stream(self, name: str) -> np.random.Generator:
         """Return a fresh Philox generator; the same name gives the same draws every time."""
-        words = np.frombuffer(self._digest(name), dtype=">u4").astype(np.uint32)
-        return np.random.Generator(np.random.Philox(np.random.SeedSequence(words)))
+        entropy = np.frombuffer(self._digest(name), dtype=">u4").astype(np.uint32)
+        return np.random.Generator(np.random.Philox(np.random.SeedSequence(entropy)))
 
     def poissons(self, names: Sequence[str], means: Sequence[float]) -> list[int]:
         """Return `stream(name).poisson(mean)` for each pair, about four times faster in bulk."""
-        words = np.frombuffer(b"".join(map(self._digest, names)), dtype=">u4").reshape(-1, 8)
+        entropy = np.frombuffer(b"".join(map(self._digest, names)), dtype=">u4").reshape(-1, 8)
         philox = np.random.Philox(key=0)
         rng = np.random.Generator(philox)
         counts = []
-        fresh: Any = {**philox.state, "buffer": _NO_WORDS, "state": {"counter": _NO_WORDS}}
-        for key, mean in zip(_philox_keys(words.T.astype(np.uint32)), means, strict=True):
+        fresh: Any = {**philox.state, "buffer": _ZEROS, "state": {"counter": _ZEROS}}
+        for key, mean in zip(_philox_keys(entropy.T.astype(np.uint32)), means, strict=True):
             fresh["state"]["key"] = key
             philox.state = fresh
             counts.append(int(rng.poisson(mean)))
@@ -69,7 +69,7 @@ class Chance:
         return hashlib.sha256(f"{self.seed}/{self.replicate}/stream/{name}".encode()).digest()
 
 
-def _philox_keys(words: NDArray[np.uint32]) -> list[list[int]]:
+def _philox_keys(entropy: NDArray[np.uint32]) -> list[list[int]]:
     """Return the Philox key that a `SeedSequence` derives from each column of eight words.
 
     This is a vectorised form of NumPy's derivation, which is guaranteed to be stable but handles
@@ -88,14 +88,14 @@ def _philox_keys(words: NDArray[np.uint32]) -> list[list[int]]:
 
     into = hasher(0x43B0D7E5, 0x931E8875)
     out = hasher(0x8B51F9DD, 0x58F38DED)
-    pool = [into(word) for word in words[:4]]
-    for source in range(len(words)):
+    pool = [into(uint32) for uint32 in entropy[:4]]
+    for source in range(len(entropy)):
         for target in range(len(pool)):
             if source != target:
-                other = into(pool[source] if source < len(pool) else words[source])
+                other = into(pool[source] if source < len(pool) else entropy[source])
                 mixed = pool[target] * np.uint32(0xCA01F9DD) - other * np.uint32(0x4973F715)
                 pool[target] = mixed ^ (mixed >> 16)
-    halves = np.stack([out(word) for word in pool], axis=1).astype("<u4")
+    halves = np.stack([out(uint32) for uint32 in pool], axis=1).astype("<u4")
     keys: list[list[int]] = halves.view("<u8").tolist()
     return keys
 
@@ -126,10 +126,10 @@ def mix_word(key: i64, a: i64, b: i64) -> i64:
     step.
     """
     golden: i64 = -0x61C8864680B583EB
-    return _scrambled_word(_scrambled_word(key ^ ((a + 1) * golden)) + (b + 1) * golden)
+    return _splitmix_i64(_splitmix_i64(key ^ ((a + 1) * golden)) + (b + 1) * golden)
 
 
-def _scrambled_word(z: i64) -> i64:
+def _splitmix_i64(z: i64) -> i64:
     z = (z ^ (z >> 30 & 0x3FFFFFFFF)) * -0x40A7B892E31B1A47
     z = (z ^ (z >> 27 & 0x1FFFFFFFFF)) * -0x6B2FB644ECCEEE15
     return z ^ (z >> 31 & 0x1FFFFFFFF)
@@ -153,22 +153,22 @@ def proceed(begun: int, b: int) -> int:
 
 def begin_array(key: int, a: NDArray[Any]) -> U64:
     """Apply `begin` to each element of `a`, an array of non-negative integers."""
-    return _scrambled(np.uint64(key & MASK) ^ ((a.astype(np.uint64) + _ONE) * _STEP))
+    return _splitmix_array(np.uint64(key & MASK) ^ ((a.astype(np.uint64) + _ONE) * _STEP))
 
 
 def proceed_array(begun: U64, b: int) -> U64:
     """Apply `proceed` to each element. No mask is needed, because uint64 arrays wrap around."""
-    return _scrambled(begun + np.uint64((b + 1) * _GOLDEN & MASK))
+    return _splitmix_array(begun + np.uint64((b + 1) * _GOLDEN & MASK))
 
 
 def mix_array(key: int, a: NDArray[Any], b: NDArray[Any] | int = 0) -> U64:
     """Apply `mix` to each element of the broadcastable integer arrays `a` and `b`."""
     with np.errstate(over="ignore"):
         later = (np.asarray(b).astype(np.uint64) + _ONE) * _STEP
-        return _scrambled(begin_array(key, np.asarray(a)) + later)
+        return _splitmix_array(begin_array(key, np.asarray(a)) + later)
 
 
-def _scrambled(z: U64) -> U64:
+def _splitmix_array(z: U64) -> U64:
     z = (z ^ (z >> _SHIFT_30)) * _MULTIPLIER_1
     z = (z ^ (z >> _SHIFT_27)) * _MULTIPLIER_2
     return np.asarray(z ^ (z >> _SHIFT_31), dtype=np.uint64)

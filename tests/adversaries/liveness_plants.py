@@ -10,7 +10,7 @@ from sim.protocol.messages import CertificateRequest
 
 def one_request_for_all(patch):
     """All peers share one request, and whoever names something first holds it for a timer."""
-    sound = Fetching.note
+    sound = Fetching.on_claim
 
     def note(self, core, peer, ref, out, **how):
         holder, until_ns = getattr(self, "holder", (peer, 0))
@@ -18,12 +18,12 @@ def one_request_for_all(patch):
             self.holder = (peer, core.now_ns + 2 * core.parameters.timer_max_ns)
             sound(self, core, peer, ref, out, **how)
 
-    patch.setattr(Fetching, "note", note)
+    patch.setattr(Fetching, "on_claim", note)
 
 
 def nobody_asks_for_certificates(patch):
     """A validator relies on its peers to tell it of a view that it has missed."""
-    patch.setattr(timeouts, "_named_qc", lambda timeout: timeouts.CertificateRef(0, 0, b""))
+    patch.setattr(timeouts, "_high_qc_ref", lambda timeout: timeouts.CertificateRef(0, 0, b""))
 
 
 def told_only_by_neighbours(patch):
@@ -32,7 +32,7 @@ def told_only_by_neighbours(patch):
     All peers tell it only if its timeout repeats the last one that they saw, which a replay of an
     older one prevents. Nor does it ask the proposer for the certificate of its last vote.
     """
-    note = Fetching.note
+    note = Fetching.on_claim
     on_timeout = timeouts.Timeouts.on_timeout
 
     def pull(self, core, peer, ref, out, **how):
@@ -58,7 +58,7 @@ def told_only_by_neighbours(patch):
             seen[late.signer] = late.view
         on_timeout(self, core, sender, message, out)
 
-    patch.setattr(Fetching, "note", pull)
+    patch.setattr(Fetching, "on_claim", pull)
     patch.setattr(Backup, "on_timer", lambda *_: None)
     patch.setattr(timeouts.Timeouts, "on_timeout", tell)
     patch.setattr(timeouts.Timeouts, "room_for", lambda *_: (0, ()))

@@ -99,11 +99,11 @@ def test_attackers_that_know_the_next_seed_gain_no_turn_by_moving_their_stakes()
 def test_they_would_gain_if_leaders_were_drawn_by_the_newest_weights(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    pin = ledger._pin
+    pin = ledger._derive_epoch
 
     def by_newest_weights(state: Any, beacon: bytes) -> Any:
         return pin(replace(state, books=replace(state.books, draw_weights=None)), beacon)
 
-    monkeypatch.setattr(ledger, "_pin", by_newest_weights)
+    monkeypatch.setattr(ledger, "_derive_epoch", by_newest_weights)
     moved, unmoved = turns_after_moving_stakes()
     assert moved > unmoved

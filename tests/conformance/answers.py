@@ -170,7 +170,7 @@ def scores(given: Any) -> list[float]:
 
 def decays(given: Any) -> bool:
     terms, (before,) = rules().reputation, after(given["events"]).scores
-    left = reputation.decayed(before, given["half_lives"] * terms.half_life_epochs, terms)
+    left = reputation.decayed_score(before, given["half_lives"] * terms.half_life_epochs, terms)
     return abs(left - before / 2 ** given["half_lives"]) < 200
 
 

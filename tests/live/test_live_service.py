@@ -24,7 +24,7 @@ from sim.live import journal as journals
 from sim.live.codec import MESSAGE
 from sim.live.collect import collect
 from sim.live.deployed import Address, addresses, deployable, network_id, number_of
-from sim.live.framing import stamped
+from sim.live.framing import add_stamp
 from sim.live.journal import Journal
 from sim.live.node import LiveNode
 from sim.live.plan import LiveError, signer_of
@@ -290,9 +290,9 @@ def test_contradictions_and_conflicts_are_found(recorded, tmp_path, kind, key, f
 def test_bad_frames_and_requests_end_only_their_connection(tmp_path):
     scenario = scenario_in(tmp_path)
     frames = {
-        "too_large": stamped(0, 100_000, b"\1" + bytes(99_999)),  # A vote.
-        "unknown_kind": stamped(0, 1, b"\xff"),
-        "clock_ahead": stamped(time.time_ns() * 2, 0, bytes(4)),
+        "too_large": add_stamp(0, 100_000, b"\1" + bytes(99_999)),  # A vote.
+        "unknown_kind": add_stamp(0, 1, b"\xff"),
+        "clock_ahead": add_stamp(time.time_ns() * 2, 0, bytes(4)),
     }
 
     async def story():

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from sim import ScenarioErrors, load_scenario
 from sim.protocol.adaptive_quorum import EpochSignals, LevelState, QuorumParameters, next_level
 from sim.protocol.ledger import GenesisAccount
-from sim.protocol.membership import approach, seated
+from sim.protocol.membership import limit_churn, seated
 from sim.protocol.types import Operation
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters, capped_table
@@ -65,7 +65,7 @@ def test_the_join_limit_does_not_let_unbonded_stake_keep_its_weight():
 @given(st.lists(st.tuples(st.integers(0, 99), st.integers(0, 99)), max_size=9), st.integers(1, 50))
 def test_no_set_of_validators_gains_more_than_the_limit(pairs, percent):
     held, wanted = zip((1, 1), *pairs, strict=True)
-    table = approach(held, capped_table(list(wanted), PPM), percent * 10_000, PPM)
+    table = limit_churn(held, capped_table(list(wanted), PPM), percent * 10_000, PPM)
     staying = [a if b else 0 for a, b in zip(held, wanted, strict=True)]
     gains = [
         b / table.total - a / sum(staying) for a, b in zip(staying, table.weights, strict=True)

@@ -8,7 +8,12 @@ import pytest
 
 from sim.protocol.effects import Accused, Send, ViewChanged
 from sim.protocol.events import BlocksReceived, Started
-from sim.protocol.leader_reputation import STALE_VIEWS, TURNS_PER_BLOCK, Suspension, suspended
+from sim.protocol.leader_reputation import (
+    STALE_VIEWS,
+    TURNS_PER_BLOCK,
+    Suspension,
+    suspended_bitmap,
+)
 from sim.protocol.ledger import Ledger
 from sim.protocol.messages import BlocksResponse, VoteMessage
 from sim.protocol.multi_signature import members
@@ -100,7 +105,7 @@ def test_nobody_is_blamed_for_the_turn_of_a_suspended_member():
 
 def test_the_oldest_suspensions_give_way_so_that_a_quorum_leads():
     everybody = tuple(Suspension(who, 100) for who in range(7))
-    assert suspended(everybody, first_epoch(long_epoch()), 1) == 0b1100000
+    assert suspended_bitmap(everybody, first_epoch(long_epoch()), 1) == 0b1100000
 
 
 @pytest.mark.parametrize("schedule", SCHEDULES)

@@ -55,7 +55,7 @@ def stale_timer(patch: Patch) -> None:
 
 def unpinned_weights(patch: Patch) -> None:
     """Certificates are judged by the stakes of the last final block."""
-    sound, opened = Chain._report, Chain._open
+    sound, opened = Chain._emit_commits, Chain._open_epoch
 
     def own_copy(self: Chain, root: Block) -> None:
         opened(self, root)
@@ -70,8 +70,8 @@ def unpinned_weights(patch: Patch) -> None:
         table = WeightTable(weights, sum(weights))
         object.__setattr__(self.epoch, "weights", table)
 
-    patch.setattr(Chain, "_open", own_copy)
-    patch.setattr(Chain, "_report", report)
+    patch.setattr(Chain, "_open_epoch", own_copy)
+    patch.setattr(Chain, "_emit_commits", report)
 
 
 def lost_persistence(patch: Patch) -> None:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from sim.protocol.reputation_tracker import (
     Activity,
     ReputationParameters,
-    decayed,
+    decayed_score,
     genesis_reputation,
     history,
     score,
@@ -48,23 +48,23 @@ def test_decay_halves_the_distance_in_a_half_life(half_life: int, start: int) ->
     rules = ReputationParameters(half_life_epochs=half_life)
     now = start
     for halvings in (1, 2, 3):
-        now = decayed(now, half_life, rules)
+        now = decayed_score(now, half_life, rules)
         exact = 500_000 + (start - 500_000) / 2**halvings
         # Each epoch floors the distance once: at most one ppm an epoch, never past the prior.
         assert 0 <= (exact - now) * (1 if start > 500_000 else -1) <= halvings * half_life + 1
 
 
 def test_decay_ends_at_the_prior_from_both_sides() -> None:
-    assert decayed(1_000_000, 400, RULES) == 500_000
-    assert decayed(0, 400, RULES) == 500_000
+    assert decayed_score(1_000_000, 400, RULES) == 500_000
+    assert decayed_score(0, 400, RULES) == 500_000
 
 
 def test_only_who_is_no_member_climbs_back_by_waiting() -> None:
     low = 100_000
-    assert after(low, Activity(0, 0, 0, 0)) == decayed(low, 1, RULES) > low
+    assert after(low, Activity(0, 0, 0, 0)) == decayed_score(low, 1, RULES) > low
     assert after(low, Activity(10, 0, 0, 0)) == low - RULES.absence_loss_ppm
     high = 900_000
-    idle = decayed(high, 1, RULES)
+    idle = decayed_score(high, 1, RULES)
     assert after(high, Activity(10, 0, 0, 0)) == idle - RULES.absence_loss_ppm
 
 

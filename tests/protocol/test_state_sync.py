@@ -27,7 +27,7 @@ from sim.protocol.state_sync.messages import (
     StateSyncParameters,
 )
 from sim.protocol.state_sync.of_chain import ChainSource
-from sim.protocol.state_sync.trust import believed, vouching_weight
+from sim.protocol.state_sync.trust import trusted_claims, vouching_weight
 from sim.protocol.types import QC, Block, EpochParameters, WeightTable, canonical
 from tests.protocol.harness import MS, Network, draw, hash_delay, rules, settings
 
@@ -107,8 +107,8 @@ def test_a_claim_needs_the_overlap_of_two_quorums(quorum: int, needed: int) -> N
     epoch = EpochParameters(1, b"", 0, table, 0, quorum, 100 - quorum, b"")
     assert vouching_weight(epoch) == needed
     claims = [(peer, "claim") for peer in range(needed)]
-    assert believed(claims, epoch) == ["claim"]
-    assert believed(claims[1:] * 3, epoch) == []
+    assert trusted_claims(claims, epoch) == ["claim"]
+    assert trusted_claims(claims[1:] * 3, epoch) == []
 
 
 @pytest.mark.integration

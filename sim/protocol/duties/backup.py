@@ -45,92 +45,95 @@ class Backup:
         self._informed_view = 0
         self._entered_ns = 0
 
-    def on_entered(self, core: Validator, out: list[Effect], *, by_qc: bool) -> None:
+    def on_entered(self, validator: Validator, out: list[Effect], *, by_qc: bool) -> None:
         """Wait briefly for another leader's proposal, in a view that a QC has begun."""
-        self._entered_ns = core.now_ns
-        if by_qc and core.view not in core.voting.proposals and core.leader(core.view) != core.me:
-            _set_timer(core, _part_ns(core, SHORT_WAITS_PER_TIMER), out)
+        self._entered_ns = validator.now_ns
+        view = validator.view
+        if by_qc and view not in validator.voting.proposals and not validator.leads(view):
+            _set_timer(validator, _timer_part_ns(validator, SHORT_WAITS_PER_TIMER), out)
 
-    def on_voted(self, core: Validator, block: Block, out: list[Effect]) -> None:
+    def on_voted(self, validator: Validator, block: Block, out: list[Effect]) -> None:
         """Wait for the next proposal, but leave one wait of the view's timer to get the QC."""
         self._voted = block
-        wait_ns = _part_ns(core, WAITS_PER_TIMER)
-        latest_ns = self._entered_ns + core.pacemaker.delay_ns() - wait_ns
-        usual_ns = core.parameters.min_block_interval_ns + wait_ns
-        _set_timer(core, max(1, min(usual_ns, latest_ns - core.now_ns)), out)
+        wait_ns = _timer_part_ns(validator, WAITS_PER_TIMER)
+        latest_ns = self._entered_ns + validator.pacemaker.delay_ns() - wait_ns
+        usual_ns = validator.parameters.min_block_interval_ns + wait_ns
+        _set_timer(validator, max(1, min(usual_ns, latest_ns - validator.now_ns)), out)
 
-    def on_timer(self, core: Validator, out: list[Effect]) -> None:
+    def on_timer(self, validator: Validator, out: list[Effect]) -> None:
         """Ask for the view's QC, or else make sure that its leader knows of the view."""
         block = self._voted
-        if block is not None and block.view == core.view:
-            _ask_proposer(core, block, out)
-        elif core.view not in core.voting.proposals and self._informed_view != core.view:
-            self._informed_view = core.view
-            _inform_leader(core, out)
-            _spread_block(core, out)
+        view = validator.view
+        if block is not None and block.view == view:
+            _ask_proposer(validator, block, out)
+        elif view not in validator.voting.proposals and self._informed_view != view:
+            self._informed_view = view
+            _inform_leader(validator, out)
+            _spread_block(validator, out)
 
 
-def _ask_proposer(core: Validator, block: Block, out: list[Effect]) -> None:
+def _ask_proposer(validator: Validator, block: Block, out: list[Effect]) -> None:
     """Request the QC of a block, and do so again until the view times out."""
-    if block.proposer == core.me:
+    if block.proposer == validator.me:
         # The leader has entered its view before the others, who will ask if they need to.
         return
     request = CertificateRequest(CertificateRef(block.epoch, block.view, block.id))
     out.append(Send(block.proposer, request))
-    last = core.safety.last_timeout
-    if last is None or last.view < core.view:
-        _set_timer(core, _part_ns(core, WAITS_PER_TIMER), out)
+    last = validator.safety.last_timeout
+    if last is None or last.view < validator.view:
+        _set_timer(validator, _timer_part_ns(validator, WAITS_PER_TIMER), out)
 
 
-def _part_ns(core: Validator, parts: int) -> int:
+def _timer_part_ns(validator: Validator, parts: int) -> int:
     """Return a part of the view's timer, without the minimum interval between blocks."""
-    return (core.pacemaker.delay_ns() - core.parameters.min_block_interval_ns) // parts + 1
+    timer_ns = validator.pacemaker.delay_ns() - validator.parameters.min_block_interval_ns
+    return timer_ns // parts + 1
 
 
-def _set_timer(core: Validator, wait_ns: int, out: list[Effect]) -> None:
-    out.append(SetTimer((core.epoch, core.view, BACKUP_TIMER), wait_ns))
+def _set_timer(validator: Validator, wait_ns: int, out: list[Effect]) -> None:
+    out.append(SetTimer((validator.epoch, validator.view, BACKUP_TIMER), wait_ns))
 
 
-def _inform_leader(core: Validator, out: list[Effect]) -> None:
+def _inform_leader(validator: Validator, out: list[Effect]) -> None:
     """Send the view's leader the QC that began the view, and its block if it may lack that."""
-    chain = core.chain
-    leader = core.leader(core.view)
-    proof = chain.proofs.get(core.epoch - 1)
-    if leader == core.me or chain.high_qc.view != core.view - 1:
+    chain = validator.chain
+    leader = validator.leader(validator.view)
+    proof = chain.proofs.get(validator.epoch - 1)
+    if leader == validator.me or chain.high_qc.view != validator.view - 1:
         return
     if not chain.high_qc.view:
         if proof is not None:
             out.append(Send(leader, CertificateResponse(closing_certificate(proof))))
-    elif (message := _block_to_share(core)) and not chain.high_qc.signers >> leader & 1:
+    elif (message := _block_to_share(validator)) and not chain.high_qc.signers >> leader & 1:
         out.append(Send(leader, message))
     else:
         out.append(Send(leader, CertificateResponse(chain.high_qc)))
 
 
-def _block_to_share(core: Validator) -> BlocksResponse | None:
+def _block_to_share(validator: Validator) -> BlocksResponse | None:
     """Return the last view's block with its QC, if this validator holds them."""
-    qc = core.chain.high_qc
-    block = core.chain.tree.get(qc.block)
-    if block is None or qc.view != core.view - 1:
+    qc = validator.chain.high_qc
+    block = validator.chain.tree.get(qc.block)
+    if block is None or qc.view != validator.view - 1:
         return None
     return BlocksResponse((block,), certificate=qc)
 
 
-def _spread_block(core: Validator, out: list[Effect]) -> None:
+def _spread_block(validator: Validator, out: list[Effect]) -> None:
     """Send the last view's block and its QC to some of the members that have not signed that QC.
 
     Each holder takes a part in proportion to its weight. A digest of the local clock stands for its
     private random numbers.
     """
-    epoch = core.chain.epoch
-    message = _block_to_share(core)
+    epoch = validator.chain.epoch
+    message = _block_to_share(validator)
     if message is None:
         return
-    signers = core.chain.high_qc.signers
-    leader = core.leader(core.view)
-    share = _COPIES * epoch.weights.weights[core.me]
+    signers = validator.chain.high_qc.signers
+    leader = validator.leader(validator.view)
+    share = _COPIES * epoch.weights.weights[validator.me]
     for who in members(epoch):
         if who != leader and not signers >> who & 1:
-            draw = int.from_bytes(digest("spread", core.me, core.now_ns, who))
+            draw = int.from_bytes(digest("spread", validator.me, validator.now_ns, who))
             if draw % epoch.quorum < share:
                 out.append(Send(who, message))

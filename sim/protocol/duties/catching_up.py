@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.protocol.duties.claims import NEAR, start_of
-from sim.protocol.duties.fetching import BlocksAsked
+from sim.protocol.duties.claims import NEAR, epoch_claim
+from sim.protocol.duties.fetching import PendingFetch
 from sim.protocol.effects import Effect, Rejected, Send
 from sim.protocol.events import BlocksReceived
 from sim.protocol.gate import Refused, VerifiedBlock, justification
@@ -30,12 +30,12 @@ if TYPE_CHECKING:
 
 
 def on_certificate_request(
-    core: Validator, sender: ValidatorId, ref: CertificateRef, out: list[Effect]
+    validator: Validator, sender: ValidatorId, ref: CertificateRef, out: list[Effect]
 ) -> None:
     """Send the requested certificate, or a higher one, which serves the requester as well."""
-    core.leading.release(core, sender, ref.block, out)
-    qc = core.chain.certificate(ref.block) or core.chain.high_qc
-    tc = core.timeouts.last_tc
+    validator.leading.release(validator, sender, ref.block, out)
+    qc = validator.chain.certificate(ref.block) or validator.chain.high_qc
+    tc = validator.timeouts.last_tc
     if qc.epoch != ref.epoch:
         # Views of different epochs cannot be compared, so this QC does not answer the request.
         return
@@ -47,130 +47,133 @@ def on_certificate_request(
         out.append(Send(sender, TimeoutCertificateMessage(tc)))
 
 
-def on_certificate(core: Validator, sender: ValidatorId, qc: QC, out: list[Effect]) -> None:
-    if qc.epoch == core.epoch:
-        core.certificates.receive(core, sender, qc, out)
-    elif qc.epoch > core.epoch:
+def on_certificate(validator: Validator, sender: ValidatorId, qc: QC, out: list[Effect]) -> None:
+    if qc.epoch == validator.epoch:
+        validator.certificates.receive(validator, sender, qc, out)
+    elif qc.epoch > validator.epoch:
         # The weights of a later epoch are unknown here, so the QC cannot be checked. It counts only
         # as the sender's claim to have reached that epoch.
-        core.sync.note(core, sender, start_of(qc.epoch), out)
+        validator.sync.on_claim(validator, sender, epoch_claim(qc.epoch), out)
 
 
 def on_blocks_request(
-    core: Validator, sender: ValidatorId, request: BlocksRequest, out: list[Effect]
+    validator: Validator, sender: ValidatorId, request: BlocksRequest, out: list[Effect]
 ) -> None:
     """Send the requested blocks, or offer a snapshot if the first of them has been pruned."""
-    source = ChainSource(core.chain)
-    if core.state_sync.offer_if_pruned(source, sender, request.epoch, request.above_height, out):
+    source = ChainSource(validator.chain)
+    if validator.state_sync.offer_if_pruned(
+        source, sender, request.epoch, request.above_height, out
+    ):
         # The offer replaces the blocks. An empty response still answers the request, so that the
         # requester does not wait for it until it is overdue.
         out.append(Send(sender, BlocksResponse(())))
     else:
-        out.append(Send(sender, answer(core.chain, request, core.parameters.sync_blocks)))
+        out.append(Send(sender, answer(validator.chain, request, validator.parameters.sync_blocks)))
 
 
-def on_blocks(core: Validator, event: BlocksReceived, out: list[Effect]) -> None:
+def on_blocks(validator: Validator, event: BlocksReceived, out: list[Effect]) -> None:
     """Store the blocks of a response if they are certified, and then request the rest."""
     sender, response, signatures_hold = event
-    asked = core.sync.answered(sender, response)
+    request = validator.sync.pop_request(sender, response)
     # A request is outdated once another answer has brought new blocks. Following it up would fetch
     # everything twice.
-    is_current = asked is not None and (asked.epoch, asked.news) == (core.epoch, core.sync.news)
+    progress = (validator.epoch, validator.sync.news)
+    is_current = request is not None and (request.epoch, request.news) == progress
     if not signatures_hold:
         # The response is forged or corrupt. If its sender is the source of the download, the next
         # source is drawn now, and not only when the answer is overdue.
         out.append(Rejected(sender, "blocks", "invalid_signature"))
-        core.sync.finished(core, sender, out)
+        validator.sync.release_peer(validator, sender, out)
         return
-    verified = check_response(core.chain, response) if response.blocks else ()
+    verified = check_response(validator.chain, response) if response.blocks else ()
     if isinstance(verified, Refused):
-        core.refuse(sender, verified, out)
-        if asked is None and response.certificate is not None and core.guards_turns:
+        validator.refuse(sender, verified, out)
+        if request is None and response.certificate is not None and validator.guards_turns:
             # The duty `backup` sends a block unasked. Its QC is of use even without the block.
-            on_certificate(core, sender, response.certificate, out)
-        elif verified.reason == "unconnected" and asked is not None and is_current:
+            on_certificate(validator, sender, response.certificate, out)
+        elif verified.reason == "unconnected" and request is not None and is_current:
             # The peer's branch does not connect to any block here, so it forks lower down.
-            _search_fork_point(core, sender, asked, out)
-        elif asked is not None:
+            _search_fork_point(validator, sender, request, out)
+        elif request is not None:
             # The answer is invalid, or its request is outdated. Waiting longer for this peer would
             # only delay the download.
-            core.sync.finished(core, sender, out)
+            validator.sync.release_peer(validator, sender, out)
         return
-    epoch = core.epoch
-    new_blocks = _store(core, sender, verified, out)
+    epoch = validator.epoch
+    new_blocks = _store_blocks(validator, sender, verified, out)
     # A block carries only its parent's QC, so the last block's QC and the epoch proof come
     # separately. Each step may close the epoch, and the rest of the response is then obsolete.
-    if core.epoch == epoch and response.certificate is not None:
-        core.certificates.receive(core, sender, response.certificate, out)
-    if core.epoch == epoch and response.proof is not None:
-        core.epochs.on_proof(core, sender, response.proof, out)
-    has_ended_epoch = core.epoch != epoch
+    if validator.epoch == epoch and response.certificate is not None:
+        validator.certificates.receive(validator, sender, response.certificate, out)
+    if validator.epoch == epoch and response.proof is not None:
+        validator.epochs.on_proof(validator, sender, response.proof, out)
+    has_ended_epoch = validator.epoch != epoch
     if new_blocks or has_ended_epoch:
-        core.sync.news += 1
-    if has_ended_epoch or (new_blocks and len(verified) == core.parameters.sync_blocks):
+        validator.sync.news += 1
+    if has_ended_epoch or (new_blocks and len(verified) == validator.parameters.sync_blocks):
         # The peer may have more, in this epoch or in further ones.
-        above = core.chain.epoch.root_height if has_ended_epoch else verified[-1].height
-        core.sync.continue_from(core, sender, asked, above, out)
-        core.sync.is_delivering = new_blocks >= NEAR
-    elif asked is not None and is_current and not new_blocks:
+        above = validator.chain.epoch.root_height if has_ended_epoch else verified[-1].height
+        validator.sync.continue_from(validator, sender, request, above, out)
+        validator.sync.is_delivering = new_blocks >= NEAR
+    elif request is not None and is_current and not new_blocks:
         # Nothing is new, although no other answer has come first. The request may have started at
         # the wrong height, so the peer may still hold what it has claimed.
-        _follow_up(core, event, asked, out)
-    elif asked is not None:
+        _follow_up(validator, event, request, out)
+    elif request is not None:
         # The answer had room for more blocks, so the peer has no more. Or else the request is
         # outdated, because another answer has come first.
-        core.sync.finished(core, sender, out)
+        validator.sync.release_peer(validator, sender, out)
 
 
-def _store(
-    core: Validator, sender: ValidatorId, blocks: tuple[VerifiedBlock, ...], out: list[Effect]
+def _store_blocks(
+    validator: Validator, sender: ValidatorId, blocks: tuple[VerifiedBlock, ...], out: list[Effect]
 ) -> int:
     """Store certified blocks, and resume what was waiting for them. Return how many were new."""
-    chain = core.chain
+    chain = validator.chain
     new_blocks = 0
     for block in blocks:
         if block.id in chain.tree:
             continue
-        if block.epoch == core.epoch and block.justify.view:
+        if block.epoch == validator.epoch and block.justify.view:
             # The block's QC certifies its parent, and may commit earlier blocks. A QC of view 0
             # only stands for the epoch's root, and is skipped.
-            core.certificates.process(core, sender, justification(block), out)
-        if block.epoch != core.epoch:
+            validator.certificates.process(validator, sender, justification(block), out)
+        if block.epoch != validator.epoch:
             # A block closed the epoch. The remaining ones are its tail, which is discarded.
             break
-        if core.guards_turns and is_padded_copy(block, chain, core.parameters):
+        if validator.guards_turns and is_padded_copy(block, chain, validator.parameters):
             break
         if chain.insert(block, out, certified=True) is None:
             new_blocks += 1
-            if core.guards_turns and block is blocks[-1]:
-                core.voting.attend(core, block, out)
-            core.voting.on_stored(core, sender, block, out)
+            if validator.guards_turns and block is blocks[-1]:
+                validator.voting.attend(validator, block, out)
+            validator.voting.on_stored(validator, sender, block, out)
     return new_blocks
 
 
 def _follow_up(
-    core: Validator, event: BlocksReceived, asked: BlocksAsked, out: list[Effect]
+    validator: Validator, event: BlocksReceived, request: PendingFetch, out: list[Effect]
 ) -> None:
     """Request what a valid answer without new blocks has left out, if anything."""
     sender = event.sender
     blocks = event.response.blocks
     is_empty = not blocks and event.response.proof is None
-    is_wanted_missing = asked.wanted != ANYTHING and asked.wanted not in core.chain.tree
-    if len(blocks) == core.parameters.sync_blocks and blocks[-1].height > asked.above_height:
+    is_wanted_missing = request.wanted != ANYTHING and request.wanted not in validator.chain.tree
+    if len(blocks) == validator.parameters.sync_blocks and blocks[-1].height > request.above_height:
         # The answer was full of blocks that are here already. The same request would bring them
         # again, so the next one starts above them.
-        core.sync.ask_blocks(core, sender, asked.wanted, blocks[-1].height, out)
-    elif is_wanted_missing and is_empty and not core.state_sync.is_busy:
+        validator.sync.ask_blocks(validator, sender, request.wanted, blocks[-1].height, out)
+    elif is_wanted_missing and is_empty and not validator.state_sync.is_busy:
         # The peer has nothing above the requested height, so its block lies on a lower branch.
         # A peer that has pruned the blocks sends none either, so there is no search while a
         # snapshot is on its way.
-        _search_fork_point(core, sender, asked, out)
+        _search_fork_point(validator, sender, request, out)
     else:
-        core.sync.finished(core, sender, out)
+        validator.sync.release_peer(validator, sender, out)
 
 
 def _search_fork_point(
-    core: Validator, sender: ValidatorId, asked: BlocksAsked, out: list[Effect]
+    validator: Validator, sender: ValidatorId, request: PendingFetch, out: list[Effect]
 ) -> None:
     """Search further down for the point at which the peer's branch diverges from ours.
 
@@ -178,35 +181,37 @@ def _search_fork_point(
     diverge even below that, the two sides closed the previous epoch differently, and their proofs
     contradict each other.
     """
-    root_height = core.chain.epoch.root_height
-    if asked.above_height <= root_height:
+    root_height = validator.chain.epoch.root_height
+    if request.above_height <= root_height:
         # The search has reached the epoch's root and cannot go lower. If the peer has another root,
         # our proof shows it the fork.
-        core.epochs.send_last_proof(core, sender, out)
-        core.sync.finished(core, sender, out)
+        validator.epochs.send_last_proof(validator, sender, out)
+        validator.sync.release_peer(validator, sender, out)
         return
-    final_height = core.chain.tree.final.height
-    depth = max(0, 2 * (final_height - asked.above_height) + 1)
-    core.sync.ask_blocks(core, sender, asked.wanted, max(root_height, final_height - depth), out)
+    final_height = validator.chain.tree.final.height
+    depth = max(0, 2 * (final_height - request.above_height) + 1)
+    above = max(root_height, final_height - depth)
+    validator.sync.ask_blocks(validator, sender, request.wanted, above, out)
 
 
 def on_state_sync(
-    core: Validator, sender: ValidatorId, message: StateSyncMessage, out: list[Effect]
+    validator: Validator, sender: ValidatorId, message: StateSyncMessage, out: list[Effect]
 ) -> None:
     """Pass on a message of state sync, and continue from a snapshot once it is complete."""
-    chain = core.chain
-    fetched = core.state_sync.receive(ChainSource(chain), sender, message, core.now_ns, out)
+    chain = validator.chain
+    source = ChainSource(chain)
+    fetched = validator.state_sync.receive(source, sender, message, validator.now_ns, out)
     if fetched is None or not install(chain, fetched, out):
         # No snapshot is complete yet, or blocks have brought the chain that far meanwhile.
         return
-    core.sync.news += 1
-    if chain.epoch.epoch > core.epoch:
+    validator.sync.news += 1
+    if chain.epoch.epoch > validator.epoch:
         # The snapshot is of a later epoch. The messages that wait are for the epoch after the old
         # one, which the snapshot may have skipped.
-        core.epochs.early.clear()
-        core.enter_epoch(out)
+        validator.epochs.early.clear()
+        validator.enter_epoch(out)
     else:
         # Within an epoch the record of what was signed stays, so no view is voted in twice.
-        core.progressed(out)
+        validator.on_new_qc(out)
     # The chain may have grown during the download, so ask for the blocks after the snapshot.
-    core.sync.poll(core, sender, out)
+    validator.sync.poll(validator, sender, out)

@@ -28,7 +28,7 @@ class Certificates:
 
     def receive(
         self,
-        core: Validator,
+        validator: Validator,
         sender: ValidatorId,
         qc: QC,
         out: list[Effect],
@@ -36,23 +36,23 @@ class Certificates:
         formed: bool = False,
     ) -> None:
         """Check a QC, and process it if it is valid."""
-        verdict = core.chain.gate.certificate(qc)
+        verdict = validator.chain.gate.certificate(qc)
         if isinstance(verdict, Refused):
-            core.refuse(sender, verdict, out)
+            validator.refuse(sender, verdict, out)
         else:
-            self.process(core, sender, verdict, out, formed=formed)
+            self.process(validator, sender, verdict, out, formed=formed)
 
     def on_block(
-        self, core: Validator, sender: ValidatorId, block: BlockId, out: list[Effect]
+        self, validator: Validator, sender: ValidatorId, block: BlockId, out: list[Effect]
     ) -> None:
         """Process the QC that was waiting for a block, if there is one."""
-        waiting = core.chain.pending.get(block)
+        waiting = validator.chain.pending.get(block)
         if waiting is not None:
-            self.process(core, sender, waiting, out, formed=block == self._formed)
+            self.process(validator, sender, waiting, out, formed=block == self._formed)
 
     def process(
         self,
-        core: Validator,
+        validator: Validator,
         sender: ValidatorId,
         qc: VerifiedQC,
         out: list[Effect],
@@ -65,58 +65,58 @@ class Certificates:
         That remains true if the block arrives after its votes. If it were forgotten, a QC that
         closes the epoch would not be broadcast, and all validators would wait for their timers.
         """
-        chain = core.chain
+        chain = validator.chain
         view = qc.view
-        is_higher = view > chain.high_qc.view and qc.epoch == core.epoch
+        is_higher = view > chain.high_qc.view and qc.epoch == validator.epoch
         if view and not is_higher and chain.tree.certificate(qc.block) is not None:
             # The block is already certified here, so the QC adds nothing.
-            return qc.epoch == core.epoch
+            return qc.epoch == validator.epoch
         old = chain.epoch
         if formed:
             self._formed = qc.block
         if view:
             # A QC of view 0 has no signers to convict. Any other is compared before it is adopted,
             # because the comparison does not need its block, which may never arrive.
-            self._compare(core, qc, out)
+            self._detect_double_votes(validator, qc, out)
         if chain.adopt(qc, out) == "unknown_block":
             # A quorum certified a block that this validator missed. Its sender claims to hold it,
             # and so does each voter whose vote this validator has collected.
             for peer in (sender, *members(qc.signers)) if formed else (sender,):
-                core.sync.note(core, peer, qc.ref, out)
+                validator.sync.on_claim(validator, peer, qc.ref, out)
         if chain.conflict is not None:
             # The QC commits a block that conflicts with a final one, so safety has been violated.
             # The certificates of the two branches show who broke the rules.
-            convict_conflict(core, out)
+            convict_conflict(validator, out)
         if chain.epoch is not old:
             # The QC committed the epoch's last block. The rest of the message belongs to the old
             # epoch.
-            core.epochs.change(core, old, out, formed=formed)
+            validator.epochs.change(validator, old, out, formed=formed)
             return False
         if chain.returned:
             # The commit has abandoned certified blocks of another branch. A gateway's batches
             # commit without gaps, so any of theirs that are uncommitted would hold up all later
             # ones.
-            core.requeue_payload(out)
-        core.progressed(out)
+            validator.requeue_payload(out)
+        validator.on_new_qc(out)
         return not chain.halted
 
-    def _compare(self, core: Validator, qc: VerifiedQC, out: list[Effect]) -> None:
+    def _detect_double_votes(self, validator: Validator, qc: VerifiedQC, out: list[Effect]) -> None:
         """Keep a QC, and convict the double voters if its view has one for another block."""
         first = self._by_view.setdefault(qc.view, qc)
         if first.block != qc.block:
             # Two quorums voted for different blocks in one view. Each validator that is in both has
             # voted twice, and the two QCs hold its signatures.
             for evidence in accountability.double_votes(first, qc):
-                accuse(core, evidence, out, tell=False)
+                accuse(validator, evidence, out, gossip=False)
         if len(self._by_view) > 2 * CERTIFICATES_COMPARED:
             # Old views are dropped to bound the memory, and many at once, so that sorting is rare.
             newest = sorted(self._by_view)[-CERTIFICATES_COMPARED:]
             self._by_view = {view: self._by_view[view] for view in newest}
 
 
-def convict_conflict(core: Validator, out: list[Effect]) -> None:
+def convict_conflict(validator: Validator, out: list[Effect]) -> None:
     """Convict the validators that made two conflicting commits possible."""
-    ours, theirs = core.chain.conflict or ((), ())
-    core.chain.conflict = None
+    ours, theirs = validator.chain.conflict or ((), ())
+    validator.chain.conflict = None
     for evidence in accountability.convict(ours, theirs):
-        accuse(core, evidence, out, tell=False)
+        accuse(validator, evidence, out, gossip=False)

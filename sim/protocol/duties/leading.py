@@ -47,44 +47,44 @@ class Leading:
         """Under leader reputation, the recent blocks of this validator, whose votes it keeps."""
         self._in_reserve: dict[BlockId, QC] = {}
         """The QCs of those blocks that nobody has needed yet; see `backup`."""
-        self._askers: dict[BlockId, dict[ValidatorId, None]] = {}
+        self._requesters: dict[BlockId, dict[ValidatorId, None]] = {}
         """For each of those blocks, the voters that have asked for its QC before there was one."""
         self.request_id: int | None = None
         """The outstanding request for the transactions of a proposal."""
 
     def on_vote(
-        self, core: Validator, sender: ValidatorId, message: VoteMessage, out: list[Effect]
+        self, validator: Validator, sender: ValidatorId, message: VoteMessage, out: list[Effect]
     ) -> None:
         vote = message.vote
-        if vote.epoch != core.epoch:
-            core.epochs.on_other_epoch(core, sender, message, vote.epoch, out)
+        if vote.epoch != validator.epoch:
+            validator.epochs.on_other_epoch(validator, sender, message, vote.epoch, out)
             return
         collector = self.collectors.get(vote.view)
         if collector is None:
             # This is the view's first vote. Open a collector only for a nearby view whose votes are
             # meant for this validator, so that Byzantine voters cannot exhaust its memory.
             reason = None
-            if not core.view - VIEWS_BEHIND <= vote.view <= core.view + VIEWS_AHEAD:
+            if not validator.view - VIEWS_BEHIND <= vote.view <= validator.view + VIEWS_AHEAD:
                 reason = "wrong_view"
-            elif core.leader(vote.view + 1) != core.me and vote.view not in self._own:
+            elif not validator.leads(vote.view + 1) and vote.view not in self._own:
                 reason = "not_the_collector"
             if reason is not None:
                 out.append(Rejected(sender, "vote", reason))
                 return
-            collector = VoteCollector(core.chain.epoch, vote.view)
+            collector = VoteCollector(validator.chain.epoch, vote.view)
             self.collectors[vote.view] = collector
         result = collector.add(vote, True)
         if type(result) is Accepted:
             qc = result.certificate
-            if qc is not None and vote.view in self._own and core.leader(vote.view + 1) != core.me:
-                self._reserve(core, qc, out)
+            if qc is not None and vote.view in self._own and not validator.leads(vote.view + 1):
+                self._reserve_qc(validator, qc, out)
             elif qc is not None:
                 # This vote completes the quorum. Processing the QC normally moves this validator
                 # into the next view, whose proposal then shows the QC to the others.
-                _announce(core, sender, qc, out)
+                _announce_qc(validator, sender, qc, out)
         elif type(result) is Conflict:
             # Votes are not broadcast, so the other validators have not seen this offence.
-            accuse(core, double_vote(result.first, result.second), out, tell=True)
+            accuse(validator, double_vote(result.first, result.second), out, gossip=True)
         elif type(result) is RejectedVote and result.reason != "late":
             # The vote is a duplicate, or its voter is not a member. A vote that merely arrives
             # after the QC is normal, and is not reported.
@@ -92,37 +92,37 @@ class Leading:
             if result.reason == "stranger":
                 # It has nothing to lose, and its small vote must not cause a large broadcast.
                 return
-        invalid = core.voting.invalid_blocks
+        invalid = validator.voting.invalid_blocks
         if invalid and vote.block in invalid:
             # The vote is for a block that the voting rule forbids.
             evidence = tc_rule(vote, invalid[vote.block])
             if evidence is not None:
-                accuse(core, evidence, out, tell=True)
+                accuse(validator, evidence, out, gossip=True)
 
-    def _reserve(self, core: Validator, qc: QC, out: list[Effect]) -> None:
+    def _reserve_qc(self, validator: Validator, qc: QC, out: list[Effect]) -> None:
         """Keep the QC of an own block, and send it to those who have asked for it already."""
-        askers = self._askers.pop(qc.block, {})
-        if not askers:
+        requesters = self._requesters.pop(qc.block, {})
+        if not requesters:
             self._in_reserve[qc.block] = qc
             return
         message = CertificateResponse(qc)
-        out.extend([Send(asker, message) for asker in askers if asker != core.me])
-        if core.chain.certificate(qc.block) is None:
-            _announce(core, core.me, qc, out)
+        out.extend([Send(peer, message) for peer in requesters if peer != validator.me])
+        if validator.chain.certificate(qc.block) is None:
+            _announce_qc(validator, validator.me, qc, out)
 
     def release(
-        self, core: Validator, asker: ValidatorId, block: BlockId, out: list[Effect]
+        self, validator: Validator, requester: ValidatorId, block: BlockId, out: list[Effect]
     ) -> None:
         """Act on the QC of an own block, which a voter has not got from the next leader."""
         qc = self._in_reserve.pop(block, None)
-        if core.chain.certificate(block) is not None:
+        if validator.chain.certificate(block) is not None:
             return
         if qc is not None:
-            _announce(core, core.me, qc, out)
-        elif block in self._askers and weight_of(core, asker):
-            self._askers[block][asker] = None
+            _announce_qc(validator, validator.me, qc, out)
+        elif block in self._requesters and weight_of(validator, requester):
+            self._requesters[block][requester] = None
 
-    def forward_late_votes(self, core: Validator, view: int, out: list[Effect]) -> None:
+    def forward_late_votes(self, validator: Validator, view: int, out: list[Effect]) -> None:
         """Forward votes that missed their certificate to the next leaders; drop old collectors.
 
         Forwarding waits for two views, so that the votes from distant regions have arrived too.
@@ -131,93 +131,100 @@ class Leading:
             collector = self.collectors[old]
             late = collector.late
             if old in self._own:
-                late = _uncredited(core, collector.votes_for(self._own[old]))
+                late = _uncredited_votes(validator, collector.votes_for(self._own[old]))
                 block = self._own.pop(old)
                 self._in_reserve.pop(block, None)
-                self._askers.pop(block, None)
+                self._requesters.pop(block, None)
             if late:
                 # These votes missed the QC, and earn attendance only if a block includes them. They
                 # go to the leaders of several views, since one may fail or omit them.
                 message = LateVotes(tuple(late))
-                coming = range(view + 1, view + 1 + core.parameters.late_vote_leaders)
-                out.extend([Send(to, message) for to in dict.fromkeys(map(core.leader, coming))])
+                coming = range(view + 1, view + 1 + validator.parameters.late_vote_leaders)
+                leaders = dict.fromkeys(map(validator.leader, coming))
+                out.extend([Send(to, message) for to in leaders])
             collector.late.clear()
             if old < view - VIEWS_BEHIND:
                 # `on_vote` opens no collector for so old a view, so its later votes are rejected.
                 del self.collectors[old]
 
-    def maybe_propose(self, core: Validator, out: list[Effect]) -> None:
+    def maybe_propose(self, validator: Validator, out: list[Effect]) -> None:
         """Start a proposal if this validator leads the view, can justify it, and is not early."""
-        if not core.is_member or not _is_turn(core) or justification(core) is False:
+        if not validator.is_member or not _is_turn(validator) or justification(validator) is False:
             return
-        voting = core.voting
-        if voting.latest == core.chain.high_qc.block:
+        voting = validator.voting
+        if voting.latest == validator.chain.high_qc.block:
             # Keep the minimum interval after the parent block.
-            wait_ns = voting.latest_ns + core.parameters.min_block_interval_ns - core.now_ns
+            interval_ns = validator.parameters.min_block_interval_ns
+            wait_ns = voting.latest_ns + interval_ns - validator.now_ns
             if wait_ns > 0:
                 # It is too early. The timer calls this method again, unless the view has ended.
-                out.append(SetTimer((core.epoch, core.view, "propose"), wait_ns))
+                out.append(SetTimer((validator.epoch, validator.view, "propose"), wait_ns))
                 return
         if self.request_id is None:
             # Ask for the latest transactions. The answer calls `on_payload`.
-            self.request_id = core.next_request_id()
-            out.append(RequestPayload((), self.request_id, None, None, core.final_state().next_tx))
+            self.request_id = validator.next_request_id()
+            final_tx = validator.final_state().next_tx
+            out.append(RequestPayload((), self.request_id, None, None, final_tx))
 
-    def on_payload(self, core: Validator, event: PayloadReady, out: list[Effect]) -> None:
+    def on_payload(self, validator: Validator, event: PayloadReady, out: list[Effect]) -> None:
         """Fill a block with the transactions that have arrived, and propose it."""
         self.request_id = None
-        core.pool.add_refs(event.refs, core.final_state().next_tx, out)
+        validator.pool.add_refs(event.refs, validator.final_state().next_tx, out)
         # Check again, because the view may have changed while the payload was requested.
-        tc = justification(core)
-        if not _is_turn(core) or isinstance(tc, bool):
+        tc = justification(validator)
+        if not _is_turn(validator) or isinstance(tc, bool):
             return
-        block = assemble(core.chain, core.pool, core.parameters, me=core.me, view=core.view, tc=tc)
-        if core.guards_turns and core.pacemaker.consecutive >= _TIMEOUTS_BEFORE_LEAN_BLOCKS:
+        me, view = validator.me, validator.view
+        block = assemble(
+            validator.chain, validator.pool, validator.parameters, me=me, view=view, tc=tc
+        )
+        is_stalled = validator.pacemaker.consecutive >= _TIMEOUTS_BEFORE_LEAN_BLOCKS
+        if validator.guards_turns and is_stalled:
             block = replace(block, operations=(), attendance=())
-        core.safety.propose(core.view)
-        if core.guards_turns:
+        validator.safety.propose(validator.view)
+        if validator.guards_turns:
             self._own[block.view] = block.id
-            self._askers[block.id] = {}
-            self.collectors.setdefault(block.view, VoteCollector(core.chain.epoch, block.view))
+            self._requesters[block.id] = {}
+            self.collectors.setdefault(block.view, VoteCollector(validator.chain.epoch, block.view))
         message = Proposal(block)
         # The write precedes the proposal. Otherwise a restart could lead to a second proposal in
         # this view, which is an offence.
-        core.persist(out)
-        out += (Send(core.me, message), Broadcast(message))
+        validator.persist(out)
+        out += (Send(validator.me, message), Broadcast(message))
 
 
-def _announce(core: Validator, sender: ValidatorId, qc: QC, out: list[Effect]) -> None:
+def _announce_qc(validator: Validator, sender: ValidatorId, qc: QC, out: list[Effect]) -> None:
     """Report a QC that this validator has formed, and process it."""
-    out.append(Certified(qc, bitmap_weight(qc.signers, core.chain.epoch.weights)))
-    core.certificates.receive(core, sender, qc, out, formed=True)
+    out.append(Certified(qc, bitmap_weight(qc.signers, validator.chain.epoch.weights)))
+    validator.certificates.receive(validator, sender, qc, out, formed=True)
 
 
-def _uncredited(core: Validator, votes: list[Vote]) -> list[Vote]:
+def _uncredited_votes(validator: Validator, votes: list[Vote]) -> list[Vote]:
     """Return those votes for a recent block that the highest certified chain does not hold.
 
     The next leader may have left any of them out, to make their voters look absent.
     """
-    high = core.chain.high_qc
-    credited = {each.block: each.voters for each in core.ledger.state(high.block).recent}
+    high = validator.chain.high_qc
+    credited = {each.block: each.voters for each in validator.ledger.state(high.block).recent}
     return [vote for vote in votes if not credited.get(vote.block, -1) >> vote.voter & 1]
 
 
-def _is_turn(core: Validator) -> bool:
+def _is_turn(validator: Validator) -> bool:
     """Return whether this validator leads the current view, and has not proposed in it."""
-    return core.leader(core.view) == core.me and core.safety.may_propose(core.view)
+    return validator.leads(validator.view) and validator.safety.may_propose(validator.view)
 
 
-def justification(core: Validator) -> TC | bool | None:
+def justification(validator: Validator) -> TC | bool | None:
     """Return the justification that a proposal in this view needs besides the highest QC.
 
     That is None if the QC is of the previous view and suffices, the previous view's TC if the QC is
     at least as high as any in it, and False if no proposal can be justified yet.
     """
-    high = core.chain.high_qc.view
-    if high == core.view - 1:
+    high = validator.chain.high_qc.view
+    if high == validator.view - 1:
         return None
-    tc = core.timeouts.last_tc
-    if tc is not None and tc.view == core.view - 1 and high >= tc.high_qc_view:
+    tc = validator.timeouts.last_tc
+    if tc is not None and tc.view == validator.view - 1 and high >= tc.high_qc_view:
         # The previous view failed. The TC lets the block skip it, but only on a QC as high as any
         # that the TC names. A lower one could abandon a block that is committed elsewhere.
         return tc

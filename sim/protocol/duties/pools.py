@@ -17,93 +17,94 @@ if TYPE_CHECKING:
     from sim.protocol.validator import Validator
 
 
-def accuse(core: Validator, evidence: Evidence, out: list[Effect], *, tell: bool) -> None:
-    """Queue evidence of an offence for a later proposal, and broadcast it if `tell` is set."""
+def accuse(validator: Validator, evidence: Evidence, out: list[Effect], *, gossip: bool) -> None:
+    """Queue evidence of an offence for a later proposal, and broadcast it if `gossip` is set."""
     # Skip evidence against oneself, and evidence that is invalid, too old or already punished.
-    final = core.chain.tree.final.id
-    if evidence.offender == core.me or core.ledger.check_accusation(final, evidence) is not None:
+    final = validator.chain.tree.final.id
+    if evidence.offender == validator.me or validator.ledger.check_accusation(final, evidence):
         return
-    if not core.chain.had_vote(evidence.offender, evidence.epoch):
+    if not validator.chain.had_vote(evidence.offender, evidence.epoch):
         # Its signatures could harm nobody, and it could fill every block by accusing itself.
         return
-    oldest = core.epoch - core.ledger.parameters.stake.evidence_epochs + 1
-    if core.pool.add_evidence(evidence, oldest, out):
+    oldest = validator.epoch - validator.ledger.parameters.stake.evidence_epochs + 1
+    if validator.pool.add_evidence(evidence, oldest, out):
         # The pool did not hold this offence yet. Further evidence of an offence that is queued
         # causes neither a report nor another broadcast.
         out.append(Accused(evidence))
-        if tell:
+        if gossip:
             out.append(Broadcast(EvidenceMessage(evidence)))
 
 
-def on_late_votes(core: Validator, message: LateVotes, out: list[Effect]) -> None:
+def on_late_votes(validator: Validator, message: LateVotes, out: list[Effect]) -> None:
     """Keep late votes for a proposal, and convict a voter whose late votes conflict."""
-    weights = core.chain.epoch.weights.weights
+    weights = validator.chain.epoch.weights.weights
     # An honest collector forwards at most one vote of each validator, so any more are ignored.
     for vote in message.votes[: len(weights)]:
-        if vote.epoch != core.epoch or not 0 <= vote.voter < len(weights):
+        if vote.epoch != validator.epoch or not 0 <= vote.voter < len(weights):
             # The voter is unknown, or the vote is of another epoch. The pool keeps votes by view,
             # and views restart, so such a vote could take the place of one of this epoch.
             continue
-        known = core.pool.add_vote(vote) if weights[vote.voter] else None
+        known = validator.pool.add_vote(vote) if weights[vote.voter] else None
         if isinstance(known, Vote):
             # Anybody can send such votes to all, and each would broadcast the evidence.
-            accuse(core, double_vote(known, vote), out, tell=False)
+            accuse(validator, double_vote(known, vote), out, gossip=False)
         elif known == "full":
             # The voter's places were all taken, and its vote of the lowest view has given way.
             out.append(Dropped("late_votes", 1, "full"))
 
 
 def on_operation(
-    core: Validator, sender: ValidatorId, operation: Operation, out: list[Effect]
+    validator: Validator, sender: ValidatorId, operation: Operation, out: list[Effect]
 ) -> None:
     """Queue a stake operation. In a full pool, it may take the place of a useless one."""
-    nonces = core.final_state().books.nonces
+    nonces = validator.final_state().books.nonces
     reason: str | None = "unknown_validator"
     if 0 <= operation.validator < len(nonces):
-        reason = core.pool.add_operation(operation, nonces[operation.validator])
-    if reason == "known" and _replaces(core, operation):
-        core.pool.operations[operation.validator, operation.nonce] = operation
+        reason = validator.pool.add_operation(operation, nonces[operation.validator])
+    if reason == "known" and _replaces(validator, operation):
+        validator.pool.operations[operation.validator, operation.nonce] = operation
     if reason == "full":
         # Operations that never take effect must not shut out the others. The second attempt fails
         # too if the pool holds nothing that is committed or of less use.
-        make_room(core.chain, core.pool, operation, out)
-        reason = core.pool.add_operation(operation, nonces[operation.validator])
+        make_room(validator.chain, validator.pool, operation, out)
+        reason = validator.pool.add_operation(operation, nonces[operation.validator])
     if reason is not None and reason != "known":
         # The signer is unknown, the nonce is used or too far ahead, or the pool is still full. A
         # nonce that is queued already is not reported, since honest validators repeat requests.
         out.append(Rejected(sender, "operation", reason))
 
 
-def _replaces(core: Validator, operation: Operation) -> bool:
+def _replaces(validator: Validator, operation: Operation) -> bool:
     """Return whether an operation would take effect, unlike the queued one with the same nonce.
 
     The queued one would otherwise block all later operations of its signer for ever.
     """
-    final = core.chain.tree.final.id
-    queued = core.pool.operations[operation.validator, operation.nonce]
-    is_stuck = core.ledger.check_operation(final, queued) is not None
-    return is_stuck and core.ledger.check_operation(final, operation) is None
+    final = validator.chain.tree.final.id
+    queued = validator.pool.operations[operation.validator, operation.nonce]
+    is_stuck = validator.ledger.check_operation(final, queued) is not None
+    return is_stuck and validator.ledger.check_operation(final, operation) is None
 
 
-def submit(core: Validator, operation: Operation, out: list[Effect]) -> None:
+def submit(validator: Validator, operation: Operation, out: list[Effect]) -> None:
     """Send an operation of this validator's operator to all."""
-    if core.parameters.ask_to_return and operation.validator == core.me:
+    if validator.parameters.ask_to_return and operation.validator == validator.me:
         # The operator does not know which nonces the requests to return have used.
-        queued = [nonce + 1 for who, nonce in core.pool.operations if who == core.me]
-        unused = max([core.final_state().books.nonces[core.me], *queued])
+        queued = [nonce + 1 for who, nonce in validator.pool.operations if who == validator.me]
+        unused = max([validator.final_state().books.nonces[validator.me], *queued])
         operation = operation._replace(nonce=max(operation.nonce, unused))
-    _publish(core, operation, out)
+    _broadcast_operation(validator, operation, out)
 
 
-def ask_to_return(core: Validator, out: list[Effect]) -> None:
+def ask_to_return(validator: Validator, out: list[Effect]) -> None:
     """Ask to leave the jail, if this validator is in it and has served its term."""
-    if not core.parameters.ask_to_return:
+    if not validator.parameters.ask_to_return:
         return
-    request = Operation("unjail", core.me, 0, core.final_state().books.nonces[core.me])
-    if core.ledger.check_operation(core.chain.tree.final.id, request) is None:
-        _publish(core, request, out)
+    nonce = validator.final_state().books.nonces[validator.me]
+    request = Operation("unjail", validator.me, 0, nonce)
+    if validator.ledger.check_operation(validator.chain.tree.final.id, request) is None:
+        _broadcast_operation(validator, request, out)
 
 
-def _publish(core: Validator, operation: Operation, out: list[Effect]) -> None:
+def _broadcast_operation(validator: Validator, operation: Operation, out: list[Effect]) -> None:
     message = OperationMessage(operation)
-    out += (Send(core.me, message), Broadcast(message))
+    out += (Send(validator.me, message), Broadcast(message))

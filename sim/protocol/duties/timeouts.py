@@ -44,31 +44,31 @@ class Timeouts:
         self.deferred: dict[ValidatorId, Timeout] = {}
         """The latest timeout of each signer that cannot be counted yet."""
 
-    def time_out(self, core: Validator, out: list[Effect]) -> None:
+    def time_out(self, validator: Validator, out: list[Effect]) -> None:
         """Broadcast a timeout for the current view. It is repeated whenever the timer expires."""
-        core.voting.give_up(core, out)
-        message = _signed_timeout(core, core.view, out)
-        out += (Send(core.me, message), Broadcast(message))
-        core.set_view_timer(out)
+        validator.voting.drop_waiting_votes(validator, out)
+        message = _sign_timeout(validator, validator.view, out)
+        out += (Send(validator.me, message), Broadcast(message))
+        validator.set_view_timer(out)
 
     def on_timeout(
-        self, core: Validator, sender: ValidatorId, message: TimeoutMessage, out: list[Effect]
+        self, validator: Validator, sender: ValidatorId, message: TimeoutMessage, out: list[Effect]
     ) -> None:
         timeout = message.timeout
-        chain = core.chain
-        if timeout.epoch != core.epoch:
-            core.epochs.on_other_epoch(core, sender, message, timeout.epoch, out)
+        chain = validator.chain
+        if timeout.epoch != validator.epoch:
+            validator.epochs.on_other_epoch(validator, sender, message, timeout.epoch, out)
             return
         if not timeout.high_qc_view and timeout.high_qc_block != chain.epoch.root:
             # The sender's epoch has another root. That root yields other leaders, so the sender's
             # proposals are rejected early, and only its timeouts reveal the fork.
-            core.epochs.send_last_proof(core, sender, out)
+            validator.epochs.send_last_proof(validator, sender, out)
         weights = chain.epoch.weights.weights
         if not 0 <= timeout.signer < len(weights) or not weights[timeout.signer]:
             # The signer is not a member. Its timeout has no weight, and must not take a place among
             # the deferred ones or cause a request.
             out.append(Rejected(sender, "timeout", "stranger"))
-        elif timeout.view < core.view:
+        elif timeout.view < validator.view:
             # The view has ended here, and the signer gets no answer. If it is stuck, it asks for
             # the certificate when it sees a proposal or a timeout of a later view, which may take a
             # whole timer.
@@ -76,7 +76,7 @@ class Timeouts:
         elif timeout.high_qc_view <= chain.high_qc.view:
             # This validator holds a QC at least as high as the named one, and its block. The
             # timeout thus cannot make a TC demand more than this validator could propose on.
-            self._count(core, sender, timeout, out)
+            self._count(validator, sender, timeout, out)
         elif sender == timeout.signer:
             # The named QC or its block is missing. A peer speaks only for itself, so a replay by
             # another one changes neither the timeout that waits nor the requests to its signer.
@@ -85,22 +85,22 @@ class Timeouts:
                 # Each signer has one place, which bounds the memory. A timeout that was delayed on
                 # its way does not displace one of a later view.
                 self.deferred[sender] = timeout
-                core.sync.note(core, sender, _named_qc(timeout), out)
+                validator.sync.on_claim(validator, sender, _high_qc_ref(timeout), out)
 
-    def count_deferred(self, core: Validator, out: list[Effect]) -> None:
+    def count_deferred(self, validator: Validator, out: list[Effect]) -> None:
         """Count the timeouts whose QC has arrived."""
-        held = core.chain.high_qc.view
+        held = validator.chain.high_qc.view
         ready = [each for each in self.deferred.values() if each.high_qc_view <= held]
         for timeout in ready:
             del self.deferred[timeout.signer]
         for timeout in ready:
-            self._count(core, timeout.signer, timeout, out)
+            self._count(validator, timeout.signer, timeout, out)
 
     def _count(
-        self, core: Validator, sender: ValidatorId, timeout: Timeout, out: list[Effect]
+        self, validator: Validator, sender: ValidatorId, timeout: Timeout, out: list[Effect]
     ) -> None:
         """Count a timeout, and form a TC or join in if enough weight has timed out."""
-        pacemaker = core.pacemaker
+        pacemaker = validator.pacemaker
         result = pacemaker.add(timeout)
         if type(result) is RejectedVote:
             out.append(Rejected(sender, "timeout", result.reason))
@@ -109,95 +109,98 @@ class Timeouts:
             # TC then lets this validator skip the views between.
             tc = result.certificate
             out.append(TimeoutCertified(tc, pacemaker.weight(tc.view)))
-            self.receive_tc(core, sender, tc, out)
-        elif timeout.view == core.view:
+            self.receive_tc(validator, sender, tc, out)
+        elif timeout.view == validator.view:
             # There is no TC yet, but the view may be lost already. The timeouts of a later view are
             # only collected, and `Validator.enter` looks at them when that view begins.
-            self.maybe_join(core, out)
+            self.maybe_join(validator, out)
         if sender != timeout.signer:
             # Another peer has passed the timeout on. It counts, but only the signer claims to hold
             # what it names, so nothing is requested.
             return
-        if timeout.view > core.view:
+        if timeout.view > validator.view:
             # The signer has passed this view through a TC whose timeouts did not arrive here.
             ending = CertificateRef(timeout.epoch, timeout.view - 1, ANYTHING)
-            core.sync.note(core, sender, ending, out)
-        elif timeout.high_qc_block in core.chain.pending:
+            validator.sync.on_claim(validator, sender, ending, out)
+        elif timeout.high_qc_block in validator.chain.pending:
             # The signer holds a certified block that is missing here, perhaps of another branch.
-            core.sync.note(core, sender, _named_qc(timeout), out)
+            validator.sync.on_claim(validator, sender, _high_qc_ref(timeout), out)
 
-    def maybe_join(self, core: Validator, out: list[Effect]) -> None:
+    def maybe_join(self, validator: Validator, out: list[Effect]) -> None:
         """Time out at once if so much weight has done so that the rest cannot certify a block."""
-        if core.pacemaker.joins(core.view) and _owes_timeout(core, core.view):
-            self.time_out(core, out)
+        view = validator.view
+        if validator.pacemaker.should_join(view) and _owes_timeout(validator, view):
+            self.time_out(validator, out)
 
-    def receive_tc(self, core: Validator, sender: ValidatorId, tc: TC, out: list[Effect]) -> None:
+    def receive_tc(
+        self, validator: Validator, sender: ValidatorId, tc: TC, out: list[Effect]
+    ) -> None:
         """Check a TC of this epoch and act on it, or else ask its sender for the QC that it names.
 
         Such a TC is not kept. An honest sender claims it again with its next timeout.
         """
-        verdict = core.chain.gate.timeout_certificate(tc)
+        verdict = validator.chain.gate.timeout_certificate(tc)
         if isinstance(verdict, Refused):
-            core.refuse(sender, verdict, out)
-        elif tc.view >= core.view and tc.high_qc_view > core.chain.high_qc.view:
+            validator.refuse(sender, verdict, out)
+        elif tc.view >= validator.view and tc.high_qc_view > validator.chain.high_qc.view:
             # The TC would end the view, but names a higher QC than ours. Without that QC and its
             # block, this validator could not justify a proposal in the next view.
             best = max(tc.timeouts, key=lambda timeout: timeout.high_qc_view)
-            core.sync.note(core, sender, _named_qc(best), out)
+            validator.sync.on_claim(validator, sender, _high_qc_ref(best), out)
         else:
-            self.process_tc(core, verdict, out)
+            self.process_tc(validator, verdict, out)
 
-    def process_tc(self, core: Validator, tc: VerifiedTC, out: list[Effect]) -> None:
+    def process_tc(self, validator: Validator, tc: VerifiedTC, out: list[Effect]) -> None:
         """Enter the view after `tc`, unless this validator is past it or lacks the QC it names."""
-        if tc.view < core.view or tc.high_qc_view > core.chain.high_qc.view:
+        if tc.view < validator.view or tc.high_qc_view > validator.chain.high_qc.view:
             return
         self.last_tc = tc
-        if _owes_timeout(core, tc.view):
+        if _owes_timeout(validator, tc.view):
             # Faulty validators may have shown this TC to only some. Without our timeout, the others
             # would lack a quorum, and stay behind while the next view fails.
-            out.append(Broadcast(_signed_timeout(core, tc.view, out)))
+            out.append(Broadcast(_sign_timeout(validator, tc.view, out)))
         # Every validator that has the TC can derive this evidence, so it is not broadcast.
-        for evidence in stale_timeouts(tc, core.chain.latest(BLOCKS_COMPARED)):
-            accuse(core, evidence, out, tell=False)
-        core.enter(tc.view + 1, "timeout", out)
+        for evidence in stale_timeouts(tc, validator.chain.latest(BLOCKS_COMPARED)):
+            accuse(validator, evidence, out, gossip=False)
+        validator.enter(tc.view + 1, "timeout", out)
 
-    def room_for(self, core: Validator, timeout: Timeout) -> tuple[int, tuple[int, ...]]:
+    def room_for(self, validator: Validator, timeout: Timeout) -> tuple[int, tuple[int, ...]]:
         """Return the weight at which timeouts like this one cause an action; see `Validator`."""
-        chain = core.chain
+        chain = validator.chain
         view = timeout.view
         epoch = chain.epoch
-        if chain.halted or timeout.epoch != core.epoch or view > core.view:
+        if chain.halted or timeout.epoch != validator.epoch or view > validator.view:
             # There is no room, so the driver must hand over each timeout alone. One of another
             # epoch or a later view may cause a reply or a request, whatever its weight.
             return 0, ()
         if not timeout.high_qc_view and timeout.high_qc_block != epoch.root:
             # The signer's epoch has another root, so even one such timeout may cause a reply.
             return 0, ()
-        if view < core.view:
+        if view < validator.view:
             # Late timeouts are only rejected, however many they are.
             return epoch.weights.total + 1, epoch.weights.weights
         if timeout.high_qc_view > chain.high_qc.view or timeout.high_qc_block in chain.pending:
             # The named QC or its block is missing, so each such timeout is a claim to be noted.
             return 0, ()
         threshold = epoch.quorum
-        if _owes_timeout(core, view):
+        if _owes_timeout(validator, view):
             # This validator has yet to time out, and may join in before a TC can form.
             threshold = min(threshold, epoch.join + 1)
-        return threshold - core.pacemaker.weight(view), epoch.weights.weights
+        return threshold - validator.pacemaker.weight(view), epoch.weights.weights
 
 
-def _owes_timeout(core: Validator, view: int) -> bool:
+def _owes_timeout(validator: Validator, view: int) -> bool:
     """Return whether this validator votes, and has not timed out in `view` or a later one."""
-    last = core.safety.last_timeout
-    return core.is_member and (last is None or last.view < view)
+    last = validator.safety.last_timeout
+    return validator.is_member and (last is None or last.view < view)
 
 
-def _signed_timeout(core: Validator, view: int, out: list[Effect]) -> TimeoutMessage:
+def _sign_timeout(validator: Validator, view: int, out: list[Effect]) -> TimeoutMessage:
     """Return this validator's timeout for `view`, after the write that must precede it."""
-    message = TimeoutMessage(core.safety.timeout(view, core.chain.high_qc))
-    core.persist(out)
+    message = TimeoutMessage(validator.safety.timeout(view, validator.chain.high_qc))
+    validator.persist(out)
     return message
 
 
-def _named_qc(timeout: Timeout) -> CertificateRef:
+def _high_qc_ref(timeout: Timeout) -> CertificateRef:
     return CertificateRef(timeout.epoch, timeout.high_qc_view, timeout.high_qc_block)

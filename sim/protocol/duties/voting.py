@@ -8,7 +8,7 @@ from sim.protocol.duties.pools import accuse
 from sim.protocol.effects import Dropped, Effect, NoVote, Rejected, RequestPayload, Send
 from sim.protocol.events import PayloadReady
 from sim.protocol.evidence import double_proposal, vote_rule
-from sim.protocol.gate import Refused, VerifiedBlock, justification, ticket
+from sim.protocol.gate import Refused, VerifiedBlock, justification, tc_of
 from sim.protocol.messages import Proposal, VoteMessage
 from sim.protocol.pacemaker import VIEWS_AHEAD, VIEWS_BEHIND
 from sim.protocol.proposing import refusal
@@ -41,70 +41,72 @@ class Voting:
         self._awaiting: dict[int, VerifiedBlock] = {}
 
     def on_proposal(
-        self, core: Validator, sender: ValidatorId, message: Proposal, out: list[Effect]
+        self, validator: Validator, sender: ValidatorId, message: Proposal, out: list[Effect]
     ) -> None:
         block = message.block
-        tree = core.chain.tree
-        if block.epoch != core.epoch:
-            core.epochs.on_other_epoch(core, sender, message, block.epoch, out)
+        tree = validator.chain.tree
+        if block.epoch != validator.epoch:
+            validator.epochs.on_other_epoch(validator, sender, message, block.epoch, out)
             return
         if block.id in tree:
             return
-        if core.has_reputation and _may_change_the_leader(core, block):
-            core.certificates.receive(core, sender, block.justify, out)
-            if block.epoch != core.epoch or core.halted:
+        if validator.has_reputation and _may_change_the_leader(validator, block):
+            validator.certificates.receive(validator, sender, block.justify, out)
+            if block.epoch != validator.epoch or validator.halted:
                 return
         # Ignore a block that fails the checks that need no certificate.
-        if not self._check(core, sender, block, out):
+        if not self._check(validator, sender, block, out):
             return
-        verified = core.chain.gate.block(block)
+        verified = validator.chain.gate.block(block)
         if isinstance(verified, Refused):
-            core.refuse(sender, verified, out)
+            validator.refuse(sender, verified, out)
             return
         # The block's QC may move this validator into the block's view. It may also close the epoch
         # or reveal a conflict, and then the proposal is obsolete.
-        if not core.certificates.process(core, sender, justification(verified), out):
+        if not validator.certificates.process(validator, sender, justification(verified), out):
             return
-        tc = ticket(verified)
+        tc = tc_of(verified)
         if tc is not None:
             # The block follows a failed view. Its TC lets a validator that has missed the timeouts
             # enter the block's view, without which it could not vote for the block.
-            core.timeouts.process_tc(core, tc, out)
+            validator.timeouts.process_tc(validator, tc, out)
         if block.parent not in tree:
             # The sender claims the parent through its QC. Only the leader's own copy is kept, since
             # a block's id does not cover all that another peer can spoil.
             if sender == block.proposer:
-                core.sync.ask_now(core, sender, out)
-                if core.guards_turns:
-                    core.sync.ask_a_signer(core, block.justify, out)
+                validator.sync.ask_now(validator, sender, out)
+                if validator.guards_turns:
+                    validator.sync.ask_a_signer(validator, block.justify, out)
                 self._keep_orphan(message, out)
             return
-        reason = _insert(core, verified, out)
+        reason = _insert_block(validator, verified, out)
         if reason is not None:
             # The block is invalid, or its leader has sent too many for this view. It gets no vote,
             # but its certificates are valid and have been processed all the same.
             out.append(Rejected(sender, "proposal", reason))
             return
         self.latest = block.id
-        self.latest_ns = core.now_ns
-        self._maybe_vote(core, verified, out)
-        self.on_stored(core, sender, verified, out)
+        self.latest_ns = validator.now_ns
+        self._maybe_vote(validator, verified, out)
+        self.on_stored(validator, sender, verified, out)
 
-    def _check(self, core: Validator, sender: ValidatorId, block: Block, out: list[Effect]) -> bool:
+    def _check(
+        self, validator: Validator, sender: ValidatorId, block: Block, out: list[Effect]
+    ) -> bool:
         """Check a block's proposer and the voting rule, and convict a leader that equivocates."""
         view = block.view
         reason = None
-        if view < 1 or block.proposer != core.leader(view):
+        if view < 1 or block.proposer != validator.leader(view):
             # Only a view's leader may propose, and view 0 has none.
             reason = "not_the_leader"
-        elif core.view - VIEWS_BEHIND <= view <= core.view + VIEWS_AHEAD:
+        elif validator.view - VIEWS_BEHIND <= view <= validator.view + VIEWS_AHEAD:
             # Remember the first proposal of each nearby view. The window bounds the memory that a
             # Byzantine leader can use up with proposals for distant views.
             first = self.proposals.setdefault(view, block)
             if first is not block and first.id != block.id and first.proposer == block.proposer:
                 # One proposer has signed two blocks for this view. The second is still processed,
                 # since it may be the one that a quorum certifies.
-                accuse(core, double_proposal(first, block), out, tell=True)
+                accuse(validator, double_proposal(first, block), out, gossip=True)
         if reason is None:
             reason = vote_rule(block)
             if reason is not None:
@@ -140,39 +142,37 @@ class Voting:
         return block_id
 
     def on_stored(
-        self, core: Validator, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]
+        self, validator: Validator, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]
     ) -> None:
         """Process the certificate and the proposal that were waiting for `block`."""
-        if not core.guards_turns:
+        if not validator.guards_turns:
             # A fetched block starts the interval too. Under leader reputation, its proposer could
             # use that to run down the next leader's time, and so get it blamed.
             self.latest = block.id
-            self.latest_ns = core.now_ns
+            self.latest_ns = validator.now_ns
         first = self.proposals.get(block.view, block)
         signed = first.signature and block.signature
         if signed and first.id != block.id and first.proposer == block.proposer:
             # The leader sent this validator another block than the one that was certified. Fetched
             # blocks carry their proposer's signature so that this can be proven.
-            accuse(core, double_proposal(first, block), out, tell=True)
-        if core.chain.pending:
-            core.certificates.on_block(core, sender, block.id, out)
+            accuse(validator, double_proposal(first, block), out, gossip=True)
+        if validator.chain.pending:
+            validator.certificates.on_block(validator, sender, block.id, out)
         orphan = self.orphans.pop(block.id, None) if self.orphans else None
-        if orphan is not None and orphan.block.epoch == core.epoch:
+        if orphan is not None and orphan.block.epoch == validator.epoch:
             # A proposal was waiting for this block as its parent, and now passes all checks anew.
             # It is dropped instead if the block's QC has just closed the epoch.
-            core.receive(orphan.block.proposer, orphan, out)
+            validator.receive(orphan.block.proposer, orphan, out)
 
     def forget_old_views(self, view: int) -> None:
-        kept = {
-            each: block for each, block in self.proposals.items() if each >= view - VIEWS_BEHIND
-        }
-        self.proposals = kept
+        oldest = view - VIEWS_BEHIND
+        self.proposals = {each: block for each, block in self.proposals.items() if each >= oldest}
 
-    def _maybe_vote(self, core: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
+    def _maybe_vote(self, validator: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
         """Vote for a block of the current view if that is safe, once its payload has arrived."""
-        if not core.is_member:
+        if not validator.is_member:
             return
-        reason = "not_the_view" if block.view != core.view else core.safety.refusal(block)
+        reason = "not_the_view" if block.view != validator.view else validator.safety.refusal(block)
         if reason is not None:
             # The block is not of the current view, or the safety rules forbid a vote. It stays in
             # the tree, since the other validators may certify it without this vote.
@@ -180,66 +180,71 @@ class Voting:
         elif block.payload:
             # Vote only once the driver says that the transactions are available. A certificate then
             # proves that honest validators hold them.
-            request_id = core.next_request_id()
+            request_id = validator.next_request_id()
             self._awaiting[request_id] = block
             if len(self._awaiting) > AWAITED_PAYLOADS:
                 del self._awaiting[next(iter(self._awaiting))]
                 out.append(Dropped("payload_requests", 1, "full"))
             out.append(RequestPayload(block.payload, request_id))
         else:
-            _vote(core, block, out)
+            _send_vote(validator, block, out)
 
-    def attend(self, core: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
+    def attend(self, validator: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
         """Vote for a block of the current view that has arrived with its QC, to earn attendance.
 
         Attackers could otherwise make a member look absent, by passing it each certified block
         before the leader's own copy has reached it.
         """
-        if core.is_member and block.view == core.view and core.safety.refusal(block) is None:
-            _vote(core, block, out)
+        if validator.is_member and _may_vote_now(validator, block):
+            _send_vote(validator, block, out)
 
-    def on_payload(self, core: Validator, event: PayloadReady, out: list[Effect]) -> None:
+    def on_payload(self, validator: Validator, event: PayloadReady, out: list[Effect]) -> None:
         """Vote for the block whose transactions have arrived, unless its view has ended since."""
         block = self._awaiting.pop(event.request_id, None)
-        if block is not None and block.view == core.view and core.safety.refusal(block) is None:
-            _vote(core, block, out)
+        if block is not None and _may_vote_now(validator, block):
+            _send_vote(validator, block, out)
 
-    def give_up(self, core: Validator, out: list[Effect]) -> None:
+    def drop_waiting_votes(self, validator: Validator, out: list[Effect]) -> None:
         """Drop the votes that still wait for their payload, since a timeout forbids them."""
-        waiting = [block for block in self._awaiting.values() if block.view == core.view]
-        out.extend([NoVote(core.epoch, core.view, each.id, "payload_missing") for each in waiting])
+        view = validator.view
+        waiting = [block for block in self._awaiting.values() if block.view == view]
+        out.extend([NoVote(validator.epoch, view, each.id, "payload_missing") for each in waiting])
         self._awaiting.clear()
 
 
-def _may_change_the_leader(core: Validator, block: Block) -> bool:
+def _may_vote_now(validator: Validator, block: VerifiedBlock) -> bool:
+    return block.view == validator.view and validator.safety.refusal(block) is None
+
+
+def _may_change_the_leader(validator: Validator, block: Block) -> bool:
     """Return whether a block's proposer may lead after all, once its QC has committed more."""
-    is_news = block.justify.view > core.chain.high_qc.view
-    return is_news and block.view > 0 and block.proposer != core.leader(block.view)
+    is_news = block.justify.view > validator.chain.high_qc.view
+    return is_news and block.view > 0 and block.proposer != validator.leader(block.view)
 
 
-def _insert(core: Validator, block: VerifiedBlock, out: list[Effect]) -> str | None:
+def _insert_block(validator: Validator, block: VerifiedBlock, out: list[Effect]) -> str | None:
     """Store a proposed block if its content is valid, or else return the reason."""
-    chain = core.chain
+    chain = validator.chain
     # A block whose QC is here already is exempt from the limit on blocks in one view. Otherwise a
     # leader that equivocates could shut out the very block that was certified.
     certified = block.id in chain.pending
     # Check for room first, so that a flood of blocks in one view never reaches the ledger.
     return (
         chain.tree.check_insert(block, certified=certified)
-        or refusal(block, chain, core.parameters)
+        or refusal(block, chain, validator.parameters)
         or chain.insert(block, out, certified=certified)
     )
 
 
-def _vote(core: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
-    vote = core.safety.vote(block)
+def _send_vote(validator: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
+    vote = validator.safety.vote(block)
     # The write precedes the vote. Otherwise a restart could lead to a second vote in this view,
     # which is an offence.
-    core.persist(out)
+    validator.persist(out)
     message = VoteMessage(vote)
-    collector = core.leader(block.view + 1)
+    collector = validator.leader(block.view + 1)
     out.append(Send(collector, message))
-    if core.guards_turns:
+    if validator.guards_turns:
         if block.proposer != collector:
             out.append(Send(block.proposer, message))
-        core.backup.on_voted(core, block, out)
+        validator.backup.on_voted(validator, block, out)

@@ -78,10 +78,10 @@ class BlockStore:
         held = self.held.get(block.parent)
         return self._genesis if held is None else held.block
 
-    def offer(self, word: Word, first: bool, now_ns: int) -> bool:
+    def offer(self, signed: Word, first: bool, now_ns: int) -> bool:
         """Store a proposal if it is the `first` of its sender in its slot. Return if it is new."""
         if first:
-            self.add((word.value,), now_ns)
+            self.add((signed.value,), now_ns)
         return first
 
     def certify(self, certificate: Certificate, now_ns: int) -> bool:
@@ -186,7 +186,7 @@ class BlockStore:
         """Finalize a block and its ancestors and return them in order, or None on a conflict."""
         path = [top.block]
         if top.block.parent != self.tip.block.id or top.block.others:
-            path = sorted(self._not_final([top.block.id]).values(), key=commit_order)
+            path = sorted(self._uncommitted([top.block.id]).values(), key=commit_order)
             if self.chained and path[0].parent != self.tip.block.id:
                 return None
         for block in path:
@@ -201,7 +201,7 @@ class BlockStore:
         self.tip = top
         return path
 
-    def _not_final(self, waiting: list[BlockId]) -> dict[BlockId, Block]:
+    def _uncommitted(self, waiting: list[BlockId]) -> dict[BlockId, Block]:
         """Return those of the given blocks and their ancestors that are present and not final."""
         found: dict[BlockId, Block] = {}
         while waiting:
@@ -215,7 +215,7 @@ class BlockStore:
     def forget(self, needed: list[BlockId]) -> None:
         """Drop old final blocks, and other blocks that are not `needed` or an ancestor of one."""
         self._drop_old_final()
-        reached = self._within_share(self._not_final(needed))
+        reached = self._within_quota(self._uncommitted(needed))
         for block_id in [each for each in self._open if each not in reached]:
             del self._open[block_id], self.held[block_id]
         self.loose = {i: block for i, block in self.loose.items() if i in reached}
@@ -226,7 +226,7 @@ class BlockStore:
             del self.held[oldest.id]
             self.lowest_height = max(self.lowest_height, oldest.height + 1)
 
-    def _within_share(self, blocks: dict[BlockId, Block]) -> dict[BlockId, Block]:
+    def _within_quota(self, blocks: dict[BlockId, Block]) -> dict[BlockId, Block]:
         """Return the lowest blocks of each proposer, without the descendants of any other block.
 
         Otherwise an attacker could fill the store with a chain of its own proposals. A lagging

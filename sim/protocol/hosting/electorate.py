@@ -121,7 +121,7 @@ class Electorate:
             return 0
         return bitmap.bit_count() if self._equal else self.weight(members(bitmap))
 
-    def committed(self, block: Block, place: int) -> Committed:
+    def commit_effect(self, block: Block, place: int) -> Committed:
         """Return the observation that `block` is the `place`-th commit, shared by validators."""
         known = self._commits.get(block.id)
         if known is None or known.height != place:
@@ -131,14 +131,14 @@ class Electorate:
             self._commits[block.id] = known
         return known
 
-    def entered(self, height: int, view: int, reason: str) -> ViewChanged:
+    def view_effect(self, height: int, view: int, reason: str) -> ViewChanged:
         """Return the observation of entering a view, reusing the last object if it is equal."""
         known = self._entered
         if known.view != view or known.epoch != height or known.reason != reason:
             known = self._entered = new_tuple(ViewChanged, (height, view, reason))
         return known
 
-    def shared(self, signatures: tuple[bytes, ...]) -> tuple[bytes, ...]:
+    def intern(self, signatures: tuple[bytes, ...]) -> tuple[bytes, ...]:
         """Return the signatures of a certificate, reusing the last tuple if it is equal.
 
         Modelled signatures are all alike, and every validator keeps dozens of certificates.

@@ -26,7 +26,7 @@ class Contents:
 
     __slots__ = ("_phases", "certificates", "flaw", "message", "proposals", "words")
 
-    def __init__(self, message: Any, heard: Tallies) -> None:
+    def __init__(self, message: Any, tallies: Tallies) -> None:
         self.message = message
         self.flaw = ""
         self.certificates: list[tuple[Certificate, Slot, Tally]] = []
@@ -35,71 +35,71 @@ class Contents:
         self._phases: set[Phase] | None = None
         for part in parts(message):
             if type(part) is Certificate:
-                self._certificate(part, heard)
+                self._add_certificate(part, tallies)
             elif isinstance(part, Word):
-                self.flaw = self.flaw or _flaw(part, heard)
+                self.flaw = self.flaw or _rejection_reason(part, tallies)
                 if not self.flaw:
-                    self._word(part, heard.electorate)
+                    self._add_message(part, tallies.electorate)
 
     def is_only_of(self, phases: frozenset[Phase]) -> bool:
         """Return whether the message has no block, and nothing of any other phase."""
         if self._phases is None:
-            self._phases = {type(word) for word in self.words}
+            self._phases = {type(signed) for signed in self.words}
             self._phases.update([each[0].phase for each in self.certificates])
         return not self.proposals and self._phases <= phases
 
-    def _certificate(self, certificate: Certificate, heard: Tallies) -> None:
-        weight = heard.electorate.at(certificate.height).weight_of(certificate.signers)
-        if weight >= heard.quorum(certificate.phase, certificate.height):
+    def _add_certificate(self, certificate: Certificate, tallies: Tallies) -> None:
+        weight = tallies.electorate.at(certificate.height).weight_of(certificate.signers)
+        if weight >= tallies.quorum(certificate.phase, certificate.height):
             tally = Tally(shared=True)
             tally.certify(certificate, weight)
             self.certificates.append((certificate, certificate[:3], tally))
-        elif certificate[1:5] != (0, 0, heard.electorate.genesis.id, 0):
+        elif certificate[1:5] != (0, 0, tallies.electorate.genesis.id, 0):
             # Only the genesis certificate is valid without a quorum.
             self.flaw = "below_quorum"
 
-    def _word(self, word: Word, electorate: Electorate) -> None:
-        if not isinstance(word, BlockWord):
-            self.words.append(word)
+    def _add_message(self, signed: Word, electorate: Electorate) -> None:
+        if not isinstance(signed, BlockWord):
+            self.words.append(signed)
             return
-        view, height, block, by, _, signature = word
+        view, height, block, by, _, signature = signed
         tally = Tally(shared=True)
-        tally.by[by] = word
+        tally.by[by] = signed
         tally.counted = tally.weight = electorate.at(height).weights[by]
-        self.proposals.append((word, (type(word), view, height), tally))
-        if word.counts_as is not None:
-            self.words.append(word.counts_as(view, height, block.id, by, (), signature))
+        self.proposals.append((signed, (type(signed), view, height), tally))
+        if signed.counts_as is not None:
+            self.words.append(signed.counts_as(view, height, block.id, by, (), signature))
 
 
-def is_plain(word: Word, sender: int) -> bool:
+def is_plain(signed: Word, sender: int) -> bool:
     """Return whether a message is a valid vote of its sender with nothing attached.
 
     Nearly all messages are, and these are all the checks that `Contents` would make on them.
     """
-    fields: tuple[Any, ...] = word  # Compiled code finds a subclass's fields slowly by name.
-    if type(fields[2]) is not bytes or fields[4] or word.holds is not bytes or fields[3] != sender:
+    fields: tuple[Any, ...] = signed  # Compiled code finds a subclass's fields slowly by name.
+    if type(fields[2]) is not bytes or fields[4] or signed.holds is not bytes:
         return False
-    return bool(0 <= fields[0] | fields[1] < FARTHEST)
+    return bool(fields[3] == sender and 0 <= fields[0] | fields[1] < FARTHEST)
 
 
-def _flaw(word: Word, heard: Tallies) -> str:
-    view, height, value, by, _, _ = word
-    if not (0 <= view | height < FARTHEST and 0 <= by < heard.electorate.size):
+def _rejection_reason(signed: Word, tallies: Tallies) -> str:
+    view, height, value, by, _, _ = signed
+    if not (0 <= view | height < FARTHEST and 0 <= by < tallies.electorate.size):
         return "out_of_range"
-    if not fits(value, word.holds):
+    if not fits(value, signed.holds):
         return "wrong_type"
-    if not isinstance(word, BlockWord):
+    if not isinstance(signed, BlockWord):
         return ""
     own = value.view == view and value.proposer == by
-    placed = value.epoch == height and (own or (not word.fresh and value.view < view))
-    return "" if placed and is_sound(value, heard) else "malformed_block"
+    placed = value.epoch == height and (own or (not signed.fresh and value.view < view))
+    return "" if placed and is_sound(value, tallies) else "malformed_block"
 
 
-def is_sound(block: Block, heard: Tallies) -> bool:
+def is_sound(block: Block, tallies: Tallies) -> bool:
     """Return whether a block has only the fields that `propose` fills, with valid values."""
     if block.tc or block.operations or block.attendance or block.evidence or block.signature:
         return False
-    if heard.chained and (block.others or block.epoch not in (0, block.height)):
+    if tallies.chained and (block.others or block.epoch not in (0, block.height)):
         return False
-    placed = 0 <= block.proposer < heard.electorate.size and 0 <= block.view < FARTHEST
+    placed = 0 <= block.proposer < tallies.electorate.size and 0 <= block.view < FARTHEST
     return placed and not block.justify.signers and not block.justify.signatures

@@ -57,7 +57,7 @@ class IdleLane:
         self._asked_ns = now_ns
         out.append(RequestPayload((), AWAITED_ANY_BATCH, None, self._next_tx))
 
-    def found(self, first: int) -> None:
+    def on_batch(self, first: int) -> None:
         """Note that the batch that begins with transaction `first` is here."""
         if self.lacks(first):
             self._first = FARTHEST

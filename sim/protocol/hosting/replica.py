@@ -74,9 +74,9 @@ _MAX_PASSES: Final = 100_000
 """Number of passes over the rules at one instant after which they count as an endless loop."""
 _CONTENTS_KEPT: Final = 512
 _HELD_PER_VALIDATOR: Final = 4
-_ROOM: Final = 16
+_MIN_SLOTS: Final = 16
 """Minimum number of new slots (phase, view and height) between two prunings of old state."""
-_WORDS: Final = 2_048
+_MESSAGES_PER_PRUNING: Final = 2_048
 """Approximate number of signed messages received between two prunings."""
 
 
@@ -104,14 +104,14 @@ class Replica:
         self.chained = protocol.chained
         self._made_of = (protocol, settings)
         self.heard = Tallies(electorate, chained=self.chained)
-        self.blocks = _store(me, electorate, parameters.store_blocks, protocol, settings)
+        self.blocks = _new_block_store(me, electorate, parameters.store_blocks, protocol, settings)
         self.state_sync = StateSync(me, parameters)
         self.mine: dict[Slot, Word] = {}
         self.timers: dict[str, Any] = {}
         """For each timer's name, the `about` value with which it was started, and its expiry."""
         self._private: dict[Slot, ValidatorId] = {}
         self._mempool = Mempool(refs=parameters.mempool_refs, operations=0)
-        self._drawn_ns = -1
+        self._refilled_ns = -1
         self._waiting: PayloadRef | None = None
         self._polls = 0
         self._idle_lane = IdleLane()
@@ -129,12 +129,12 @@ class Replica:
         self._asked: dict[BlockId, None] = {}
         self._stalls = 0
         """Number of repair timers that have expired since the last commit."""
-        self._room = 4 * _ROOM
-        self._patience_ns = delay_ns(parameters, 0)
+        self._prune_above = 4 * _MIN_SLOTS
+        self._timeout_ns = delay_ns(parameters, 0)
         self._now_ns = 0
         self._applied_ns = -1
         self._passes = 0
-        self._moved = False
+        self._needs_pass = False
         self._sender = me
         self._is_erased = False
         """Whether it has lost its data, and has not restarted since."""
@@ -150,12 +150,12 @@ class Replica:
     def _quorum_of(self, phase: Phase, voters: Electorate) -> int:
         """Ask the rules for the quorum of a phase, as if `voters` were the current set."""
         current = self.heard.current
-        self._follow(voters)
+        self._use_validator_set(voters)
         quorum = self.rules.quorum_of(phase)
-        self._follow(current)
+        self._use_validator_set(current)
         return quorum
 
-    def _follow(self, voters: Electorate) -> None:
+    def _use_validator_set(self, voters: Electorate) -> None:
         """Switch to the validator set `voters`, with its quorum, leader schedule and weights."""
         if voters is not self.heard.current:
             self.heard.current = voters
@@ -164,11 +164,11 @@ class Replica:
             rules.leader = voters.leader
             rules.weight = voters.weight
 
-    def _settle(self, block: Block) -> None:
+    def _set_final_block(self, block: Block) -> None:
         self.rules.final = block
-        self.heard.settle(block)
+        self.heard.on_commit(block)
         if self.electorate.later:
-            self._follow(self.electorate.at(block.height + 1))
+            self._use_validator_set(self.electorate.at(block.height + 1))
 
     def _is_outsider(self, height: int) -> bool:
         """Return whether this validator has no vote at a height of a changing validator set."""
@@ -185,32 +185,31 @@ class Replica:
         self._now_ns = now_ns
         try:
             if not isinstance(event, MessageReceived):
-                moved = self._take(event)
+                needs_pass = self._on_event(event)
             else:
                 self._sender = event.sender
-                said = event.message
+                message = event.message
                 if not event.verified:
-                    moved = self._forged(said)
-                elif isinstance(said, Word) and is_plain(said, self._sender):
-                    moved = self.heard.add(said, out)
-                elif isinstance(said, Word) or type(said) is Again:
-                    moved = self._receive_words(said)
+                    needs_pass = self._reject(message, "invalid_signature")
+                elif isinstance(message, Word) and is_plain(message, self._sender):
+                    needs_pass = self.heard.add(message, out)
+                elif isinstance(message, Word) or type(message) is Again:
+                    needs_pass = self._on_signed_message(message)
                 else:
-                    moved = self._receive(said)
-            if moved:
-                self._apply(bool(self._lane_phases) and self._concerns_only_lanes(event))
+                    needs_pass = self._on_unsigned_message(message)
+            if needs_pass:
+                self._apply_rules(bool(self._lane_phases) and self._concerns_only_lanes(event))
         except Exception as error:
             when = f"validator {self.me} in view {self.view} at {now_ns // 1_000_000:,} ms"
             raise AuthorError.of(error, f"{when}, upon {_describe_event(event)}") from None
-        if len(self.heard.slots) > self._room:
-            self._forget()
+        if len(self.heard.slots) > self._prune_above:
+            self._prune()
         return out
 
     def twin(self) -> Replica:
         """Return a second state machine with this validator's identity, at genesis."""
-        return Replica(
-            self.me, self.parameters, self.electorate, self._made_of[0], self._made_of[1]
-        )
+        protocol, settings = self._made_of
+        return Replica(self.me, self.parameters, self.electorate, protocol, settings)
 
     def copy(self) -> Replica:
         """Return a copy of this replica with new `Rules`. Valid only without transactions."""
@@ -222,7 +221,7 @@ class Replica:
         twin.halted = self.halted
         twin.committed = self.committed
         twin._stalls = self._stalls
-        twin._room = self._room
+        twin._prune_above = self._prune_above
         twin.mine = self.mine.copy()
         twin._private = self._private.copy()
         twin.timers = self.timers.copy()
@@ -254,22 +253,22 @@ class Replica:
             return False
         if not isinstance(event, MessageReceived):
             return isinstance(event, PayloadReady)
-        word = event.message
-        if not isinstance(word, Word) or type(word) not in self._lane_phases:
+        signed = event.message
+        if not isinstance(signed, Word) or type(signed) not in self._lane_phases:
             return False
-        if type(word.value) is bytes and not word.proof:
+        if type(signed.value) is bytes and not signed.proof:
             return True
-        return self._contents(word).is_only_of(self._lane_phases)
+        return self._contents(signed).is_only_of(self._lane_phases)
 
-    def _apply(self, only_lanes: bool) -> None:
+    def _apply_rules(self, only_lanes: bool) -> None:
         """Call the protocol's rules repeatedly, until a pass sends, enters and commits nothing."""
         rules = self.rules
-        self._moved = True
+        self._needs_pass = True
         if self._applied_ns != self._now_ns:
             rules.now_ns = self._applied_ns = self._now_ns
             self._passes = 0
-        while self._moved and not self.halted:
-            self._moved = False
+        while self._needs_pass and not self.halted:
+            self._needs_pass = False
             self._passes += 1
             if self._has_lanes:
                 rules.upon_lanes()
@@ -280,7 +279,7 @@ class Replica:
 
     def _request_pass(self) -> None:
         """Ask for another pass over the rules. Raise inside the rule if they loop endlessly."""
-        self._moved = True
+        self._needs_pass = True
         if self._passes > _MAX_PASSES:
             raise RuntimeError("the rules loop for ever: this one fires on every pass")
 
@@ -310,15 +309,15 @@ class Replica:
         if type(view) is not int or type(height) is not int:
             raise TypeError("view and height must be integers: say(Phase, view, value, height)")
         if type(value) is not phase.holds or type(value) is not bytes:
-            value = _checked(phase, value)
-        along = _checked_proof(proof) if proof else ()
-        word = self.mine[slot] = new_tuple(phase, (view, height, value, self.me, along, b""))
+            value = _validate_value(phase, value)
+        attached = _validate_proof(proof) if proof else ()
+        signed = self.mine[slot] = new_tuple(phase, (view, height, value, self.me, attached, b""))
         if to is None:
-            self._out.append(new_tuple(Send, (self.me, word)))
-            self._out.append(new_tuple(Broadcast, (word, ())))
+            self._out.append(new_tuple(Send, (self.me, signed)))
+            self._out.append(new_tuple(Broadcast, (signed, ())))
         elif 0 <= to < self.electorate.size:
             self._private[slot] = to
-            self._out.append(new_tuple(Send, (to, word)))
+            self._out.append(new_tuple(Send, (to, signed)))
         else:
             raise ValueError(f"there is no validator {to}")
         self._request_pass()
@@ -338,8 +337,8 @@ class Replica:
     def repeat(self, phase: Phase, view: int, height: int = 0) -> None:
         """Broadcast a message that was sent to a single validator. Later calls do nothing."""
         if self._private.pop((phase, view, height), None) is not None:
-            word = self.mine[phase, view, height].signed(b"")
-            self._out += (Send(self.me, word), Broadcast(word))
+            signed = self.mine[phase, view, height].signed(b"")
+            self._out += (Send(self.me, signed), Broadcast(signed))
 
     # Called by rules: blocks
 
@@ -387,24 +386,24 @@ class Replica:
 
     def batches(self, next_tx: tuple[int, ...]) -> tuple[PayloadRef, ...] | None:
         """Return a block's worth of batches from `next_tx` on, or None while they are requested."""
-        if self._drawn_ns != self._now_ns:
+        if self._refilled_ns != self._now_ns:
             self._request_batches()
             self._has_missed = True
             return None
-        return self._drawn(self._not_final(next_tx), self.parameters.max_block_refs)
+        return self._select_batches(self._first_open_tx(next_tx), self.parameters.max_block_refs)
 
     def _request_batches(self) -> None:
         """Ask for the batches that have arrived and that are not final here."""
         self._out.append(RequestPayload((), 0, None, None, self.blocks.tip.next_tx))
 
-    def _not_final(self, next_tx: tuple[int, ...]) -> tuple[int, ...]:
+    def _first_open_tx(self, next_tx: tuple[int, ...]) -> tuple[int, ...]:
         """Return where the transactions of a block continue, given those of its first parent."""
         if self.chained:
             return next_tx
         # After a snapshot, the parent may be another validator's block.
         return tuple(map(max, next_tx, self.blocks.tip.final_tx))
 
-    def _drawn(self, next_tx: tuple[int, ...], most: int) -> tuple[PayloadRef, ...]:
+    def _select_batches(self, next_tx: tuple[int, ...], most: int) -> tuple[PayloadRef, ...]:
         """Return up to `most` batches of the mempool from `next_tx` on, which fit into a block."""
         return self._mempool.draw_refs(
             next_tx,
@@ -423,8 +422,8 @@ class Replica:
             return self.electorate.is_ever_busy
         if self.block(parent) is None:
             return False
-        next_tx = self._not_final(self.blocks.held[parent].next_tx)
-        if self._drawn(next_tx, 1):
+        next_tx = self._first_open_tx(self.blocks.held[parent].next_tx)
+        if self._select_batches(next_tx, 1):
             return True
         self._has_missed = True
         if not self.chained:
@@ -434,7 +433,7 @@ class Replica:
             next_tx = tuple(places)
         if self._idle_lane.lacks_any(next_tx):
             return False
-        if self._drawn_ns == self._now_ns:
+        if self._refilled_ns == self._now_ns:
             self._idle_lane.wait_for_any(next_tx, self._now_ns, self._out)
         else:
             self._request_batches()
@@ -449,14 +448,14 @@ class Replica:
         if not self.electorate.loaded:
             return ()
         first = max(first, self.blocks.tip.next_tx[self.me])
-        if self._idle_lane.lacks(first) and self._drawn_ns != self._now_ns:
+        if self._idle_lane.lacks(first) and self._refilled_ns != self._now_ns:
             self._has_missed = True
             return ()
         places = [FARTHEST] * self.electorate.size
         places[self.me] = first
         refs = self.batches(tuple(places))
         if refs:
-            self._idle_lane.found(first)
+            self._idle_lane.on_batch(first)
         elif refs is not None:
             self._has_missed = True
             self._idle_lane.wait_for(first, self._now_ns, self._out)
@@ -477,10 +476,10 @@ class Replica:
         ref = self._waiting
         if ref is not None and ref.first >= next_tx[ref.gateway]:
             return ref
-        if ref is not None or self._drawn_ns == self._now_ns:
-            found = self._drawn(next_tx, 1)
+        if ref is not None or self._refilled_ns == self._now_ns:
+            found = self._select_batches(next_tx, 1)
             self._waiting = found[0] if found else None
-        pause_ns = max(1, self._patience_ns // _POLLS_PER_TIMER)
+        pause_ns = max(1, self._timeout_ns // _POLLS_PER_TIMER)
         if self._waiting is None and self.timer(_POLL, pause_ns, self._polls):
             self._polls += 1
             self._request_batches()
@@ -490,10 +489,10 @@ class Replica:
     def proposal(self, phase: Phase, by: ValidatorId, view: int, height: int = 0) -> Block | None:
         """Return the first block that `by` proposed, once its ancestors and payload are here."""
         tally = self.heard.slots.get((phase, view, height))
-        word = None if tally is None else tally.by.get(by)
-        if word is None:
+        signed = None if tally is None else tally.by.get(by)
+        if signed is None:
             return None
-        block: Block = word.value
+        block: Block = signed.value
         held = self.blocks.held.get(block.id)
         if held is None:
             return self.block(block.id)
@@ -513,7 +512,7 @@ class Replica:
     def holds(self, refs: tuple[PayloadRef, ...]) -> bool:
         """Return whether some batches are here. If not, the rules are applied when they are."""
         if refs and refs not in self._held:
-            if len(self._held) > _HELD_PER_VALIDATOR * self.electorate.size + _ROOM:
+            if len(self._held) > _HELD_PER_VALIDATOR * self.electorate.size + _MIN_SLOTS:
                 del self._held[next(iter(self._held))]
             self._held[refs] = False
             self._out.append(RequestPayload(refs, 1))
@@ -563,10 +562,10 @@ class Replica:
             return False
         for each in path:
             self.committed += 1
-            self._out.append(self.electorate.committed(each, self.committed))
-        self._settle(block)
+            self._out.append(self.electorate.commit_effect(each, self.committed))
+        self._set_final_block(block)
         self._stalls = 0
-        self._moved = True
+        self._needs_pass = True
         return True
 
     # Called by rules: views and timers
@@ -577,7 +576,7 @@ class Replica:
             self.rules.view = self.view = view
             self.epoch = height
             reason = "timeout" if timeout else "certificate"
-            self._out.append(self.electorate.entered(height, view, reason))
+            self._out.append(self.electorate.view_effect(height, view, reason))
             self._request_pass()
 
     def timer(self, name: str, after_ns: int, about: Any) -> bool:
@@ -587,26 +586,26 @@ class Replica:
             return bool(known[1] == _EXPIRED)
         if type(after_ns) is not int or after_ns <= 0:
             raise ValueError(f"a timer needs a positive integer of nanoseconds, not {after_ns!r}")
-        self._arm(name, about, after_ns)
+        self._start_timer(name, about, after_ns)
         return False
 
-    def _arm(self, name: str, about: Any, after_ns: int) -> None:
+    def _start_timer(self, name: str, about: Any, after_ns: int) -> None:
         self.timers[name] = (about, self._now_ns + after_ns)
         self._out.append(self.electorate.timer(name, after_ns))
 
     def patience(self, failures: int = 0) -> int:
         """Return the view timer of the scenario's `consensus` after `failures` failed views."""
-        return self._patience_ns if failures <= 0 else delay_ns(self.parameters, min(failures, 999))
+        return self._timeout_ns if failures <= 0 else delay_ns(self.parameters, min(failures, 999))
 
     # Incoming events
 
-    def _receive(self, message: Message) -> bool:
+    def _on_unsigned_message(self, message: Message) -> bool:
         """Process a message without signed parts. Return whether the rules must be applied."""
         if isinstance(message, StateSyncMessage):
-            return self._sync_state(message)
+            return self._on_state_sync(message)
         if isinstance(message, Missing):
             self._offer_snapshot(message.height)
-            self._answer(message)
+            self._retransmit_missing(message)
         elif isinstance(message, BlocksRequest):
             if self._offer_snapshot(message.above_height):
                 return False
@@ -618,18 +617,19 @@ class Replica:
             return self._reject(message, "not_of_this_protocol")
         return False
 
-    def _source(self) -> StoreSource:
+    def _sync_source(self) -> StoreSource:
         return StoreSource(self.blocks, self.heard.current.pinned, self.committed)
 
     def _offer_snapshot(self, height: int) -> bool:
         """Offer the sender a snapshot if the block after `height` is pruned; return if it was."""
-        return self.state_sync.offer_if_pruned(self._source(), self._sender, 0, height, self._out)
+        source = self._sync_source()
+        return self.state_sync.offer_if_pruned(source, self._sender, 0, height, self._out)
 
-    def _sync_state(self, message: StateSyncMessage) -> bool:
+    def _on_state_sync(self, message: StateSyncMessage) -> bool:
         """Pass on a message of state sync. Return whether a snapshot has been installed."""
         out = self._out
         now_ns = self._now_ns
-        fetched = self.state_sync.receive(self._source(), self._sender, message, now_ns, out)
+        fetched = self.state_sync.receive(self._sync_source(), self._sender, message, now_ns, out)
         if fetched is None or fetched.state.commits <= self.committed:
             return False
         state: StoreState = fetched.state
@@ -637,7 +637,7 @@ class Replica:
         block = self.blocks.tip.block
         self.committed = state.commits
         self._stalls = 0
-        self._settle(block)
+        self._set_final_block(block)
         self._asked.clear()
         self._awaited.clear()
         out.append(SnapshotInstalled(block.id, 0, state.commits, block.id, 0, fetched.size_bytes))
@@ -645,27 +645,27 @@ class Replica:
         self.rules.after_snapshot()
         return True
 
-    def _receive_words(self, message: Message) -> bool:
+    def _on_signed_message(self, message: Message) -> bool:
         """Validate a message and count its parts. Return whether the rules must be applied."""
-        heard = self.heard
+        tallies = self.heard
         new = False
         contents = self._contents(message)
         if contents.flaw:
             self._reject(message, contents.flaw)
             # Anybody can attach an invalid proof to another validator's proposal.
             if isinstance(message, BlockWord) and message.by == self._sender:
-                return self._report_bad(message)
+                return self._report_bad_proposal(message)
             return False
         for certificate, slot, alone in contents.certificates:
-            new |= heard.adopt(certificate, slot, alone)
+            new |= tallies.adopt(certificate, slot, alone)
             new |= self.blocks.certify(certificate, self._now_ns)
-        for word, slot, alone in contents.proposals:
-            first = heard.share(slot, alone) or heard.add(word, self._out)
-            new |= self.blocks.offer(word, first, self._now_ns)
-            if not first and self._is_second_block(word):
-                new |= self._report_bad(word)
-        for word in contents.words:
-            new |= heard.add(word, self._out)
+        for signed, slot, alone in contents.proposals:
+            first = tallies.share(slot, alone) or tallies.add(signed, self._out)
+            new |= self.blocks.offer(signed, first, self._now_ns)
+            if not first and self._is_second_block(signed):
+                new |= self._report_bad_proposal(signed)
+        for signed in contents.words:
+            new |= tallies.add(signed, self._out)
         return new
 
     def _contents(self, message: Message) -> Contents:
@@ -678,37 +678,34 @@ class Replica:
             contents = known[id(message)] = Contents(message, self.heard)
         return contents
 
-    def _is_second_block(self, word: Word) -> bool:
+    def _is_second_block(self, signed: Word) -> bool:
         """Return whether a proposal's signer has proposed another block in the same slot."""
-        earlier = self.heard.said(type(word), word.view, word.height).by.get(word.by)
-        return earlier is not None and earlier.value.id != word.value.id
+        earlier = self.heard.said(type(signed), signed.view, signed.height).by.get(signed.by)
+        return earlier is not None and earlier.value.id != signed.value.id
 
-    def _report_bad(self, word: Word) -> bool:
+    def _report_bad_proposal(self, signed: Word) -> bool:
         """Tell the rules of a proposal that proves its signer faulty. Return whether they acted."""
         effects = len(self._out)
         self.rules.now_ns = self._now_ns
-        self.rules.upon_bad_proposal(word)
+        self.rules.upon_bad_proposal(signed)
         return len(self._out) > effects
-
-    def _forged(self, message: Message) -> bool:
-        return self._reject(message, "invalid_signature")
 
     def _reject(self, message: Message, reason: str) -> bool:
         self._out.append(Rejected(self._sender, type(message).__name__.lower(), reason))
         return False
 
-    def _take(self, event: Event) -> bool:
+    def _on_event(self, event: Event) -> bool:
         """Process an event other than a message. Return whether the rules must be applied."""
         self._sender = self.me
         self.rules.now_ns = self._now_ns
         if isinstance(event, TimerFired):
             name = event.timer_id[2]
             if name == DOWNLOAD_TIMER:
-                self.state_sync.on_timer(self._source(), self._now_ns, self._out)
+                self.state_sync.on_timer(self._sync_source(), self._now_ns, self._out)
                 return False
             self.timers[name] = (self.timers[name][0], _EXPIRED)
             if name == REPAIR:
-                self._repair()
+                self._request_lost_messages()
             elif name == LANE_POLL:
                 self._look_for_batches()
                 return False
@@ -716,14 +713,16 @@ class Replica:
             if event.request_id in (AWAITED_BATCH, AWAITED_ANY_BATCH):
                 self._wake_lane()
                 return False
-            self._take_payload(event)
+            self._on_payload_ready(event)
         elif isinstance(event, BlocksReceived):
             self._sender = event.sender
-            return self._take_blocks(event.response) if event.verified else self._forged(event[1])
+            if not event.verified:
+                return self._reject(event.response, "invalid_signature")
+            return self._on_blocks(event.response)
         elif isinstance(event, ProposalMiscoded):
-            return self._report_bad(event.proposal)
+            return self._report_bad_proposal(event.proposal)
         elif isinstance(event, Started):
-            self._arm(REPAIR, None, 2 * self.patience())
+            self._start_timer(REPAIR, None, 2 * self.patience())
             self.rules.start()
         elif isinstance(event, Restarted):
             self._restart()
@@ -732,7 +731,8 @@ class Replica:
     def _wake_lane(self) -> None:
         """Look for the batch that the rules await, or poll if the driver cannot foresee it."""
         if self._idle_lane.must_poll(self._now_ns):
-            self._arm(LANE_POLL, None, self._idle_lane.pause_ns(self.committed, self._now_ns))
+            pause_ns = self._idle_lane.pause_ns(self.committed, self._now_ns)
+            self._start_timer(LANE_POLL, None, pause_ns)
         else:
             self._look_for_batches()
 
@@ -741,11 +741,11 @@ class Replica:
         self._idle_lane.forget()
         self._request_batches()
 
-    def _take_payload(self, event: PayloadReady) -> None:
+    def _on_payload_ready(self, event: PayloadReady) -> None:
         if not event.request_id:
             refs = [ref for ref in event.refs if self.chained or ref.gateway == self.me]
             self._mempool.add_refs(refs, self.blocks.tip.next_tx, self._out)
-            self._drawn_ns = self._now_ns
+            self._refilled_ns = self._now_ns
             return
         if self._held and event.refs in self._held:
             self._held[event.refs] = True
@@ -755,13 +755,12 @@ class Replica:
                 held.payload = True
                 del self._awaited[block_id]
 
-    def _take_blocks(self, response: BlocksResponse) -> bool:
+    def _on_blocks(self, response: BlocksResponse) -> bool:
         """Store a requested block and its ancestors, which its hash links authenticate."""
         named = dict(self._asked)
         for block in reversed(response.blocks):
-            if not (block.id in named or block.id in self.blocks.held) or not is_sound(
-                block, self.heard
-            ):
+            is_wanted = block.id in named or block.id in self.blocks.held
+            if not is_wanted or not is_sound(block, self.heard):
                 return self._reject(response, "not_asked_for")
             named.update(dict.fromkeys(block.parents))
         self.blocks.add(response.blocks, self._now_ns)
@@ -786,7 +785,7 @@ class Replica:
         self.timers = {}
         self._private = {}
         self._mempool = blank._mempool
-        self._drawn_ns = -1
+        self._refilled_ns = -1
         self._waiting = None
         self._polls = 0
         self._idle_lane = blank._idle_lane
@@ -796,7 +795,7 @@ class Replica:
         self._held = {}
         self._asked = {}
         self._stalls = 0
-        self._room = blank._room
+        self._prune_above = blank._prune_above
         self._applied_ns = -1
         self._is_erased = True
         self.rules = self._made_of[0](self)
@@ -810,16 +809,16 @@ class Replica:
         else:
             self._restore()
         self._stalls += 1
-        self._repair()
+        self._request_lost_messages()
 
     def _restore(self) -> None:
         """Continue from the state on disk, without what the rules declare as lost in a crash."""
         self.state_sync.download = None
-        self.mine = {slot: word for slot, word in self.mine.items() if word.durable}
+        self.mine = {slot: signed for slot, signed in self.mine.items() if signed.durable}
         self._private = {slot: to for slot, to in self._private.items() if slot in self.mine}
         for name, (about, due_ns) in list(self.timers.items()):
             if due_ns != _EXPIRED and name != REPAIR:
-                self._arm(name, about, max(0, due_ns - self._now_ns))
+                self._start_timer(name, about, max(0, due_ns - self._now_ns))
         for lost in self.rules.forgets:
             if isinstance(lost, str):
                 vars(self.rules).pop(lost, None)
@@ -827,10 +826,10 @@ class Replica:
                 self.heard.drop(lost)
         self.rules.restart()
 
-    def _repair(self) -> None:
+    def _request_lost_messages(self) -> None:
         """If stalled, ask each peer for the messages that it signed, and two peers for all that
         they have received."""
-        self._arm(REPAIR, None, self.patience(self._stalls - 1))
+        self._start_timer(REPAIR, None, self.patience(self._stalls - 1))
         self._asked.clear()
         self._awaited.clear()
         self._held.clear()
@@ -842,12 +841,12 @@ class Replica:
         if self.state_sync.is_busy:
             # The answers would be of no use yet, and would take the link from the snapshot.
             return
-        for slot, word in self.mine.items():
+        for slot, signed in self.mine.items():
             tally = self.heard.said(slot[0], slot[1], slot[2])
             unheard = self.me not in tally.by and tally.certificate is None
-            if unheard and self.heard.age(word.view, word.height) <= 0:
+            if unheard and self.heard.age(signed.view, signed.height) <= 0:
                 # The message went to a single peer, or a crash lost it before it was signed.
-                self._out.append(Send(self._private.get(slot, self.me), word.signed(b"")))
+                self._out.append(Send(self._private.get(slot, self.me), signed.signed(b"")))
         request = self.heard.missing()
         relays = self._relays()
         for peer in range(self.electorate.size):
@@ -864,25 +863,25 @@ class Replica:
         turn = self._stalls + self.committed
         return [(self.me + 1 + (turn + step) % (size - 1)) % size for step in (0, size // 2)]
 
-    def _answer(self, request: Missing) -> None:
-        lacking = self.heard.lacking(request, self.me)
+    def _retransmit_missing(self, request: Missing) -> None:
+        lacking = self.heard.missing_at_peer(request, self.me)
         if lacking:
             self._out.append(Send(self._sender, Again(tuple(lacking))))
 
-    def _forget(self) -> None:
+    def _prune(self) -> None:
         """Prune old messages and blocks, and set the size at which to prune again."""
-        heard = self.heard
-        heard.forget()
-        self.blocks.forget(heard.block_ids())
-        self.mine = {slot: self.mine[slot] for slot in heard.young(self.mine)}
+        tallies = self.heard
+        tallies.forget()
+        self.blocks.forget(tallies.block_ids())
+        self.mine = {slot: self.mine[slot] for slot in tallies.recent_slots(self.mine)}
         self._private = {slot: self._private[slot] for slot in self.mine if slot in self._private}
-        words = 1 + sum([tally.size() for tally in heard.slots.values()])
-        self._room = len(heard.slots) + max(
-            _ROOM, min(len(heard.slots) * _WORDS // words, _ROOM**2)
+        messages = 1 + sum([tally.size() for tally in tallies.slots.values()])
+        self._prune_above = len(tallies.slots) + max(
+            _MIN_SLOTS, min(len(tallies.slots) * _MESSAGES_PER_PRUNING // messages, _MIN_SLOTS**2)
         )
 
 
-def _store(
+def _new_block_store(
     me: ValidatorId,
     electorate: Electorate,
     kept: int,
@@ -897,7 +896,7 @@ def _store(
     return RoundStore(me, electorate, kept, depth, protocol.certified_by)
 
 
-def _checked(phase: Phase, value: Any) -> Any:
+def _validate_value(phase: Phase, value: Any) -> Any:
     """Return a message's value without nested proofs. Raises TypeError if it has a wrong type."""
     if not fits(value, phase.holds):
         holds = phase.holds.__name__ if isinstance(phase.holds, type) else phase.holds
@@ -908,7 +907,7 @@ def _checked(phase: Phase, value: Any) -> Any:
     return without_proofs(value)
 
 
-def _checked_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
+def _validate_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
     """Return the certificates and signed messages to attach. Raises TypeError for other values."""
     if not all(each is None or isinstance(each, (Word, Certificate)) for each in proof):
         raise TypeError("`proof` must be a list of certificates and words")
@@ -919,11 +918,11 @@ def _checked_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
 def _describe_event(event: Event) -> str:
     """Describe an event for an error message to a protocol's author."""
     if isinstance(event, MessageReceived):
-        word = event.message
-        if not isinstance(word, Word):
+        signed = event.message
+        if not isinstance(signed, Word):
             return f"a retransmission from validator {event.sender}"
-        height = f", height {word.height}" if word.height else ""
-        return f"{type(word).__name__} of view {word.view}{height} from validator {word.by}"
+        height = f", height {signed.height}" if signed.height else ""
+        return f"{type(signed).__name__} of view {signed.view}{height} from validator {signed.by}"
     if isinstance(event, TimerFired):
         return f"the timer {event.timer_id[2]}"
     if isinstance(event, BlocksReceived):

@@ -117,7 +117,7 @@ class RoundStore(BlockStore):
         self._rounds: dict[int, Round] = {}
         self._usable = {genesis.id: genesis}
         """The blocks that others may build on: those delivered, and those below the floor."""
-        self._words: dict[BlockId, Word] = {}
+        self._proposals: dict[BlockId, Word] = {}
         """The signed form of each block that is not usable yet."""
         self._lacking: dict[BlockId, int] = {}
         """For each loose block, the number of parents that it waits for."""
@@ -220,26 +220,26 @@ class RoundStore(BlockStore):
         return list(dict.fromkeys(found))
 
     def _has_arrived(self, block_id: BlockId) -> bool:
-        word = self._words.get(block_id)
-        if word is None:
+        signed = self._proposals.get(block_id)
+        if signed is None:
             return False
-        return self._certified_by is None or block_id in self.round(word.view).certificates
+        return self._certified_by is None or block_id in self.round(signed.view).certificates
 
     # Incoming blocks
 
     def add(self, blocks: tuple[Block, ...], now_ns: int) -> None:
         """Ignore blocks without signatures. Whoever names them as parents may have forged them."""
 
-    def offer(self, word: Word, first: bool, now_ns: int) -> bool:
+    def offer(self, signed: Word, first: bool, now_ns: int) -> bool:
         """Store a signed block if it is its proposer's first in its round, or a missing parent."""
-        block: Block = word.value
+        block: Block = signed.value
         if not (first or block.id in self.waiting):
             return False
-        if block.id in self._usable or block.id in self._words:
+        if block.id in self._usable or block.id in self._proposals:
             return False
         if block.height != block.view or block.view <= max(0, self._pruned):
             return False
-        self._words[block.id] = word
+        self._proposals[block.id] = signed
         if block.view <= self._floor or (self._has_parents(block) and self._hold(block, now_ns)):
             self._release(block, now_ns)
         return True
@@ -248,7 +248,7 @@ class RoundStore(BlockStore):
         """Store the certificate of a block, and deliver the block if it is held."""
         if certificate.phase is not self._certified_by or certificate.view <= self._pruned:
             return False
-        known = self._round(certificate.view).certificates
+        known = self._ensure_round(certificate.view).certificates
         if certificate.value in known:
             return False
         known[certificate.value] = certificate
@@ -258,10 +258,10 @@ class RoundStore(BlockStore):
 
     def deliver(self, block: Block, now_ns: int) -> None:
         """Add a stored block to the DAG of the commit rules, and unblock its waiting children."""
-        if block.id in self._words:
+        if block.id in self._proposals:
             self._release(block, now_ns)
 
-    def _round(self, view: int) -> Round:
+    def _ensure_round(self, view: int) -> Round:
         known = self._rounds.get(view)
         if known is None:
             known = self._rounds[view] = Round()
@@ -303,18 +303,18 @@ class RoundStore(BlockStore):
         released = [first]
         for block in released:
             self._usable[block.id] = block
-            self._round(block.view).words.append(self._words.pop(block.id))
+            self._ensure_round(block.view).words.append(self._proposals.pop(block.id))
             if block.view > self._floor:
-                self._count(block)
+                self._add_to_round(block)
                 for view, proposers in self.links(block).named.items():
-                    self._round(view).unnamed &= ~proposers
+                    self._ensure_round(view).unnamed &= ~proposers
             for child in self.waiting.pop(block.id, ()):
                 self._lacking[child.id] -= 1
                 if not self._lacking[child.id] and self._hold(child, now_ns):
                     released.append(child)
 
-    def _count(self, block: Block) -> None:
-        own = self._round(block.view)
+    def _add_to_round(self, block: Block) -> None:
+        own = self._ensure_round(block.view)
         own.blocks.append(block)
         if not 0 < self.changed < block.view:
             self.changed = block.view
@@ -358,7 +358,7 @@ class RoundStore(BlockStore):
         self._floor = floor
         for each in [each for each in self._open if self.held[each].block.view <= floor]:
             del self._open[each], self.held[each]
-        given_up: list[Block] = [word.value for word in self._words.values() if word.view <= floor]
+        given_up: list[Block] = [p.value for p in self._proposals.values() if p.view <= floor]
         for block in given_up:
             self.loose.pop(block.id, None)
         if given_up:
@@ -378,30 +378,30 @@ class RoundStore(BlockStore):
         """Drop old rounds, and loose blocks that are not `needed` or an ancestor of one."""
         self._drop_old_final()
         # A peer that can still catch up may need parents of blocks just above its own floor.
-        self._prune(self.tip.block.view - self.kept - 2 * self.depth)
+        self._prune_rounds_up_to(self.tip.block.view - self.kept - 2 * self.depth)
         if self.loose:
-            reached = self._within_share(self._not_final([i for i in needed if i in self.loose]))
+            reached = self._within_quota(self._uncommitted([i for i in needed if i in self.loose]))
             for each in [each for each in self.loose if each not in reached]:
-                del self.loose[each], self._words[each]
+                del self.loose[each], self._proposals[each]
             self._drop_idle_waits()
 
-    def _prune(self, view: int) -> None:
+    def _prune_rounds_up_to(self, view: int) -> None:
         if view > self._pruned:
             self._pruned = view
             for old in [self._rounds.pop(each) for each in list(self._rounds) if each <= view]:
-                for block in [*old.blocks, *[word.value for word in old.words]]:
+                for block in [*old.blocks, *[signed.value for signed in old.words]]:
                     self._usable.pop(block.id, None)
 
     def skip_to(self, state: StoreState, now_ns: int) -> None:
         """Continue from the final blocks of a snapshot, and keep the blocks received since."""
-        words = [word for each in self._rounds.values() for word in each.words]
-        words += self._words.values()
+        messages = [signed for each in self._rounds.values() for signed in each.words]
+        messages += self._proposals.values()
         certificates = [c for each in self._rounds.values() for c in each.certificates.values()]
         self.loose = {}
         self.waiting = {}
         self.arrived = []
         self._rounds = {}
-        self._words = {}
+        self._proposals = {}
         self._lacking = {}
         super().skip_to(state, now_ns)
         self._floor = self.tip.block.view - self.depth
@@ -409,11 +409,11 @@ class RoundStore(BlockStore):
         self._usable = {each: held.block for each, held in self.held.items()}
         self.top = 0
         for block in self.final:
-            self._count(block)
+            self._add_to_round(block)
         for certificate in certificates:
             self.certify(certificate, now_ns)
-        for word in words:
-            self.offer(word, True, now_ns)
+        for signed in messages:
+            self.offer(signed, True, now_ns)
 
     # Serving peers
 
@@ -433,7 +433,7 @@ class RoundStore(BlockStore):
             if block is None:
                 break
             own = self.round(block.view)
-            parts += _signed(own.words, block.id)
+            parts += _proposals_of(own.words, block.id)
             if block.id in own.certificates:
                 parts.append(own.certificates[block.id])
             parent = self._usable.get(block.parent)
@@ -442,9 +442,9 @@ class RoundStore(BlockStore):
         return Again(tuple(parts)) if parts else None
 
 
-def _signed(words: Iterable[Word], block_id: BlockId) -> list[Word]:
+def _proposals_of(messages: Iterable[Word], block_id: BlockId) -> list[Word]:
     """Return the signed form of a block. There is none for the blocks of a snapshot."""
-    return [word for word in words if word.value.id == block_id]
+    return [signed for signed in messages if signed.value.id == block_id]
 
 
 def _has_own_transactions(block: Block) -> bool:

@@ -40,7 +40,7 @@ class ChainSchedule:
     def leader(self, turn: int) -> ValidatorId:
         """Return the scheduled leader of a turn, or its substitute."""
         if self._blocks.tip.block is not self._final:
-            self._catch_up()
+            self._apply_new_final_blocks()
         scheduled = self._electorate.leader(turn)
         final = self._final
         is_stale = turn > self._turn(final.view, final.epoch) + STALE_VIEWS
@@ -49,16 +49,16 @@ class ChainSchedule:
         active = ~sum([1 << who for who, until in self._until.items() if until > turn])
         return active_or_substitute(scheduled, turn, self._electorate.pinned, active)
 
-    def _catch_up(self) -> None:
+    def _apply_new_final_blocks(self) -> None:
         path = [self._blocks.tip.block]
         while path[-1].height > self._final.height + 1:
             path.append(self._blocks.parent(path[-1]))
         for block in reversed(path):
             if block.height > self._final.height:
-                self._note(block)
+                self._suspend_failed_leaders(block)
                 self._final = block
 
-    def _note(self, block: Block) -> None:
+    def _suspend_failed_leaders(self, block: Block) -> None:
         """Suspend the leaders that have failed between the last final block and its child."""
         parent = self._final
         turn = self._turn(block.view, block.epoch)

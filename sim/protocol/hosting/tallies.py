@@ -62,7 +62,7 @@ class Tally:
     def by(self) -> dict[ValidatorId, Word]:
         """The first signed message of each validator, in order of arrival."""
         if self._packed:
-            self._by = {word.by: word for word in self._packed}
+            self._by = {signed.by: signed for signed in self._packed}
             self._packed = ()
         return self._by
 
@@ -188,8 +188,8 @@ class Tallies:
         """
         top = self._top.get(phase)
         if top is None:
-            spoken = [(slot[2], slot[1]) for slot in self.slots if slot[0] is phase]
-            top = self._top[phase] = max(spoken, default=(0, 0))
+            positions = [(slot[2], slot[1]) for slot in self.slots if slot[0] is phase]
+            top = self._top[phase] = max(positions, default=(0, 0))
         self._beyond[phase] = above
         if top[0] < height or (top[0] == height and top[1] <= above):
             return 0
@@ -214,7 +214,7 @@ class Tallies:
         """
         return self.final.height - height if height and self.chained else self.final.view - view
 
-    def settle(self, final: Block) -> None:
+    def on_commit(self, final: Block) -> None:
         """Record a new final block, and drop older certificates from the lists of recent ones."""
         self.final = final
         for recent in self._recent.values():
@@ -238,20 +238,20 @@ class Tallies:
             self._top[slot[0]] = max(self._top[slot[0]], (slot[2], slot[1]))
         return True
 
-    def add(self, word: Word, formed: list[Any]) -> bool:
+    def add(self, signed: Word, formed: list[Any]) -> bool:
         """Count a signed message, and return whether the protocol's rules must be applied.
 
         If the message completes a certificate, that is appended to `formed`.
         """
-        fields: tuple[Any, ...] = word  # Compiled code finds a subclass's fields slowly by name.
-        phase = type(word)
+        fields: tuple[Any, ...] = signed  # Compiled code finds a subclass's fields slowly by name.
+        phase = type(signed)
         value = fields[2]
         by = fields[3]
         slot: Slot = (phase, fields[0], fields[1])
         tally = self.slots.get(slot)
         if tally is None:
             # Do not reopen a slot that has been pruned.
-            if self.age(word.view, word.height) > KEPT_BEHIND:
+            if self.age(signed.view, signed.height) > KEPT_BEHIND:
                 return False
             self.share(slot, tally := Tally())
         elif tally.closed or by in tally._by:
@@ -259,7 +259,7 @@ class Tallies:
             return False
         elif tally.shared:
             tally = self.slots[slot] = tally.copy()
-        tally._by[by] = word
+        tally._by[by] = signed
         voters = self.electorate.at(fields[1]) if self.electorate.later else self.electorate
         weight = voters.weights[by]
         tally.counted = counted = tally.counted + weight
@@ -268,43 +268,43 @@ class Tallies:
         if type(value) is not bytes:
             # Only values that are bytes form certificates. The rules evaluate the others.
             if phase in self._news:
-                self._news[phase].append(word)
+                self._news[phase].append(signed)
             return True
         if not tally.quorum:
             tally.quorum = self.quorum(phase, fields[1])
-            tally.eager = not isinstance(word, Ballot)
+            tally.eager = not isinstance(signed, Ballot)
         if tally.certificate is not None and value in tally.certificates:
             # The value is already certified, perhaps by a received certificate that includes this
             # signer. Recount instead of adding, so that it is not counted twice.
-            same = [who for who, said in tally.by.items() if said.value == value]
+            same = [who for who, each in tally.by.items() if each.value == value]
             tally.weights[value] = max(voters.weight(same), tally.weights[value])
         else:
             tally.weights[value] = agreed = tally.weights.get(value, 0) + weight
             if counted < tally.quorum:
                 # Below a quorum, a ballot matters only to rules that use f, n or `ahead`.
-                return self.eager or tally.eager or word.view > self._beyond.get(phase, FARTHEST)
+                return self.eager or tally.eager or signed.view > self._beyond.get(phase, FARTHEST)
             if agreed < tally.quorum:
                 return True
-            formed.append(made := self._assembled(word, tally))
+            formed.append(made := self._build_certificate(signed, tally))
             tally.certify(made, agreed)
-            self._rank(made)
+            self._update_high_and_recent(made)
         if not (self.eager or tally.eager) and tally.quorum >= voters.quorum:
             tally.close()
         return True
 
-    def room_for(self, word: Word) -> int:
+    def room_for(self, signed: Word) -> int:
         """Return the weight at which further ballots in this one's slot need the rules applied.
 
         As long as their total weight stays below it and no other event comes between them, a driver
         may collect such ballots and pass them to `add_all`.
         """
-        fields: tuple[Any, ...] = word
-        tally = self.slots.get((type(word), fields[0], fields[1]), _NOTHING)
+        fields: tuple[Any, ...] = signed
+        tally = self.slots.get((type(signed), fields[0], fields[1]), _NOTHING)
         if tally.closed:
             return UNLIMITED
         if self.eager or tally.eager or tally.shared or tally.certificate is not None:
             return 0
-        if fields[0] > self._beyond.get(type(word), FARTHEST):
+        if fields[0] > self._beyond.get(type(signed), FARTHEST):
             return 0
         return tally.quorum - tally.counted
 
@@ -336,20 +336,20 @@ class Tallies:
             weights[value] = weights.get(value, 0) + agreed
         tally.weight = max(tally.weight, tally.counted)
 
-    def _assembled(self, last: Word, tally: Tally) -> Certificate:
+    def _build_certificate(self, last: Word, tally: Tally) -> Certificate:
         """Build the certificate from all signed messages that have the same value as `last`."""
         size = self.electorate.size
         value = last.value
         octets = bytearray((size + 7) >> 3)
         signed: list[Any] = [None] * size
-        for word in tally._by.values():
-            fields: tuple[Any, ...] = word
+        for message in tally._by.values():
+            fields: tuple[Any, ...] = message
             if fields[2] is value or fields[2] == value:
                 who: int = fields[3]
                 octets[who >> 3] = octets[who >> 3] | 1 << (who & 7)
                 signed[who] = fields[5]
         signers = int.from_bytes(octets, "little")
-        signatures = self.electorate.shared(tuple([each for each in signed if each is not None]))
+        signatures = self.electorate.intern(tuple([each for each in signed if each is not None]))
         made = (type(last), last.view, last.height, value, signers, signatures)
         return tuple.__new__(Certificate, made)
 
@@ -360,10 +360,10 @@ class Tallies:
                 return False
             tally = self.slots[slot] = self.slots[slot].copy()
             tally.certify(certificate, alone.weight)
-        self._rank(certificate)
+        self._update_high_and_recent(certificate)
         return True
 
-    def _rank(self, new: Certificate) -> None:
+    def _update_high_and_recent(self, new: Certificate) -> None:
         phase, view, height, value, _, _ = new
         if phase in self._recent and self.age(view, height) <= 0:
             self._recent[phase].append(new)
@@ -376,9 +376,9 @@ class Tallies:
 
         A validator that floods its peers therefore cannot displace the messages of another.
         """
-        self.slots = {slot: self.slots[slot] for slot in self.young(self.slots)}
+        self.slots = {slot: self.slots[slot] for slot in self.recent_slots(self.slots)}
         if len(self.slots) > 2 * KEPT_OF_EACH:
-            for slot in self._surplus(list(self.slots)):
+            for slot in self._surplus_slots(list(self.slots)):
                 del self.slots[slot]
         self._top.clear()
         self._recent.clear()
@@ -390,13 +390,13 @@ class Tallies:
         self._recent.pop(phase, None)
         self._top.pop(phase, None)
 
-    def young(self, slots: dict[Slot, Any]) -> list[Slot]:
+    def recent_slots(self, slots: dict[Slot, Any]) -> list[Slot]:
         """Return the (phase, view, height) keys at most `KEPT_BEHIND` behind the final block."""
         view = self.final.view - KEPT_BEHIND
         height = self.final.height - KEPT_BEHIND
         return [s for s in slots if (s[2] >= height if s[2] and self.chained else s[1] >= view)]
 
-    def _surplus(self, slots: list[Slot]) -> dict[Slot, None]:
+    def _surplus_slots(self, slots: list[Slot]) -> dict[Slot, None]:
         """Return the (phase, view, height) keys to drop: those not among any signer's newest."""
         # If blocks form a DAG, a validator may sign one message for each block of a view.
         each = KEPT_OF_EACH * (1 if self.chained else self.electorate.size)
@@ -417,7 +417,7 @@ class Tallies:
         for slot, tally in self.slots.items():
             found += tally.certificates
             if slot[0].holds is Block:
-                found += [word.value.id for word in tally.by.values()]
+                found += [signed.value.id for signed in tally.by.values()]
         return found
 
     # Retransmission
@@ -432,7 +432,7 @@ class Tallies:
         listed = tuple([(s[0], s[1], s[2], has[0], has[1]) for s, has in heard.items()])
         return Missing(self.final.view, self.final.height, listed[:MISSING_SLOTS], False)
 
-    def lacking(self, request: Missing, me: ValidatorId) -> list[Any]:
+    def missing_at_peer(self, request: Missing, me: ValidatorId) -> list[Any]:
         """Return the certificates and signed messages that the sender of `request` is missing."""
         theirs = {entry[:3]: entry[3:] for entry in request.heard}
         found: list[Any] = []

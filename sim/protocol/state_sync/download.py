@@ -39,13 +39,13 @@ from sim.protocol.types import QC, Block, EpochParameters, ValidatorId, digest
 
 TIMER = "(download)"
 """The purpose of the timer on which a download checks for silent peers."""
-_REST: Final = 8
+_RETRY_AFTER_TIMEOUTS: Final = 8
 """A silent peer is asked again after this many times the patience."""
-_LONGEST_PATIENCE: Final = 64
+_MAX_BACKOFF: Final = 64
 """The patience doubles while no peer answers in time, up to this multiple of its first value."""
 
 
-class Fetched(NamedTuple):
+class FetchedSnapshot(NamedTuple):
     """A complete and verified snapshot."""
 
     epoch: EpochParameters
@@ -72,8 +72,8 @@ class Download:
         self._offers: trust.Offers = {}
         self._confirmed = False
         self._began_ns = 0
-        self._patience_ns = parameters.timer_max_ns + parameters.state_sync.queue_ns
-        self._longest_ns = _LONGEST_PATIENCE * self._patience_ns
+        self._timeout_ns = parameters.timer_max_ns + parameters.state_sync.queue_ns
+        self._longest_ns = _MAX_BACKOFF * self._timeout_ns
         self._progressed = False
         """Whether a chunk was accepted since the offers were last requested."""
         self._idle: dict[ValidatorId, None] = {}
@@ -82,7 +82,7 @@ class Download:
         """The one outstanding request to each peer, and when it was sent."""
         self._silent: dict[ValidatorId, tuple[ChunkRequest, int]] = {}
         """The requests that are overdue. A late answer is still accepted."""
-        self._liars: set[ValidatorId] = set()
+        self._banned: set[ValidatorId] = set()
         self._unasked = 0
         """The first chunk of the application's state that was never requested."""
         self._missing: dict[int, None] = {}
@@ -101,7 +101,7 @@ class Download:
         self, peer: ValidatorId, offer: SnapshotOffer, now_ns: int, out: list[Effect]
     ) -> None:
         """Note a peer's offer, which replaces its earlier one, and request what is believed now."""
-        if peer in self._liars:
+        if peer in self._banned:
             return
         self._offers[peer] = offer
         if peer not in self.asked and peer not in self._silent:
@@ -109,11 +109,11 @@ class Download:
         if not self._confirmed and trust.is_behind(self._offers, self.height, self._own):
             self._confirmed = True
             out.append(FellBehind(self.height, now_ns - self._began_ns))
-        self._advance(now_ns, out)
+        self._request_chunks(now_ns, out)
 
     def on_chunk(
         self, peer: ValidatorId, chunk: Chunk, now_ns: int, out: list[Effect]
-    ) -> Fetched | None:
+    ) -> FetchedSnapshot | None:
         """Verify and keep a chunk, and request the next. Return the snapshot if it is complete."""
         waiting = self.asked if peer in self.asked else self._silent
         if peer not in waiting or waiting[peer][0] != chunk.request:
@@ -122,36 +122,36 @@ class Download:
         del waiting[peer]
         self._idle[peer] = None
         if chunk.data or chunk.request.part == APPLICATION:
-            self._keep(peer, chunk, out)
+            self._store_chunk(peer, chunk, out)
         else:
             # The peer has pruned what it offered, so it is not asked for that again.
             self._offers[peer] = self._offers[peer]._replace(epochs=(), checkpoints=())
         if self._target is not None and len(self._ledger) == len(self._target.chunks):
-            return self._fetched()
-        self._advance(now_ns, out)
+            return self._assemble_snapshot()
+        self._request_chunks(now_ns, out)
         return None
 
     def on_timer(self, now_ns: int, out: list[Effect]) -> bool:
         """Replace silent peers. Return False if the validator turns out not to be behind."""
         behind = trust.is_behind(self._offers, self.height, self._own)
         # One honest offer is enough to confirm, so other peers may still have served the blocks.
-        if not behind and (self._confirmed or now_ns - self._began_ns >= self._patience_ns):
+        if not behind and (self._confirmed or now_ns - self._began_ns >= self._timeout_ns):
             return False
         for peer, (_, since_ns) in list(self._silent.items()):
-            if now_ns - since_ns >= _REST * self._patience_ns:
+            if now_ns - since_ns >= _RETRY_AFTER_TIMEOUTS * self._timeout_ns:
                 del self._silent[peer]
                 self._idle[peer] = None
-        overdue = [p for p, each in self.asked.items() if now_ns - each[1] >= self._patience_ns]
+        overdue = [p for p, each in self.asked.items() if now_ns - each[1] >= self._timeout_ns]
         for peer in overdue:
             self._silent[peer] = self.asked.pop(peer)
         lost = [self._silent[peer][0] for peer in overdue]
         if lost and not self.asked and not any(self._holds(p, r) for p in self._idle for r in lost):
             # No peer that has the chunks answers in time. The cause is more likely this validator's
             # own link, so all peers get another turn, and more time.
-            self._patience_ns = min(2 * self._patience_ns, self._longest_ns)
+            self._timeout_ns = min(2 * self._timeout_ns, self._longest_ns)
             self._idle = self._idle | dict.fromkeys(self._silent)
             self._silent = {}
-        self._advance(now_ns, out)
+        self._request_chunks(now_ns, out)
         if self._confirmed and not self.asked:
             self._request_offers(out)
         out.append(SetTimer((0, 0, TIMER), self._parameters.timer_base_ns))
@@ -164,17 +164,17 @@ class Download:
         self._progressed = False
         request = SnapshotRequest(self._trusted.epoch, self.height)
         peers = range(len(self._own.weights.weights))
-        out.extend(Send(p, request) for p in peers if p != self._me and p not in self._liars)
+        out.extend(Send(p, request) for p in peers if p != self._me and p not in self._banned)
 
-    def _advance(self, now_ns: int, out: list[Effect]) -> None:
+    def _request_chunks(self, now_ns: int, out: list[Effect]) -> None:
         """Request wanted chunks from idle peers, or new offers if the old ones lead no further."""
         if not self._confirmed:
             return
         self._verify_epochs(out)
         under_way = [request for request, _ in self.asked.values()]
-        wanted = (request for request in self._wanted() if request not in under_way)
+        wanted = (request for request in self._next_requests() if request not in under_way)
         for request in islice(wanted, min(len(self._idle), PARALLEL_CHUNKS - len(under_way))):
-            peer = self._holder(request, now_ns)
+            peer = self._choose_peer(request, now_ns)
             if peer is None:
                 break
             del self._idle[peer]
@@ -186,7 +186,7 @@ class Download:
         if self._progressed and not self.asked:
             self._request_offers(out)
 
-    def _holder(self, request: ChunkRequest, now_ns: int) -> ValidatorId | None:
+    def _choose_peer(self, request: ChunkRequest, now_ns: int) -> ValidatorId | None:
         """Return the idle peer to ask for a chunk: the next in turn, or one drawn by weight."""
         holders = (peer for peer in self._idle if self._holds(peer, request))
         if not self._parameters.sync_by_weight:
@@ -201,7 +201,7 @@ class Download:
         draw = int.from_bytes(digest("holder", self._me, now_ns, *request))
         return peers[bisect_right(sums, draw % sums[-1])] if peers else None
 
-    def _wanted(self) -> Iterator[ChunkRequest]:
+    def _next_requests(self) -> Iterator[ChunkRequest]:
         """Return the requests for the missing chunks of the first part that is incomplete."""
         offers = self._offers
         trusted = self._trusted
@@ -234,7 +234,7 @@ class Download:
 
     # Verification
 
-    def _keep(self, peer: ValidatorId, chunk: Chunk, out: list[Effect]) -> None:
+    def _store_chunk(self, peer: ValidatorId, chunk: Chunk, out: list[Effect]) -> None:
         """Keep a chunk that is genuine and still wanted, and exclude the sender of a false one."""
         (part, number, position) = chunk.request
         target = self._target
@@ -243,18 +243,18 @@ class Download:
             self._epochs.setdefault(number, (peer, chunk))
         elif part == APPLICATION:
             if chunk != application_chunk(position, self._parameters.state_sync):
-                self._exclude(peer, "wrong_digest", out)
+                self._ban_peer(peer, "wrong_digest", out)
             elif position in self._missing:
                 del self._missing[position]
-                self._kept_application_chunk()
+                self._on_application_chunk()
         elif target is not None and target.height == number and position < len(target.chunks):
             reason = _ledger_flaw(chunk, target, self._trusted)
             if reason is None:
                 self._ledger[position] = chunk
             else:
-                self._exclude(peer, reason, out)
+                self._ban_peer(peer, reason, out)
 
-    def _kept_application_chunk(self) -> None:
+    def _on_application_chunk(self) -> None:
         """After the last chunk, discard the offered checkpoints, which have aged meanwhile."""
         if self._missing or self._unasked < application_chunks(self._parameters.state_sync):
             return
@@ -273,7 +273,7 @@ class Download:
             peer, chunk = self._epochs.pop(number)
             start = _epoch_start(chunk, trust.epoch_digest(self._offers, number, trusted), trusted)
             if isinstance(start, str):
-                self._exclude(peer, start, out)
+                self._ban_peer(peer, start, out)
                 return
             # After a gap the proof could not be checked, so it must not be served to others.
             self._starts = [*self._starts, start] if number == trusted.epoch + 1 else []
@@ -281,20 +281,22 @@ class Download:
             self._progressed = True
             self._target = None
 
-    def _exclude(self, peer: ValidatorId, reason: str, out: list[Effect]) -> None:
+    def _ban_peer(self, peer: ValidatorId, reason: str, out: list[Effect]) -> None:
         """Ask a peer nothing more. Its offer still counts: it is only believed with others."""
         out.append(Rejected(peer, "chunk", reason))
-        self._liars.add(peer)
+        self._banned.add(peer)
         for known in (self._idle, self.asked, self._silent):
             known.pop(peer, None)
         self._epochs = {number: each for number, each in self._epochs.items() if each[0] != peer}
 
-    def _fetched(self) -> Fetched:
+    def _assemble_snapshot(self) -> FetchedSnapshot:
         data = b"".join([self._ledger[position].data for position in sorted(self._ledger)])
         size = len(data) + self._parameters.state_sync.application_bytes
         first = self._ledger[0]
         starts = tuple(self._starts)
-        return Fetched(self._trusted, starts, decode(data), first.block, first.certificate, size)
+        return FetchedSnapshot(
+            self._trusted, starts, decode(data), first.block, first.certificate, size
+        )
 
 
 def _epoch_start(chunk: Chunk, believed: bytes | None, before: EpochParameters) -> EpochStart | str:

@@ -20,13 +20,13 @@ _FLAG = "?"
 
 def encode(value: object) -> bytes:
     """Return the bytes of a value. Raises TypeError if it contains another type."""
-    return canonical(_tagged(value))
+    return canonical(_to_tagged(value))
 
 
 def decode(data: bytes) -> Any:
     """Return the value that `encode` turned into `data`. Raises ValueError for other bytes."""
     try:
-        return _untagged(_read(BytesIO(data))[0])
+        return _from_tagged(_read(BytesIO(data))[0])
     except (LookupError, TypeError, AttributeError, RecursionError) as error:
         raise ValueError("the bytes are not an encoded state") from error
 
@@ -37,25 +37,25 @@ def _field_names(kind: Any) -> list[str]:
     return list(kind._fields)
 
 
-def _tagged(value: Any) -> Any:
+def _to_tagged(value: Any) -> Any:
     """Replace each container by a tuple that starts with the tag of its type."""
     kind = type(value)
     if kind is tuple:
-        return (_TUPLE, *map(_tagged, value))
+        return (_TUPLE, *map(_to_tagged, value))
     if kind is bool:
         return (_FLAG, int(value))
     if kind in TAGS:
-        return (TAGS[kind], *[_tagged(getattr(value, each)) for each in _field_names(kind)])
+        return (TAGS[kind], *[_to_tagged(getattr(value, each)) for each in _field_names(kind)])
     if isinstance(value, tuple):
         raise TypeError(f"{kind.__name__} has no tag in sim.protocol.state_sync.tags")
     return value
 
 
-def _untagged(value: Any) -> Any:
+def _from_tagged(value: Any) -> Any:
     if type(value) is not tuple:
         return value
     name = value[0]
-    items = [_untagged(item) for item in value[1:]]
+    items = [_from_tagged(item) for item in value[1:]]
     if name == _TUPLE:
         return tuple(items)
     if name == _FLAG:

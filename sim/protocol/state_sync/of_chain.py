@@ -8,7 +8,7 @@ from sim.protocol.chain import Chain
 from sim.protocol.effects import Effect, SnapshotInstalled
 from sim.protocol.gate import VerifiedBlock, VerifiedProof, VerifiedQC
 from sim.protocol.ledger import LedgerState
-from sim.protocol.state_sync.download import Fetched
+from sim.protocol.state_sync.download import FetchedSnapshot
 from sim.protocol.state_sync.server import Source
 from sim.protocol.types import QC, Block
 
@@ -44,7 +44,7 @@ class ChainSource(Source):
         return block, self._chain.tree.certificate(block.id)
 
 
-def install(chain: Chain, fetched: Fetched, out: list[Effect]) -> bool:
+def install(chain: Chain, fetched: FetchedSnapshot, out: list[Effect]) -> bool:
     """Continue the chain from a snapshot. Return False if blocks have brought it there already."""
     block = fetched.block
     qc = fetched.certificate

@@ -79,7 +79,7 @@ def offer(source: Source, epoch: int, parameters: ConsensusParameters) -> Snapsh
     first = max(epoch + 1, next(iter(history), 0))
     # The peer must not go past the epoch of the newest checkpoint, whose weights judge that one.
     held = takewhile(lambda number: number <= last and number in history, count(first))
-    epochs = [_encoded(history[number].parameters)[1] for number in islice(held, OFFERED_EPOCHS)]
+    epochs = [_encoding(history[number].parameters)[1] for number in islice(held, OFFERED_EPOCHS)]
     return SnapshotOffer(source.lowest_height, first if epochs else 0, tuple(epochs), checkpoints)
 
 
@@ -90,7 +90,7 @@ def serve(source: Source, request: ChunkRequest, parameters: ConsensusParameters
         return application_chunk(position, parameters.state_sync)
     if part == EPOCH and number in source.history:
         start = source.history[number]
-        return Chunk(request, _encoded(start.parameters)[0], proof=start.proof)
+        return Chunk(request, _encoding(start.parameters)[0], proof=start.proof)
     for block in _checkpoint_blocks(source, parameters) if part == LEDGER else ():
         chunks = _snapshot(source, block, parameters).chunks if block.height == number else ()
         if 0 <= position < len(chunks):
@@ -146,7 +146,7 @@ def _snapshot(source: Source, block: Block, parameters: ConsensusParameters) -> 
     return known
 
 
-def _encoded(epoch: EpochParameters) -> tuple[bytes, bytes]:
+def _encoding(epoch: EpochParameters) -> tuple[bytes, bytes]:
     """Return the bytes of an epoch's parameters, and their digest."""
     known: tuple[bytes, bytes] | None = epoch.memo.get("encoded")
     if known is None:

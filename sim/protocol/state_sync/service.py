@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sim.protocol.effects import Effect, Rejected, Send
 from sim.protocol.pacemaker import ConsensusParameters
-from sim.protocol.state_sync.download import Download, Fetched
+from sim.protocol.state_sync.download import Download, FetchedSnapshot
 from sim.protocol.state_sync.messages import (
     ChunkRequest,
     SnapshotOffer,
@@ -44,7 +44,7 @@ class StateSync:
         message: StateSyncMessage,
         now_ns: int,
         out: list[Effect],
-    ) -> Fetched | None:
+    ) -> FetchedSnapshot | None:
         """Process a message. Return a snapshot that is ready to be installed, if there is one."""
         if not self._parameters.state_sync.enabled or sender == self._me:
             return None

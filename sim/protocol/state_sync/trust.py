@@ -28,7 +28,7 @@ def vouching_weight(epoch: EpochParameters) -> int:
     return max(2 * epoch.quorum - total, total - epoch.quorum + 1)
 
 
-def believed(claims: Iterable[tuple[ValidatorId, T]], epoch: EpochParameters) -> list[T]:
+def trusted_claims(claims: Iterable[tuple[ValidatorId, T]], epoch: EpochParameters) -> list[T]:
     """Return the claims that enough weight has made. A repeated claim of a peer counts once."""
     weights = epoch.weights.weights
     needed = vouching_weight(epoch)
@@ -41,7 +41,7 @@ def believed(claims: Iterable[tuple[ValidatorId, T]], epoch: EpochParameters) ->
 def is_behind(offers: Offers, height: int, epoch: EpochParameters) -> bool:
     """Return whether enough peers say that they have pruned the block after `height`."""
     pruned = ((peer, True) for peer, offer in offers.items() if offer.lowest_height > height + 1)
-    return bool(believed(pruned, epoch))
+    return bool(trusted_claims(pruned, epoch))
 
 
 def listed_epoch(offer: SnapshotOffer, number: int) -> bytes | None:
@@ -53,7 +53,7 @@ def listed_epoch(offer: SnapshotOffer, number: int) -> bytes | None:
 def epoch_digest(offers: Offers, number: int, epoch: EpochParameters) -> bytes | None:
     """Return the believed digest of the parameters of epoch `number`, if there is one."""
     claims = ((peer, listed_epoch(offer, number)) for peer, offer in offers.items())
-    return next(filter(None, believed(claims, epoch)), None)
+    return next(filter(None, trusted_claims(claims, epoch)), None)
 
 
 def next_epoch(offers: Offers, epoch: EpochParameters) -> int | None:
@@ -69,4 +69,5 @@ def next_epoch(offers: Offers, epoch: EpochParameters) -> int | None:
 def checkpoints(offers: Offers, epoch: EpochParameters) -> list[Checkpoint]:
     """Return the believed checkpoints of an epoch."""
     claims = ((peer, each) for peer, offer in offers.items() for each in offer.checkpoints)
-    return [each for each in believed(claims, epoch) if each.epoch == epoch.epoch and each.chunks]
+    trusted = trusted_claims(claims, epoch)
+    return [each for each in trusted if each.epoch == epoch.epoch and each.chunks]

@@ -37,7 +37,7 @@ class Volumes(NamedTuple):
 
 
 @cache
-def _rows(table: str, provider: str) -> list[dict[str, str]]:
+def _read_csv(table: str, provider: str) -> list[dict[str, str]]:
     with (Path(__file__).with_name("data") / table).open(encoding="utf-8", newline="") as file:
         return [row for row in csv.DictReader(file) if row["provider"] == provider]
 
@@ -47,7 +47,7 @@ def provider_limit(place: str, name: str, vcpus: float = inf) -> float:
 
     If it grows with the size of a machine, it is that for so many `vcpus`, or else the highest.
     """
-    rows = (row for row in _rows("limits.csv", place.partition(":")[0]) if row["limit"] == name)
+    rows = (row for row in _read_csv("limits.csv", place.partition(":")[0]) if row["limit"] == name)
     values = (float(row["value"]) for row in rows if int(row["least_vcpus"] or 0) <= vcpus)
     return max(values, default=inf)
 
@@ -66,7 +66,7 @@ def most_volumes(machine: Machine) -> float:
 def volumes_for(place: str, gib: int, bytes_per_s: float = 0) -> Volumes:
     """Return the fewest volumes that together have a size and a speed, of the smallest class."""
     found = []
-    for row in _rows("volumes.csv", place.partition(":")[0]):
+    for row in _read_csv("volumes.csv", place.partition(":")[0]):
         fastest = int(row["most_bytes_per_s"])
         number = ceil(max(gib / int(row["most_gib"]), bytes_per_s / fastest))
         size = max(int(row["least_gib"]), ceil(gib / number))
@@ -75,7 +75,7 @@ def volumes_for(place: str, gib: int, bytes_per_s: float = 0) -> Volumes:
     return min(found, key=lambda each: each.number, default=Volumes("volume", 1, gib))
 
 
-def _tunnelled(rates: RegionRates) -> dict[str, dict[str, tuple[float, float]]]:
+def _tunnel_rates(rates: RegionRates) -> dict[str, dict[str, tuple[float, float]]]:
     """Return what each region sends to and receives from each region that it cannot peer with."""
     found = defaultdict[str, dict[str, tuple[float, float]]](dict)
     for here, there in sorted({*rates, *(pair[::-1] for pair in rates)}):
@@ -87,7 +87,7 @@ def _tunnelled(rates: RegionRates) -> dict[str, dict[str, tuple[float, float]]]:
 
 def gateway_bits_per_s(rates: RegionRates) -> dict[str, float]:
     """Return what all tunnels of each region carry together, in the busier direction."""
-    ends = _tunnelled(rates)
+    ends = _tunnel_rates(rates)
     return {at: max(map(sum, zip(*ends[at].values(), strict=True))) for at in ends}
 
 
@@ -95,7 +95,7 @@ def tunnel_counts(rates: RegionRates) -> dict[str, dict[str, int]]:
     """Return how many tunnels of 1.25 Gbit/s carry the traffic of each region with each other."""
     return {
         here: {there: max(1, ceil(max(end) / TUNNEL_BITS_PER_S)) for there, end in ends.items()}
-        for here, ends in _tunnelled(rates).items()
+        for here, ends in _tunnel_rates(rates).items()
     }
 
 

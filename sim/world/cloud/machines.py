@@ -154,7 +154,7 @@ class Disk:
 
 def machine_types(table: MachineTable | None = None) -> Mapping[str, Machine]:
     """Return the built-in machine types and those of a table, by name. Raises TableErrors."""
-    return _built_in() if table is None else {**_built_in(), **own_types(table)}
+    return _built_in_types() if table is None else {**_built_in_types(), **own_types(table)}
 
 
 def machine_named(name: str, types: Mapping[str, Machine]) -> Machine | None:
@@ -171,7 +171,7 @@ def machine_named(name: str, types: Mapping[str, Machine]) -> Machine | None:
 
 
 @cache
-def _built_in() -> dict[str, Machine]:
+def _built_in_types() -> dict[str, Machine]:
     with _BUILT_IN.open(encoding="utf-8", newline="") as file:
         return {
             row["name"]: Machine(
@@ -275,21 +275,21 @@ def processors(
     counts: list[dict[str, int]] = [{} for _ in range(len(table))]
     for role, column in ((role, column) for role, column in columns.items() if column):
         is_virtual = role == "vcpus" or (threads and folded(column) == "cpus")
-        said_above = table.heading(column).nouns
-        for row, cell in enumerate(table.written(column, lambda said: False)):
+        in_header = table.heading(column).nouns
+        for row, cell in enumerate(table.written(column, lambda unit: False)):
             if cell is None:
                 continue
             count = cell[0] * (factors[row] if role == "cores" else 1)
-            said = cell[1]
-            is_count = all(map(_PROCESSOR.fullmatch, said.nouns)) and not said.unclear
-            is_count &= all(kind == "time" for kind, _ in said.of) and (
-                not said.per or column == of_socket
+            unit = cell[1]
+            is_count = all(map(_PROCESSOR.fullmatch, unit.nouns)) and not unit.unclear
+            is_count &= all(kind == "time" for kind, _ in unit.of) and (
+                not unit.per or column == of_socket
             )
             if not is_count or not 0 < count <= most or (is_whole and count % 1):
                 table.complain(row, column, f"expected a whole number from 1 to {most:,}")
                 continue
             words = [
-                w for w in map(_PROCESSOR.fullmatch, said.nouns or said_above) if w and w.lastindex
+                w for w in map(_PROCESSOR.fullmatch, unit.nouns or in_header) if w and w.lastindex
             ]
             is_thread = any(word[2] for word in words) if words else is_virtual
             counts[row]["vcpus" if is_thread else "cores"] = max(1, int(count))

@@ -75,7 +75,7 @@ def episode(
     lost: frozenset[int],
     quorum: int,
     incident_ns: int,
-    stream: np.random.Generator,
+    rng: np.random.Generator,
     uncopied: frozenset[int] = frozenset(),
 ) -> Episode:
     """Draw one recovery from the loss of the validators in `lost`.
@@ -86,24 +86,24 @@ def episode(
     recovery = stages.recovery
     left = sum(weight for i, weight in enumerate(weights) if i not in lost)
     whole = sum(weights)
-    age_ns = _records_lost_ns(stages, stream)
+    age_ns = _records_lost_ns(stages, rng)
     records = -1 if uncopied else age_ns
     if left >= quorum:
         share = (whole - left) / whole
-        waited = views_ns(stages, share, stream)
+        waited = views_ns(stages, share, rng)
         if waited <= incident_ns:
             return Episode(BY_ITSELF, 0, 0, 0, 0, waited, waited, 0, records)
     # A certificate overlaps the surviving validators by a weight of at least Q + left - W.
     safe = quorum + left > whole
-    back_ns = incident_ns + stages.restart.draw_ns(stream)
+    back_ns = incident_ns + stages.restart.draw_ns(rng)
     # The first check that fails comes within one interval of the loss.
     detection = (recovery.checks_failed - 1) * recovery.checks_every_ns
-    detection += int(stream.integers(recovery.checks_every_ns))
-    decision = recovery.decision.draw_ns(stream)
-    promotion = recovery.promotion.draw_ns(stream) + stages.restore_ns
-    routing = int(stream.integers(recovery.routing_ttl_ns + 1))
+    detection += int(rng.integers(recovery.checks_every_ns))
+    decision = recovery.decision.draw_ns(rng)
+    promotion = recovery.promotion.draw_ns(rng) + stages.restore_ns
+    routing = int(rng.integers(recovery.routing_ttl_ns + 1))
     # Survivors repeat their timeouts once per timer period, so views resume within one period.
-    consensus = int(stream.integers(stages.timer_base_ns))
+    consensus = int(rng.integers(stages.timer_base_ns))
     total = detection + decision + promotion + routing
     reachable = whole - sum(weights[node] for node in uncopied)
     if recovery.standby == "none" or reachable < quorum or back_ns <= total:
@@ -122,17 +122,17 @@ def episode(
     )
 
 
-def _records_lost_ns(stages: Stages, stream: np.random.Generator) -> int:
+def _records_lost_ns(stages: Stages, rng: np.random.Generator) -> int:
     """Draw the age of the newest record at the standby, or return -1 if there is no standby."""
-    lag = stages.recovery.lag.draw_ns(stream)
-    since_backup = int(stream.integers(stages.backup_every_ns))
+    lag = stages.recovery.lag.draw_ns(rng)
+    since_backup = int(rng.integers(stages.backup_every_ns))
     if stages.recovery.standby == "warm":
         return lag
     # A backup is usable only after it has been copied to the standby.
     return since_backup + lag if stages.recovery.standby == "backup" else -1
 
 
-def views_ns(stages: Stages, lost_share: float, stream: np.random.Generator) -> int:
+def views_ns(stages: Stages, lost_share: float, rng: np.random.Generator) -> int:
     """Draw the time spent in timeouts until the next commit, with `lost_share` of the weight lost.
 
     Leaders are drawn by weight. A view succeeds if both its leader and the next, who collects its
@@ -143,9 +143,9 @@ def views_ns(stages: Stages, lost_share: float, stream: np.random.Generator) -> 
     waited = 0
     timer = stages.timer_base_ns
     passed = 0
-    leader_there = bool(stream.random() >= lost_share)
+    leader_there = bool(rng.random() >= lost_share)
     while passed < 2:
-        next_there = bool(stream.random() >= lost_share)
+        next_there = bool(rng.random() >= lost_share)
         if leader_there and (next_there or stages.has_backup):
             passed += 1
             waited += 0 if next_there else timer // WAITS_PER_TIMER

@@ -35,19 +35,19 @@ _ZONES: dict[str, dict[str, tuple[str, ...]]] = {
 """The usable zones of the regions with restrictions, and prefixes of the types that each lacks."""
 
 
-def _usable(region: str, machine: str) -> tuple[str, ...]:
+def _usable_zones(region: str, machine: str) -> tuple[str, ...]:
     zones = _ZONES.get(region, {})
     return tuple(zone for zone, lacking in zones.items() if not machine.startswith(lacking))
 
 
 def is_offered(region: str, machine: str) -> bool:
     """Return False if a region is known to lack a machine type."""
-    return region not in _ZONES or bool(_usable(region, machine))
+    return region not in _ZONES or bool(_usable_zones(region, machine))
 
 
 def zone_count(region: str, machine: str) -> int:
     """Return the number of zones over which a region's cluster is spread."""
-    return len(_usable(region, machine) or zones_of(region))
+    return len(_usable_zones(region, machine) or zones_of(region))
 
 
 def zone_ids(region: str, machine: str) -> tuple[str, ...]:
@@ -60,4 +60,4 @@ def zone_ids(region: str, machine: str) -> tuple[str, ...]:
             f"{region} does not offer the machine type {machine}: name another one for this region "
             "in `validators.machine`"
         )
-    return _usable(region, machine)
+    return _usable_zones(region, machine)

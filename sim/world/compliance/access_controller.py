@@ -154,9 +154,9 @@ class AccessController:
     def lapsed(self, name: str, now_ns: int) -> str:
         """Return why a principal has no valid session, or "" if it has one."""
         principal = self.principals.get(name)
-        return "unknown" if principal is None else self._session(principal, now_ns)
+        return "unknown" if principal is None else self._why_session_invalid(principal, now_ns)
 
-    def _session(self, principal: Principal, now_ns: int) -> str:
+    def _why_session_invalid(self, principal: Principal, now_ns: int) -> str:
         if principal.session_start_ns < 0:
             return "no_session"
         if now_ns - principal.session_start_ns > self.settings.session_ns:
@@ -191,7 +191,7 @@ class AccessController:
             self.audit.append(now_ns, name, action, target, Outcome.DENIED, detail=lapsed)
             return Decision(False, (), now_ns, False)
         second = self.principals.get(approver)
-        if second is None or self._session(second, now_ns):
+        if second is None or self._why_session_invalid(second, now_ns):
             approver = ""
         context = {"mfa": mfa, "approver": approver, "actor": name}
         decided = self._engine.ask(principal, action, resource, attributes or {}, context)
@@ -201,7 +201,7 @@ class AccessController:
         self.audit.append(now_ns, name, action, target, outcome, policy=deciding, detail=approver)
         if found.allowed:
             principal.last_act_ns = now_ns
-            self._note_use(principal, action, now_ns)
+            self._record_role_use(principal, action, now_ns)
         return found
 
     def routine(
@@ -225,10 +225,10 @@ class AccessController:
         known = self._cache.get(key)
         if known is not None and now_ns - known.decided_ns < self.settings.cache_ns:
             revoked = self._revoked_ns.get(name, -1) >= known.decided_ns
-            if revoked and known.allowed and not self._evaluated(name, action, gateway).allowed:
+            if revoked and known.allowed and not self._evaluate(name, action, gateway).allowed:
                 self.stale_allows += count
         else:
-            known = self._evaluated(name, action, gateway)._replace(decided_ns=now_ns)
+            known = self._evaluate(name, action, gateway)._replace(decided_ns=now_ns)
             self._cache[key] = known
         deciding = ",".join(known.policies)
         if known.allowed:
@@ -240,7 +240,7 @@ class AccessController:
             self.audit.append(now_ns, name, action, target, denied, count=count, policy=deciding)
         return known.allowed
 
-    def _evaluated(self, name: str, action: str, gateway: tuple[str, str]) -> Decision:
+    def _evaluate(self, name: str, action: str, gateway: tuple[str, str]) -> Decision:
         resource = ("Gateway", gateway[1])
         allowed, policies = self._engine.ask(
             self.principals[name], action, resource, {"region": gateway[0]}, None
@@ -249,7 +249,7 @@ class AccessController:
 
     # Least privilege
 
-    def _note_use(self, principal: Principal, action: str, now_ns: int) -> None:
+    def _record_role_use(self, principal: Principal, action: str, now_ns: int) -> None:
         for role in self._engine.roles_for(action):
             if role in principal.roles:
                 principal.used[role, action] = now_ns
@@ -296,15 +296,15 @@ class Engine:
         }
         checked = cedarpy.validate_policies(policies, schema)
         if not checked.validation_passed:
-            said = "; ".join(self._named(str(error)) for error in checked.errors)
-            raise PolicyError(f"policies do not fit the schema: {said}")
+            errors = "; ".join(self._insert_policy_names(str(error)) for error in checked.errors)
+            raise PolicyError(f"policies do not fit the schema: {errors}")
         self._permits = [
             (_role_of(policy), _actions_of(policy))
             for policy in parsed.values()
             if policy["effect"] == "permit"
         ]
 
-    def _named(self, text: str) -> str:
+    def _insert_policy_names(self, text: str) -> str:
         for place, name in self._ids.items():
             text = text.replace(f"[{place}]", f"[{name}]").replace(f"`{place}`", f"`{name}`")
         return text

@@ -135,7 +135,7 @@ class AuditLogger:
         if self.broken or self.missing:
             reason = self.broken or self._report_missing(time_ns)
             if reason:
-                return self._refuse(time_ns, reason)
+                return self._on_write_failure(time_ns, reason)
         return self.write_unchecked(
             (time_ns, actor, action, object_, outcome, count, policy, detail)
         )
@@ -150,7 +150,7 @@ class AuditLogger:
                 new.append(name)
         size = RECORD_BYTES + sum(_NAME.size + len(name.encode()) for name in new)
         if self.capacity_bytes and self.used_bytes + size > self.capacity_bytes:
-            return self._refuse(time_ns, f"the store is full at {self.capacity_bytes} B")
+            return self._on_write_failure(time_ns, f"the store is full at {self.capacity_bytes} B")
         sequence = len(self.tree)
         for name in new:
             known[name] = len(self._names)
@@ -159,20 +159,20 @@ class AuditLogger:
             self._introduced[sequence] = [known[name] for name in new]
         codes = (known[actor], known[action], known[object_])
         values = (time_ns, *codes, outcome, count, known[policy], known[detail])
-        self.tree.append(self._leaf(sequence, values))
+        self.tree.append(self._encode_leaf(sequence, values))
         for column, value in zip(self._columns.values(), values, strict=True):
             column.append(value)
         self.used_bytes += size
         return sequence
 
-    def _leaf(self, sequence: int, row: tuple[int, ...]) -> bytes:
+    def _encode_leaf(self, sequence: int, row: tuple[int, ...]) -> bytes:
         leaf = _LEAF.pack(sequence, *row)
         for code in self._introduced.get(sequence, ()):
             name = self._names[code].encode()
             leaf += _NAME.pack(code, len(name)) + name
         return leaf
 
-    def _refuse(self, time_ns: int, reason: str) -> int:
+    def _on_write_failure(self, time_ns: int, reason: str) -> int:
         if self.fail_closed:
             raise LogUnwritable(reason)
         if not self.missing:
@@ -194,13 +194,7 @@ class AuditLogger:
         return "the store is full"
 
     def tally(
-        self,
-        time_ns: int,
-        principal_class: str,
-        action: str,
-        policy: str = "",
-        *,
-        count: int = 1,
+        self, time_ns: int, principal_class: str, action: str, policy: str = "", *, count: int = 1
     ) -> None:
         """Count actions allowed from the cache. `flush` writes one record per class, action and
         second."""
@@ -233,9 +227,9 @@ class AuditLogger:
             raise IndexError(f"record {sequence}: the log has {len(self)}")
         if sequence < self.first:
             raise KeyError(f"record {sequence}: contents before {self.first} were forgotten")
-        return self._record(sequence - self.first)
+        return self._record_at(sequence - self.first)
 
-    def _record(self, place: int) -> AuditRecord:
+    def _record_at(self, place: int) -> AuditRecord:
         names = self._names
         time_ns, actor, action, object_, outcome, acts, policy, detail = (
             column[place] for column in self._columns.values()
@@ -256,16 +250,16 @@ class AuditLogger:
         self, *, limit: int = 1_000, newest_first: bool = False, **wanted: Unpack[Criteria]
     ) -> list[AuditRecord]:
         """Return the first `limit` records that match."""
-        found = self._matching(wanted)
+        found = self._matching_rows(wanted)
         chosen = found[::-1][:limit] if newest_first else found[:limit]
-        return [self._record(place) for place in chosen.tolist()]
+        return [self._record_at(place) for place in chosen.tolist()]
 
     def count(self, **wanted: Unpack[Criteria]) -> int:
         """Count the matching actions. An aggregated record counts for all that it represents."""
-        return int(_view(self._columns["acts"])[self._matching(wanted)].sum())
+        return int(_as_numpy(self._columns["acts"])[self._matching_rows(wanted)].sum())
 
-    def _matching(self, wanted: Mapping[str, Any]) -> NDArray[np.int64]:
-        times = _view(self._columns["time_ns"])
+    def _matching_rows(self, wanted: Mapping[str, Any]) -> NDArray[np.int64]:
+        times = _as_numpy(self._columns["time_ns"])
         start, end = (
             int(np.searchsorted(times, wanted[key])) if key in wanted else otherwise
             for key, otherwise in (("since_ns", 0), ("until_ns", len(times)))
@@ -275,7 +269,7 @@ class AuditLogger:
             if key in wanted:
                 value = wanted[key]
                 code = value if key == "outcome" else self._codes.get(value, -1)
-                found &= _view(self._columns[key.rstrip("_")])[start:end] == code
+                found &= _as_numpy(self._columns[key.rstrip("_")])[start:end] == code
         return np.flatnonzero(found) + start
 
     def to_frame(self, since: int = 0) -> pl.DataFrame:
@@ -287,20 +281,20 @@ class AuditLogger:
         texts["outcome"] = np.array([outcome.name.lower() for outcome in Outcome], dtype=object)
         frame: dict[str, Any] = {"sequence": np.arange(self.first + start, len(self))}
         for name, column in self._columns.items():
-            values = _view(column)[start:]
+            values = _as_numpy(column)[start:]
             frame[name] = texts[name][values].tolist() if name in texts else values.copy()
         return pl.DataFrame(frame, schema_overrides=dict.fromkeys(texts, pl.String))
 
     def times_ns(self) -> NDArray[np.int64]:
         """Return the times of all records that are kept."""
-        return _view(self._columns["time_ns"]).copy()
+        return _as_numpy(self._columns["time_ns"]).copy()
 
     def leaves(self, since: int = 0) -> Iterator[tuple[int, bytes]]:
         """Yield (sequence, leaf) for retained records from `since` on, rebuilt from the columns."""
         start = max(since, self.first)
         columns = [column[start - self.first :] for column in self._columns.values()]
         for sequence, row in enumerate(zip(*columns, strict=True), start):
-            yield sequence, self._leaf(sequence, row)
+            yield sequence, self._encode_leaf(sequence, row)
 
     # Retention
 
@@ -309,13 +303,14 @@ class AuditLogger:
 
         This frees their capacity. Their leaf hashes are kept, so all proofs remain valid.
         """
-        return self._drop(int(np.searchsorted(_view(self._columns["time_ns"]), before_ns)))
+        times = self._columns["time_ns"]
+        return self._drop_oldest(int(np.searchsorted(_as_numpy(times), before_ns)))
 
     def archive(self, size: int) -> int:
         """Drop the contents of all records before the `size`-th, as `forget` does."""
-        return self._drop(min(size, len(self)) - self.first)
+        return self._drop_oldest(min(size, len(self)) - self.first)
 
-    def _drop(self, end: int) -> int:
+    def _drop_oldest(self, end: int) -> int:
         if end <= 0:
             return 0
         for sequence in range(self.first, self.first + end):
@@ -328,6 +323,6 @@ class AuditLogger:
         return end
 
 
-def _view(column: array[int]) -> NDArray[Any]:
+def _as_numpy(column: array[int]) -> NDArray[Any]:
     # The view must be short-lived, because an array cannot grow while its buffer is exported.
     return np.frombuffer(column or b"", dtype=column.typecode)

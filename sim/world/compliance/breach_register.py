@@ -28,8 +28,8 @@ class RegisteredBreach:
 
     def late(self, now_ns: int) -> bool:
         """Return whether the authority was notified late, or is not notified after 72 hours."""
-        told = now_ns if self.authority_ns is None else self.authority_ns
-        return told > self.aware_ns + NOTIFY_WITHIN_NS
+        notified_ns = now_ns if self.authority_ns is None else self.authority_ns
+        return notified_ns > self.aware_ns + NOTIFY_WITHIN_NS
 
 
 class BreachRegister:
@@ -48,9 +48,9 @@ class BreachRegister:
             raise ValueError(f"aware at {aware_ns} ns, before it happened at {occurred_ns} ns")
         made = RegisteredBreach(len(self.entries), occurred_ns, aware_ns, subjects, high_risk)
         self.entries.append(made)
-        said = f"{len(subjects)} subjects"
+        detail = f"{len(subjects)} subjects"
         about = f"breach/{made.number}"
-        self.audit.append(aware_ns, "controller", "breach", about, Outcome.DONE, detail=said)
+        self.audit.append(aware_ns, "controller", "breach", about, Outcome.DONE, detail=detail)
         return made
 
     def notify(self, number: int, whom: str, now_ns: int) -> None:

@@ -128,7 +128,7 @@ class DataManager:
         self.stolen: dict[str, bytes] = {}
         """The keys that an insider has copied, by token."""
         self._enrolled = 0
-        self._sealed = 0
+        self._last_nonce = 0
         self._by_token: dict[str, DataSubject] = {}
         self._counts: dict[str, int] = {}
         """The number of rows that each token ever had, including erased subjects."""
@@ -140,7 +140,7 @@ class DataManager:
 
         A subject that was erased may enrol again, and gets a new token and key.
         """
-        subject = self._new(name, now_ns)
+        subject = self._create_subject(name, now_ns)
         self._log(now_ns, "subject", "enroll", subject)
         return subject
 
@@ -152,17 +152,17 @@ class DataManager:
         """
         count = 0
         for name, consents, rows in population:
-            subject = self._new(name, now_ns)
+            subject = self._create_subject(name, now_ns)
             for purpose in consents:
                 self._check_purpose(purpose)
                 subject.consents.append(Consent(purpose, True, now_ns, 1))
             for purpose, data in rows:
-                self._put(subject, purpose, data, now_ns)
+                self._encrypt_and_store(subject, purpose, data, now_ns)
             count += 1
         self.audit.append(now_ns, "controller", "take_over", "subject/*", Outcome.DONE, count=count)
         return count
 
-    def _new(self, name: str, now_ns: int) -> DataSubject:
+    def _create_subject(self, name: str, now_ns: int) -> DataSubject:
         if name in self.subjects:
             raise RequestRefused(f"subject {name!r} exists")
         self._enrolled += 1
@@ -182,8 +182,8 @@ class DataManager:
     def consent_at(self, name: str, purpose: str, time_ns: int) -> Consent | None:
         """Return the statement in force at a time, to demonstrate consent (article 7(1))."""
         self._check_purpose(purpose)
-        said = [c for c in self._subject(name).consents if c.purpose == purpose]
-        before = [c for c in said if c.time_ns <= time_ns]
+        history = [c for c in self._subject(name).consents if c.purpose == purpose]
+        before = [c for c in history if c.time_ns <= time_ns]
         return before[-1] if before else None
 
     def may_process(self, name: str, purpose: str, now_ns: int) -> bool:
@@ -192,8 +192,8 @@ class DataManager:
         A processor learns of consents and withdrawals `propagation_ns` late, so processing can
         continue for that long after a withdrawal.
         """
-        heard = self.consent_at(name, purpose, now_ns - self.settings.propagation_ns)
-        return heard is not None and heard.given
+        consent = self.consent_at(name, purpose, now_ns - self.settings.propagation_ns)
+        return consent is not None and consent.given
 
     # Data
 
@@ -204,14 +204,14 @@ class DataManager:
         if now is None or not now.given:
             self._log(now_ns, "processor", "store", subject, purpose, Outcome.DENIED)
             raise RequestRefused(f"subject {name!r} has not consented to {purpose!r}")
-        row = self._put(subject, purpose, data, now_ns)
+        row = self._encrypt_and_store(subject, purpose, data, now_ns)
         self._log(now_ns, "processor", "store", subject, sha256(row.sealed).hexdigest())
         return row.number
 
-    def _put(
+    def _encrypt_and_store(
         self, subject: DataSubject, purpose: str, data: Mapping[str, str], now_ns: int
     ) -> StoredDatum:
-        sealed = self._seal(subject, json.dumps(dict(data), sort_keys=True).encode())
+        sealed = self._encrypt(subject, json.dumps(dict(data), sort_keys=True).encode())
         row = StoredDatum(subject.token, subject.rows, purpose, now_ns, sealed)
         subject.rows += 1
         self._counts[subject.token] = subject.rows
@@ -239,12 +239,12 @@ class DataManager:
         if as_of_ns is None:
             may = self.may_process(name, row.purpose, now_ns)
         else:
-            heard = self.consent_at(name, row.purpose, as_of_ns)
-            may = heard is not None and heard.given
+            consent = self.consent_at(name, row.purpose, as_of_ns)
+            may = consent is not None and consent.given
         if not may:
             self._log(now_ns, "processor", "read", subject, row.purpose, Outcome.DENIED)
             raise RequestRefused(f"subject {name!r} has not consented to {row.purpose!r}")
-        return self._open(subject.key, row)
+        return self._decrypt(subject.key, row)
 
     def export(self, name: str, now_ns: int, *, replica: str) -> str:
         """Return all data held about a subject, as JSON (article 20)."""
@@ -261,7 +261,7 @@ class DataManager:
                     "number": row.number,
                     "purpose": row.purpose,
                     "stored_ns": row.stored_ns,
-                    "data": self._open(subject.key, row),
+                    "data": self._decrypt(subject.key, row),
                 }
                 for row in rows
             ],
@@ -344,8 +344,8 @@ class DataManager:
         for key in old:
             del rows[key]
         if old:
-            said = f"{len(old)} rows"
-            self.audit.append(now_ns, replica, "expire_rows", "*", Outcome.DONE, detail=said)
+            detail = f"{len(old)} rows"
+            self.audit.append(now_ns, replica, "expire_rows", "*", Outcome.DONE, detail=detail)
         return len(old)
 
     # Backups and residual data
@@ -390,11 +390,13 @@ class DataManager:
             if (token, number) in rows
         ]
         stored += [row for rows in self.hidden.values() for row in rows if row.token == token]
-        return sum(any(key is not None and self._opens(key, row) for key in keys) for row in stored)
+        return sum(
+            any(key is not None and self._decrypts(key, row) for key in keys) for row in stored
+        )
 
-    def _opens(self, key: bytes, row: StoredDatum) -> bool:
+    def _decrypts(self, key: bytes, row: StoredDatum) -> bool:
         try:
-            return bool(self._open(key, row))
+            return bool(self._decrypt(key, row))
         except ValueError:
             return False
 
@@ -423,13 +425,13 @@ class DataManager:
         about = f"subject/{subject.token}"
         self.audit.append(now_ns, actor, action, about, outcome, detail=detail)
 
-    def _seal(self, subject: DataSubject, data: bytes) -> bytes:
-        self._sealed += 1
-        nonce = self._sealed.to_bytes(_NONCE_BYTES, "big")
+    def _encrypt(self, subject: DataSubject, data: bytes) -> bytes:
+        self._last_nonce += 1
+        nonce = self._last_nonce.to_bytes(_NONCE_BYTES, "big")
         sealed, tag = AES.new(subject.key, AES.MODE_GCM, nonce=nonce).encrypt_and_digest(data)
         return nonce + tag + sealed
 
-    def _open(self, key: bytes, row: StoredDatum) -> dict[str, str]:
+    def _decrypt(self, key: bytes, row: StoredDatum) -> dict[str, str]:
         nonce = row.sealed[:_NONCE_BYTES]
         rest = row.sealed[_NONCE_BYTES:]
         cipher = AES.new(key, AES.MODE_GCM, nonce=nonce)

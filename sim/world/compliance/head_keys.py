@@ -22,8 +22,8 @@ class HeadKeys:
         self._signer = signer
         self._secret = sha256(f"creto-sim/audit-heads/{seed}".encode()).digest()
         self._generations: dict[int, int] = {}
-        self._made: dict[tuple[int, int], KeyPair] = {}
-        self._known: dict[tuple[int, bytes, bytes], bool] = {}
+        self._rotated_keys: dict[tuple[int, int], KeyPair] = {}
+        self._verified: dict[tuple[int, bytes, bytes], bool] = {}
         """Cached verification results, because auditors check the same heads repeatedly."""
 
     def generation(self, validator: int) -> int:
@@ -40,8 +40,8 @@ class HeadKeys:
         prefix = used.to_bytes(_GENERATION_BYTES, "big")
         message = prefix + message
         if self._signer is None:
-            return prefix + self._seal(validator, message)
-        return prefix + self._signer.suite.sign(self._pair(validator, used).secret, message)
+            return prefix + self._hmac(validator, message)
+        return prefix + self._signer.suite.sign(self._key_pair(validator, used).secret, message)
 
     def verify(self, validator: int, message: bytes, signature: bytes) -> bool:
         """Return whether the validator's current key or an earlier one made the signature."""
@@ -52,25 +52,25 @@ class HeadKeys:
             return False
         message = prefix + message
         if self._signer is None:
-            return hmac.compare_digest(rest, self._seal(validator, message))
+            return hmac.compare_digest(rest, self._hmac(validator, message))
         statement = (validator, message, rest)
-        if statement not in self._known:
-            public = self._pair(validator, used).public
-            self._known[statement] = self._signer.suite.verify(public, message, rest)
-        return self._known[statement]
+        if statement not in self._verified:
+            public = self._key_pair(validator, used).public
+            self._verified[statement] = self._signer.suite.verify(public, message, rest)
+        return self._verified[statement]
 
     def in_force(self, validator: int, signature: bytes) -> bool:
         """Return whether a signature names the validator's current key."""
         return int.from_bytes(signature[:_GENERATION_BYTES], "big") == self.generation(validator)
 
-    def _seal(self, validator: int, message: bytes) -> bytes:
+    def _hmac(self, validator: int, message: bytes) -> bytes:
         return hmac.digest(self._secret + validator.to_bytes(4, "big"), message, "sha256")
 
-    def _pair(self, validator: int, generation: int) -> KeyPair:
+    def _key_pair(self, validator: int, generation: int) -> KeyPair:
         assert self._signer is not None
         if not generation:
             return self._signer.keys[validator]
         place = validator, generation
-        if place not in self._made:
-            self._made[place] = self._signer.suite.keygen()
-        return self._made[place]
+        if place not in self._rotated_keys:
+            self._rotated_keys[place] = self._signer.suite.keygen()
+        return self._rotated_keys[place]

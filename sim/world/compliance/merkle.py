@@ -86,17 +86,17 @@ class MerkleTree:
         """Return the hash of a leaf."""
         if not 0 <= index < len(self):
             raise IndexError(f"leaf {index} is not in a tree of {len(self)}")
-        return self._node(0, index)
+        return self._hash_at(0, index)
 
     def root(self, size: int | None = None) -> bytes:
         """Return the root hash. The root of an empty tree is the hash of the empty string."""
-        size = self._size(size)
-        return self._subtree(0, size) if size else EMPTY_ROOT
+        size = self._size_or_default(size)
+        return self._subtree_hash(0, size) if size else EMPTY_ROOT
 
     def inclusion_proof(self, index: int, size: int | None = None) -> list[bytes]:
         """Return the proof that the leaf at `index` is in the tree, ordered from the leaf
         upwards."""
-        size = self._size(size)
+        size = self._size_or_default(size)
         if not 0 <= index < size:
             raise IndexError(f"leaf {index} is not in a tree of {size}")
         proof: list[bytes] = []
@@ -104,10 +104,10 @@ class MerkleTree:
         while end - start > 1:
             middle = start + _largest_power_below(end - start)
             if index < middle:
-                proof.append(self._subtree(middle, end))
+                proof.append(self._subtree_hash(middle, end))
                 end = middle
             else:
-                proof.append(self._subtree(start, middle))
+                proof.append(self._subtree_hash(start, middle))
                 start = middle
         proof.reverse()
         return proof
@@ -115,7 +115,7 @@ class MerkleTree:
     def consistency_proof(self, old: int, size: int | None = None) -> list[bytes]:
         """Return the proof that the tree of `old` leaves is a prefix of the tree of `size`
         leaves."""
-        size = self._size(size)
+        size = self._size_or_default(size)
         if not 0 <= old <= size:
             raise IndexError(f"a tree of {old} leaves is not a prefix of one of {size}")
         if old in (0, size):
@@ -127,37 +127,34 @@ class MerkleTree:
         while old != end:
             middle = start + _largest_power_below(end - start)
             if old <= middle:
-                proof.append(self._subtree(middle, end))
+                proof.append(self._subtree_hash(middle, end))
                 end = middle
             else:
-                proof.append(self._subtree(start, middle))
+                proof.append(self._subtree_hash(start, middle))
                 start = middle
                 whole = False
         if not whole:
-            proof.append(self._subtree(start, end))
+            proof.append(self._subtree_hash(start, end))
         proof.reverse()
         return proof
 
-    def _size(self, size: int | None) -> int:
+    def _size_or_default(self, size: int | None) -> int:
         if size is None:
             return len(self)
-        self._within(size)
-        return size
-
-    def _within(self, size: int) -> None:
         if not 0 <= size <= len(self):
             raise IndexError(f"{size} leaves asked for; the tree has {len(self)}")
+        return size
 
-    def _node(self, height: int, place: int) -> bytes:
+    def _hash_at(self, height: int, place: int) -> bytes:
         at = place * HASH_BYTES
         return bytes(self._levels[height][at : at + HASH_BYTES])
 
-    def _subtree(self, start: int, end: int) -> bytes:
+    def _subtree_hash(self, start: int, end: int) -> bytes:
         """Return the hash of the leaves [start, end), combined from stored complete subtrees."""
         parts = []
         while start < end:
             length = 1 << (end - start).bit_length() - 1
-            parts.append(self._node(length.bit_length() - 1, start // length))
+            parts.append(self._hash_at(length.bit_length() - 1, start // length))
             start += length
         found = parts.pop()
         while parts:

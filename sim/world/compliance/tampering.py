@@ -11,7 +11,7 @@ from typing import Any
 
 from sim.world.compliance.audit_logger import AuditLogger, AuditRecord, Outcome
 
-_BESIDE = ("broken", "missing", "_missing_since_ns", "_tallies")
+_STATE_OUTSIDE_STORE = ("broken", "missing", "_missing_since_ns", "_tallies")
 
 ACTS = ("edit", "rewrite", "delete", "truncate", "insert", "back_date")
 
@@ -25,43 +25,43 @@ def edit(log: AuditLogger, sequence: int, **changes: Any) -> None:
 
 def rewrite(log: AuditLogger, sequence: int, **changes: Any) -> None:
     """Change a record and rebuild the tree over it."""
-    records = _all(log)
+    records = _all_records(log)
     records[sequence] = records[sequence]._replace(**changes)
     _rebuild(log, records)
 
 
 def delete(log: AuditLogger, sequence: int) -> None:
     """Remove a record and renumber those after it."""
-    records = _all(log)
+    records = _all_records(log)
     del records[sequence]
     _rebuild(log, records)
 
 
 def truncate(log: AuditLogger, size: int) -> None:
     """Cut off all records from the `size`-th on."""
-    _rebuild(log, _all(log)[:size])
+    _rebuild(log, _all_records(log)[:size])
 
 
 def insert(log: AuditLogger, record: AuditRecord) -> None:
     """Insert a record at the position that matches its time, as if it had always been there."""
-    records = _all(log)
+    records = _all_records(log)
     place = sum(known.time_ns <= record.time_ns for known in records)
     _rebuild(log, [*records[:place], record, *records[place:]])
 
 
 def back_date(log: AuditLogger, record: AuditRecord) -> None:
     """Add a record at the end that claims an earlier time."""
-    _rebuild(log, [*_all(log), record])
+    _rebuild(log, [*_all_records(log), record])
 
 
 def twin(log: AuditLogger) -> AuditLogger:
     """Return a second log with the same history, to show to some witnesses in a split view."""
     other = AuditLogger(capacity_bytes=log.capacity_bytes, fail_closed=log.fail_closed)
-    _rebuild(other, _all(log))
+    _rebuild(other, _all_records(log))
     return other
 
 
-def _all(log: AuditLogger) -> list[AuditRecord]:
+def _all_records(log: AuditLogger) -> list[AuditRecord]:
     if log.first:
         raise ValueError("contents were forgotten: an insider cannot rebuild the tree over them")
     return [log[sequence] for sequence in range(len(log))]
@@ -74,5 +74,5 @@ def _rebuild(log: AuditLogger, records: list[AuditRecord]) -> None:
         row = (time_ns, actor, action, object_, Outcome(outcome), acts, policy, detail)
         fresh.write_unchecked(row)
     # Keep the state that is not in the store: pending tallies and counts of unrecorded actions.
-    kept = {name: log.__dict__[name] for name in _BESIDE}
+    kept = {name: log.__dict__[name] for name in _STATE_OUTSIDE_STORE}
     log.__dict__.update(fresh.__dict__ | kept)

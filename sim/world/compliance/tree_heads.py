@@ -145,22 +145,22 @@ def audit(log: AuditLogger, heads: Sequence[SignedHead], verify: Verify) -> list
     contradicted = False
     for head in good:
         if head.size > len(log):
-            said = f"epoch {head.epoch} had {head.size} records; there are {len(log)}"
-            found.append(AuditFinding("truncated", len(log), said))
+            text = f"epoch {head.epoch} had {head.size} records; there are {len(log)}"
+            found.append(AuditFinding("truncated", len(log), text))
         elif log.tree.root(head.size) == head.root:
             agreed.append(head)
         elif not contradicted:
             contradicted = True
             since = agreed[-1].size if agreed else 0
             found.append(AuditFinding("rewritten", since, f"before the head of epoch {head.epoch}"))
-    found.extend(_back_dated(log, agreed))
+    found.extend(_find_back_dated_records(log, agreed))
     covered = good[-1].size if good else 0
     if covered < len(log):
         found.append(AuditFinding("unwitnessed", covered, f"{len(log) - covered} records"))
     return found
 
 
-def _back_dated(log: AuditLogger, heads: list[TreeHead]) -> list[AuditFinding]:
+def _find_back_dated_records(log: AuditLogger, heads: list[TreeHead]) -> list[AuditFinding]:
     times = log.times_ns()
     found = []
     for head in heads:
@@ -168,8 +168,8 @@ def _back_dated(log: AuditLogger, heads: list[TreeHead]) -> list[AuditFinding]:
         earlier = np.flatnonzero(times[start:] < head.time_ns)
         if len(earlier):
             sequence = log.first + start + int(earlier[0])
-            said = f"it claims {log[sequence].time_ns} ns; the head of {head.time_ns} ns lacks it"
-            found.append(AuditFinding("back_dated", sequence, said))
+            text = f"it claims {log[sequence].time_ns} ns; the head of {head.time_ns} ns lacks it"
+            found.append(AuditFinding("back_dated", sequence, text))
     return found
 
 

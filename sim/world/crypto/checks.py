@@ -88,7 +88,7 @@ def self_check(suites: Iterable[SignatureSuite] | None = None) -> tuple[str, ...
     Raises SuiteFailure on a wrong answer.
     """
     chosen = list(available_suites().values()) if suites is None else list(suites)
-    keys = {suite.name: _check_alone(suite) for suite in chosen}
+    keys = {suite.name: _run_known_answer_tests(suite) for suite in chosen}
     for signer in chosen:
         for owner in chosen:
             signature = signer.sign(keys[owner.name].secret, _MESSAGE)
@@ -106,7 +106,7 @@ def self_check(suites: Iterable[SignatureSuite] | None = None) -> tuple[str, ...
     )
 
 
-def _check_alone(suite: SignatureSuite) -> KeyPair:
+def _run_known_answer_tests(suite: SignatureSuite) -> KeyPair:
     keygen, verify = vectors()
     for known in keygen if suite.takes_seed else ():
         derived = suite.keygen(known.seed)
@@ -116,8 +116,8 @@ def _check_alone(suite: SignatureSuite) -> KeyPair:
     for vector in verify:
         answer = suite.verify(vector.public, vector.message, vector.signature, vector.context)
         if answer != vector.valid:
-            said = "accepts" if answer else "refuses"
-            raise SuiteFailure(f"suite {suite.name} fails {vector.name}: it {said} the signature")
+            verb = "accepts" if answer else "refuses"
+            raise SuiteFailure(f"suite {suite.name} fails {vector.name}: it {verb} the signature")
     keys = suite.keygen()
     signature = suite.sign(keys.secret, _MESSAGE)
     sizes = (len(keys.public), len(keys.secret), len(signature))

@@ -206,9 +206,9 @@ def calibrate(
         raise ValueError(f"samples: {samples}; need at least 20 for a p10 and a p90")
     chosen = list(available_suites().values()) if suites is None else list(suites)
     day = datetime.now(UTC).date().isoformat()
-    source = f"measured by calibrate on {_processor()}, {day}"
+    source = f"measured by calibrate on {_cpu_model()}, {day}"
     clock = _fine_clock()
-    return {suite.name: _measure(suite, samples, clock, source) for suite in chosen}
+    return {suite.name: _measure_costs(suite, samples, clock, source) for suite in chosen}
 
 
 def _fine_clock() -> Clock:
@@ -225,7 +225,7 @@ def _fine_clock() -> Clock:
     return time.process_time_ns if min(ticks) <= _COARSEST_TICK_NS else time.perf_counter_ns
 
 
-def _measure(suite: SignatureSuite, samples: int, clock: Clock, source: str) -> CostModel:
+def _measure_costs(suite: SignatureSuite, samples: int, clock: Clock, source: str) -> CostModel:
     keygen = median_high([_time_ns(suite.keygen, clock) for _ in range(max(5, samples // 10))])
     keys = suite.keygen()
     messages = [b"creto-sim calibration %d" % i for i in range(samples)]
@@ -238,8 +238,8 @@ def _measure(suite: SignatureSuite, samples: int, clock: Clock, source: str) -> 
         signing.append(clock() - start)
     signing.sort()
     low, high = signing[samples // 10], signing[samples * 9 // 10]
-    few = _attempts_at(10)
-    many = _attempts_at(90)
+    few = _signing_attempts_at_percentile(10)
+    many = _signing_attempts_at_percentile(90)
     attempt = (high - low) // (many - few)
     verifying = []
     for message, signature in zip(messages, signatures, strict=True):
@@ -260,7 +260,7 @@ def _measure(suite: SignatureSuite, samples: int, clock: Clock, source: str) -> 
     )
 
 
-def _attempts_at(percent: int) -> int:
+def _signing_attempts_at_percentile(percent: int) -> int:
     return signing_attempts((percent << 64) // 100)
 
 
@@ -289,7 +289,7 @@ def _time_ns(work: Callable[[], object], clock: Clock) -> int:
     return clock() - start
 
 
-def _processor() -> str:
+def _cpu_model() -> str:
     try:
         for line in Path("/proc/cpuinfo").read_text(encoding="utf-8").splitlines():
             if line.startswith("model name"):

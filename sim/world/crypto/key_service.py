@@ -13,7 +13,7 @@ _NS_PER_NHZ: Final = 10**18
 
 
 @cache
-def _shape() -> list[int]:
+def _jitter_quantiles() -> list[int]:
     return list(shape_table())
 
 
@@ -26,7 +26,7 @@ class LatencySpread(NamedTuple):
 
     def beyond_ns(self, number: int) -> int:
         """Return the latency of request `number` minus the median, which may be negative."""
-        drawn = interpolate(_shape(), mix(self.key, number))
+        drawn = interpolate(_jitter_quantiles(), mix(self.key, number))
         return self.spread_ns * drawn >> FIXED_POINT_BITS
 
 

@@ -87,7 +87,7 @@ class RealSigner:
         if known is not None:
             self.hits += 1
             return known
-        return self._remember(statement, self._check(statement))
+        return self._cache_result(statement, self._check(statement))
 
     def verify_all(self, statements: Sequence[Statement]) -> bool:
         """Return whether all statements are valid. All are verified and cached, even after a
@@ -111,14 +111,14 @@ class RealSigner:
         # Submit one task per thread. One per signature would add a tenth in scheduling overhead.
         parts = [fresh[i :: self._threads] for i in range(self._threads)]
         answers = [False] * len(fresh)
-        for i, part in enumerate(pool.map(self._check_part, parts)):
+        for i, part in enumerate(pool.map(self._verify_each, parts)):
             answers[i :: self._threads] = part
         for statement, answer in zip(fresh, answers, strict=True):
-            self._remember(statement, answer)
+            self._cache_result(statement, answer)
         self.hits += len(statements) - len(fresh)
         return valid and all(answers)
 
-    def _check_part(self, statements: Sequence[Statement]) -> list[bool]:
+    def _verify_each(self, statements: Sequence[Statement]) -> list[bool]:
         return [self._check(statement) for statement in statements]
 
     def _check(self, statement: Statement) -> bool:
@@ -127,7 +127,7 @@ class RealSigner:
             return False
         return self.suite.verify(self.keys[signer].public, message, signature)
 
-    def _remember(self, statement: Statement, valid: bool) -> bool:
+    def _cache_result(self, statement: Statement, valid: bool) -> bool:
         self.verified += 1
         known = self._known
         known[statement] = valid

@@ -52,7 +52,7 @@ def is_tuned() -> bool:
     return numba_version().startswith(f"{TUNED_NUMBA}.") and not is_refused
 
 
-def _plain_name() -> str:
+def _njit_tag() -> str:
     return f"numba-{numba_version()}-{sys.implementation.cache_tag}"
 
 
@@ -61,7 +61,7 @@ def name_of(kernel: Callable[..., Any]) -> str:
     return f"{kernel.__module__.removeprefix('sim.world.')}.{kernel.__qualname__}"
 
 
-def packed(compiled: Any) -> bytes:
+def serialise_kernel(compiled: Any) -> bytes:
     """Return a compilation as the cache stores it.
 
     Numba adds the bitcode, for other functions to link with, and parses it on every load. Nothing
@@ -97,15 +97,15 @@ def plain_folder() -> Path | None:
     """Create and return a folder for the cache of plain `njit`; None if none can be written."""
     for root in roots():
         with suppress(OSError):
-            folder = _created_folder(root) / _plain_name()
+            folder = _ensure_folder(root) / _njit_tag()
             folder.mkdir(exist_ok=True)
             tempfile.TemporaryFile(dir=folder).close()
             return folder
-    _warn("no cache folder can be written")
+    _warn_cache_unwritable("no cache folder can be written")
     return None
 
 
-def _created_folder(root: Path) -> Path:
+def _ensure_folder(root: Path) -> Path:
     """Return the folder of the loaded sources below `root`, and create it if it is missing."""
     folder = root / folder_name()
     if not folder.exists():
@@ -124,7 +124,7 @@ class KernelCache:
 
     def load_overload(self, signature: Any, target: Any) -> Any:
         """Return the cached compilation for a signature, or None if it has to be compiled."""
-        if not self.finds(signature, target):
+        if not self.has_code(signature, target):
             target.refresh()
             return None
         # Not `refresh`: it imports all that Numba can compile, for half a second.
@@ -134,26 +134,26 @@ class KernelCache:
 
     def save_overload(self, signature: Any, compiled: Any) -> None:
         """Write the compilation for a signature to the cache."""
-        self.keep(signature, compiled.target_context, packed(compiled))
+        self.keep(signature, compiled.target_context, serialise_kernel(compiled))
 
     def keep(self, signature: Any, target: Any, data: bytes) -> None:
         """Write machine code to the cache. This process has it even if no folder takes it."""
         self._held[signature] = data
         _write(self._file_name(signature, target), data)
 
-    def finds(self, signature: Any, target: Any) -> bool:
+    def has_code(self, signature: Any, target: Any) -> bool:
         """Return whether the machine code for a signature is there, and hold on to it."""
         if signature not in self._held:
             name = self._file_name(signature, target)
-            if data := self._kept(name) or self._shipped(signature, target):
+            if data := self._read_cached(name) or self._read_shipped(signature, target):
                 self._held[signature] = data
         return signature in self._held
 
-    def _kept(self, name: str) -> bytes | None:
+    def _read_cached(self, name: str) -> bytes | None:
         found = (_read(root / folder_name() / name) for root in roots())
         return next((data for data in found if data is not None), None)
 
-    def _shipped(self, signature: Any, target: Any) -> bytes | None:
+    def _read_shipped(self, signature: Any, target: Any) -> bytes | None:
         """Return the machine code that a platform wheel has brought, if this processor runs it."""
         name = self._file_name(signature, target, portable=True)
         return _read(SHIPPED / folder_name() / name) if _runs_shipped_code() else None
@@ -183,7 +183,7 @@ def is_compiled(kernel: str) -> bool:
     """Return whether a kernel (`agents.kernels.stages.submit`) is cached for any signature."""
     folders = [root / folder_name() for root in roots() + (SHIPPED,) * _runs_shipped_code()]
     module_and_name = ".".join(kernel.split(".")[-2:])
-    pattern = f"{kernel}-*.code" if is_tuned() else f"{_plain_name()}/*/{module_and_name}-*.nbc"
+    pattern = f"{kernel}-*.code" if is_tuned() else f"{_njit_tag()}/*/{module_and_name}-*.nbc"
     with suppress(OSError):
         return any(any(folder.glob(pattern)) for folder in folders)
     return False
@@ -216,7 +216,7 @@ def _lock_file() -> int:
     """Open the cache's lock file or, if no folder can be written, the folder of the sources."""
     for root in roots():
         with suppress(OSError):
-            return os.open(_created_folder(root) / "lock", os.O_RDWR | os.O_CREAT, 0o666)
+            return os.open(_ensure_folder(root) / "lock", os.O_RDWR | os.O_CREAT, 0o666)
     return os.open(_WORLD, os.O_RDONLY)
 
 
@@ -235,7 +235,7 @@ def _write(name: str, data: bytes) -> None:
     problem = "there is no folder for them"
     for root in roots():
         try:
-            folder = _created_folder(root)
+            folder = _ensure_folder(root)
             with tempfile.NamedTemporaryFile(dir=folder, delete=False) as file:
                 try:
                     file.write(hashlib.sha256(data).digest() + data)
@@ -248,11 +248,11 @@ def _write(name: str, data: bytes) -> None:
             return
         except OSError as error:
             problem = f"{root}: {error.strerror or error}"
-    _warn(problem)
+    _warn_cache_unwritable(problem)
 
 
 @cache
-def _warn(problem: str) -> None:
+def _warn_cache_unwritable(problem: str) -> None:
     log.warning("compiled kernels can't be kept (%s): each run compiles them again", problem)
 
 

@@ -38,18 +38,18 @@ class UnsignedIndices(machinery.FunctionPass):  # type: ignore[misc]
             for item in (*block.find_insts(ir.SetItem), *(r for r in reads if r.op == "getitem")):
                 owner, index, *rest = state.calltypes[item].args
                 if isinstance(owner, types.Array):
-                    arguments = (owner, _unsigned(index), *rest)
+                    arguments = (owner, _as_unsigned(index), *rest)
                     # This mapping refuses to overwrite a key, so the key is removed first.
                     state.calltypes[item] = state.calltypes.pop(item).replace(args=arguments)
                     changed = True
         return changed
 
 
-def _unsigned(index: Any) -> Any:
+def _as_unsigned(index: Any) -> Any:
     if isinstance(index, types.Integer):
         return types.uintp
     if isinstance(index, types.BaseTuple):
-        return types.Tuple([_unsigned(part) for part in index.types])
+        return types.Tuple([_as_unsigned(part) for part in index.types])
     return index
 
 
@@ -62,7 +62,7 @@ class ItemLowering(lowering.Lower):  # type: ignore[misc]
     def lower_getitem(self, result: Any, expression: Any, array: Any, index: Any, call: Any) -> Any:
         """Generate `array[index]`."""
         kind = self.typeof(array.name)
-        place = self._place(array, index)
+        place = self._item_address(array, index)
         if place is None:
             return super().lower_getitem(result, expression, array, index, call)
         item = self.context.unpack_value(self.builder, kind.dtype, place, _alignment(kind))
@@ -71,14 +71,14 @@ class ItemLowering(lowering.Lower):  # type: ignore[misc]
     def lower_setitem(self, array: Any, index: Any, value: Any, call: Any) -> Any:
         """Generate `array[index] = value`."""
         kind = self.typeof(array.name)
-        place = self._place(array, index)
+        place = self._item_address(array, index)
         if place is None:
             return super().lower_setitem(array, index, value, call)
         item = self._cast_var(value, call.args[2])
         item = self.context.cast(self.builder, item, call.args[2], kind.dtype)
         return self.context.pack_value(self.builder, kind.dtype, item, place, _alignment(kind))
 
-    def _place(self, array: Any, index: Any) -> Any:
+    def _item_address(self, array: Any, index: Any) -> Any:
         """Return the address of an item; None for any other access, and if bounds are checked."""
         kind = self.typeof(array.name)
         index_kind = self.typeof(index.name)

@@ -54,14 +54,14 @@ def patient() -> AbstractContextManager[None]:
 
     Blocks may be nested, so that a long one can switch before it ends.
     """
-    return _counted() if _INTERPRETED.get() else _UNCOUNTED
+    return _count_interpreted_time() if _INTERPRETED.get() else _UNCOUNTED
 
 
 _UNCOUNTED = nullcontext()
 
 
 @contextmanager
-def _counted() -> Iterator[None]:
+def _count_interpreted_time() -> Iterator[None]:
     offset_s = InterpretedTime.spent_s - time.thread_time()
     yield
     InterpretedTime.spent_s = offset_s + time.thread_time()

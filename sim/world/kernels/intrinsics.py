@@ -23,7 +23,7 @@ cgutils: Any = import_module("numba.core.cgutils")
 signature: Any = import_module("numba.core.typing.templates").signature
 
 
-def _place(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
+def _item_address(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
     """Return the address of an item, unchecked; the arguments are the array and the index."""
     kind = call.args[0]
     view = context.make_array(kind)(context, builder, arguments[0])
@@ -31,7 +31,7 @@ def _place(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
 
 
 def _lower_prefetch(locality: int, context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    place = _place(context, builder, call, arguments)
+    place = _item_address(context, builder, call, arguments)
     byte = ir.IntType(8).as_pointer()
     word = ir.IntType(32)
     shape = ir.FunctionType(ir.VoidType(), [byte, word, word, word])
@@ -75,7 +75,7 @@ def _type_peek(context: Any) -> Any:
 
 @extending.lower_builtin(peek, types.Array, types.intp)
 def _lower_peek(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    return builder.load(_place(context, builder, call, arguments))
+    return builder.load(_item_address(context, builder, call, arguments))
 
 
 @extending.type_callable(padded)

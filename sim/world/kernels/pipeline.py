@@ -86,10 +86,10 @@ class Kernel(registry.CPUDispatcher):  # type: ignore[misc]
         Numba compiles a function anew for every constant that it is called with, and for every
         width of an integer. Unsigned ones of 32 bits or more keep their type, as hashes overflow.
         """
-        return super().get_call_template(tuple(map(_widened, arguments)), keywords)
+        return super().get_call_template(tuple(map(_widen_integer, arguments)), keywords)
 
 
-def _widened(kind: Any) -> Any:
+def _widen_integer(kind: Any) -> Any:
     plain = types.unliteral(kind)
     if isinstance(plain, types.Integer) and (plain.signed or plain.bitwidth < 32):
         return types.int64

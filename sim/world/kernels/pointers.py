@@ -114,11 +114,11 @@ class _TuplePointerModel(models.PrimitiveModel):  # type: ignore[misc]
         super().__init__(manager, kind, self.whole.as_pointer())
 
 
-_WORD = llvm.IntType(32)
+_INT32 = llvm.IntType(32)
 
 
 @extending.unbox(TuplePointerType)
-def _address(kind: Any, value: Any, c: Any) -> Any:
+def _unbox_address(kind: Any, value: Any, c: Any) -> Any:
     """Unbox a `TupleLayout` or a `FirstColumn` to the address that it holds."""
     assert not c.context.enable_nrt, "a tuple by its address needs _nrt=False"
     number = c.pyapi.object_getattr_string(value, "address")
@@ -129,20 +129,20 @@ def _address(kind: Any, value: Any, c: Any) -> Any:
 
 
 @extending.lower_getattr_generic(TuplePointerType)
-def _read_part(context: Any, builder: Any, kind: Any, value: Any, name: str) -> Any:
+def _lower_getattr(context: Any, builder: Any, kind: Any, value: Any, name: str) -> Any:
     index = kind.fields.index(name)
-    return _loaded(builder, builder.gep(value, [_WORD(0), _WORD(index)], inbounds=True))
+    return _load_members(builder, builder.gep(value, [_INT32(0), _INT32(index)], inbounds=True))
 
 
-def _loaded(builder: Any, place: Any) -> Any:
+def _load_members(builder: Any, place: Any) -> Any:
     """Load a value member by member, so that LLVM drops unused loads. No member ever changes."""
     kind = place.type.pointee
     if isinstance(kind, llvm.LiteralStructType | llvm.ArrayType):
         value = llvm.Constant(kind, llvm.Undefined)
         count = kind.count if isinstance(kind, llvm.ArrayType) else len(kind.elements)
         for i in range(count):
-            part = builder.gep(place, [_WORD(0), _WORD(i)], inbounds=True)
-            value = builder.insert_value(value, _loaded(builder, part), i)
+            part = builder.gep(place, [_INT32(0), _INT32(i)], inbounds=True)
+            value = builder.insert_value(value, _load_members(builder, part), i)
         return value
     loaded = builder.load(place)
     loaded.set_metadata("invariant.load", builder.module.add_metadata([]))
@@ -173,7 +173,7 @@ class _ColumnsPointerModel(models.PrimitiveModel):  # type: ignore[misc]
         super().__init__(manager, kind, llvm.IntType(8 * _COLUMN_ITEM_BYTES).as_pointer())
 
 
-extending.unbox(ColumnsPointerType)(_address)
+extending.unbox(ColumnsPointerType)(_unbox_address)
 
 
 @extending.lower_getattr_generic(ColumnsPointerType)

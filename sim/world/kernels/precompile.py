@@ -42,7 +42,7 @@ class _Version(NamedTuple):
             return False
         if not is_tuned():
             return not is_compiled(name_of(self.kernel))
-        return not dispatcher._cache.finds(self.signature, dispatcher.targetctx)
+        return not dispatcher._cache.has_code(self.signature, dispatcher.targetctx)
 
 
 def precompile(calls: Iterable[KernelCall]) -> None:
@@ -67,7 +67,7 @@ def precompile(calls: Iterable[KernelCall]) -> None:
 
 def _compile(versions: list[_Version]) -> None:
     """Compile `versions`, the largest first."""
-    sizes = {version: _size(version.kernel) for version in versions}
+    sizes = {version: _bytecode_size(version.kernel) for version in versions}
     done = list[_Version]()
     versions.sort(key=sizes.__getitem__, reverse=True)
     total = sum(sizes.values())
@@ -80,21 +80,21 @@ def _compile(versions: list[_Version]) -> None:
     if versions and is_tuned():
         useful = -(-total // sizes[versions[0]])  # More could not finish before the largest.
         most = min(cores(), _MOST_PROCESSES, machine_memory_bytes() // _MEMORY_PER_PROCESS, useful)
-        _compile_elsewhere(deque(versions), most, finished)
+        _compile_in_workers(deque(versions), most, finished)
     for version in versions:
         if version not in done:
             dispatcher_of(version.kernel).compile(version.signature)
             finished(version)
 
 
-def _compile_elsewhere(
+def _compile_in_workers(
     left: deque[_Version], count: int, finished: Callable[[_Version], None]
 ) -> None:
     """Compile in up to `count` processes, and leave none of them behind."""
 
     def feed(process: CompilingProcess) -> None:
         with suppress(IndexError):
-            while data := process.compiled(*(version := left.popleft())):
+            while data := process.compile_kernel(*(version := left.popleft())):
                 dispatcher = dispatcher_of(version.kernel)
                 dispatcher._cache.keep(version.signature, dispatcher.targetctx, data)
                 finished(version)
@@ -113,7 +113,7 @@ def _compile_elsewhere(
 
 
 @cache
-def _size(kernel: Any) -> int:
+def _bytecode_size(kernel: Any) -> int:
     """Return the bytes of bytecode in a kernel and all that it calls, which predict the time."""
     found = set()
     left = [kernel.py_func]

@@ -33,7 +33,7 @@ class Table(NamedTuple):
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the table without the rows that were never used."""
-        return _resized, (_reached(self), len(self.row) - 1)
+        return _rebuild_table, (_used_prefix(self), len(self.row) - 1)
 
 
 def empty_table(dtype: np.dtype[Any], capacity: int, touched: int = 0) -> Table:
@@ -59,15 +59,15 @@ def grown(table: Table, wanted: int) -> Table:
     """Return the table with more than `wanted` rows; old rows keep their slots."""
     if wanted < len(table.row):
         return table
-    return _resized(_reached(table), max(len(table.row) * 2, wanted))
+    return _rebuild_table(_used_prefix(table), max(len(table.row) * 2, wanted))
 
 
-def _reached(table: Table) -> tuple[Any, U64, I64]:
+def _used_prefix(table: Table) -> tuple[Any, U64, I64]:
     words = table.marks.item(REACH)
     return table.row[: words * WORD], table.taken[:words], table.marks
 
 
-def _resized(reached: tuple[Any, U64, I64], capacity: int) -> Table:
+def _rebuild_table(reached: tuple[Any, U64, I64], capacity: int) -> Table:
     row, taken, marks = reached
     table = empty_table(row.dtype, capacity)
     table.row[: len(row)] = row

@@ -17,7 +17,7 @@ from importlib import import_module
 from queue import SimpleQueue
 from typing import Any
 
-from sim.world.kernels.cache import folder_name, packed
+from sim.world.kernels.cache import folder_name, serialise_kernel
 from sim.world.kernels.compiler import dispatcher_of
 
 _COMMAND = "from sim.world.kernels.worker import serve; serve()"
@@ -38,7 +38,7 @@ class CompilingProcess:
             process_group=0,
         )
 
-    def compiled(self, kernel: Any, signature: tuple[Any, ...]) -> bytes | None:
+    def compile_kernel(self, kernel: Any, signature: tuple[Any, ...]) -> bytes | None:
         """Return the machine code of a kernel; None if the process died or has other sources."""
         with suppress(OSError, EOFError, ValueError, pickle.UnpicklingError):
             asked = pickle.dumps((kernel.__module__, kernel.__qualname__, signature))
@@ -49,7 +49,7 @@ class CompilingProcess:
         return None
 
     def kill(self) -> None:
-        """End the process at once, and with it a call of `compiled` in another thread."""
+        """End the process at once, and with it a call of `compile_kernel` in another thread."""
         self._process.kill()
 
     def close(self) -> None:
@@ -77,7 +77,7 @@ def serve() -> None:
         kernel.cached = False  # Only the parent writes to the cache.
         dispatcher = dispatcher_of(kernel)
         dispatcher.compile(signature)
-        pickle.dump((folder_name(), packed(dispatcher.overloads[signature])), answers)
+        pickle.dump((folder_name(), serialise_kernel(dispatcher.overloads[signature])), answers)
         answers.flush()
 
 

@@ -20,14 +20,14 @@ def star_order(receivers: Sequence[int], key: int, message: int) -> list[int]:
 
     The order depends on (key, message), but not on the order of `receivers`.
     """
-    ids, begun = _begun(key, tuple(receivers))
+    ids, begun = _partial_hashes(key, tuple(receivers))
     ranks = proceed_array(begun, message)
     order: list[int] = ids[ranks.argsort(kind="stable")].tolist()
     return order
 
 
 @lru_cache(maxsize=1024)
-def _begun(key: int, receivers: tuple[int, ...]) -> tuple[I64, U64]:
+def _partial_hashes(key: int, receivers: tuple[int, ...]) -> tuple[I64, U64]:
     """Return the sorted receivers, and the part of their draws that is the same for all
     messages."""
     ids = np.sort(np.asarray(receivers, np.int64))

@@ -48,7 +48,7 @@ def derive_delays(
     if way is None and isinstance(source, Underlay) and missing:
         # A latency that could not be read is not missing as well.
         tables.check()
-        possible = _possible(tables)
+        possible = _possible_derivations(tables)
         if possible and len(missing) == len(edges):
             way = possible[0]
         else:
@@ -76,7 +76,7 @@ def derive_delays(
     return DerivedDelays(derived, found.dropped, (text, *found.remarks))
 
 
-def _possible(tables: GraphTables) -> list[str]:
+def _possible_derivations(tables: GraphTables) -> list[str]:
     """Return the values of `derive` for which the file has attributes, best first."""
     nodes = tables.nodes
     has_points = nodes is not None and nodes.find_all("latitude") and nodes.find_all("longitude")
@@ -103,9 +103,9 @@ def _complain_of_missing(tables: GraphTables, missing: list[int], possible: list
         edges.complain(row, tables.ends[0], f"this edge of the network has no `latency`{advice}")
 
 
-def _km_per_unit(said: Notation) -> float | None:
+def _km_per_unit(unit: Notation) -> float | None:
     return next(
-        (_KM_PER_UNIT[it] for it in (*said.nouns, said.unclear) if it in _KM_PER_UNIT), None
+        (_KM_PER_UNIT[it] for it in (*unit.nouns, unit.unclear) if it in _KM_PER_UNIT), None
     )
 
 
@@ -119,9 +119,9 @@ def _lengths_km(edges: CellTable, rows: list[int]) -> dict[int, float]:
         if (cell := cells[row]) is None:
             is_bad[row] = True
             continue
-        number, said = cell
-        is_own = said.nouns or said.has_unit or said.unclear
-        scale = _km_per_unit(said) if is_own else usual
+        number, unit = cell
+        is_own = unit.nouns or unit.has_unit or unit.unclear
+        scale = _km_per_unit(unit) if is_own else usual
         if scale is None and not is_own:
             advice = f"add `units: {{{flow_text(column)}: km}}`, or `m` or `miles`"
             edges.fail(f"the numbers of `{column}` have no unit of length; {advice}")
@@ -179,10 +179,10 @@ def _put_among_neighbours(points: list[Point | None], pairs: list[tuple[int, int
         latest = sorted({it for node in latest for it in neighbours[node] if points[it] is None})
         around = [[points[it] for it in sorted(neighbours[node])] for node in latest]
         for node, known in zip(latest, around, strict=True):
-            points[node] = _middle(list(filter(None, known)))
+            points[node] = _centroid(list(filter(None, known)))
 
 
-def _middle(points: list[Point]) -> Point:
+def _centroid(points: list[Point]) -> Point:
     """Return the point on the globe above the mean of some points."""
     angles = [(radians(north / 1e6), radians(east / 1e6)) for north, east in points]
     x = fsum(cos(north) * cos(east) for north, east in angles)

@@ -80,7 +80,7 @@ def _in_one_spelling(
         return columns
     counts = Counter(text for column in columns for text in column if text)
     usual: dict[str, str] = {}
-    meant = {text: usual.setdefault(_plain(text), text) for text, _ in counts.most_common()}
+    meant = {text: usual.setdefault(_normalise(text), text) for text, _ in counts.most_common()}
     for end, column in zip(tables.ends, columns, strict=True):
         for row, text in enumerate(column):
             if text and meant[text] != text and source.spellings is None:
@@ -91,7 +91,7 @@ def _in_one_spelling(
     return [[text and meant[text] for text in column] for column in columns]
 
 
-def _plain(name: str) -> str:
+def _normalise(name: str) -> str:
     """Return what the spellings of a name have in common. The letters `a` and `A` stay apart."""
     bare = _DECORATION.sub("", unicodedata.normalize("NFKC", name))
     bare = re.sub(r"^([0-9]+)\.0$", r"\1", bare)
@@ -125,7 +125,7 @@ def _names(
     renamed = [f"`{it}` is `{new}`" for it, new in zip(wanted, names, strict=True) if it != new]
     if renamed:
         remarks.append(f"nodes that share a label go by their ids: {some(renamed)}")
-    keys = [_natural(each) for each in (ids if renamed else names)]
+    keys = [_natural_sort_key(each) for each in (ids if renamed else names)]
     return names, sorted(range(len(names)), key=keys.__getitem__)
 
 
@@ -142,7 +142,7 @@ def _labels(nodes: CellTable | None, count: int) -> list[str]:
     return labels
 
 
-def _natural(name: str) -> list[str]:
+def _natural_sort_key(name: str) -> list[str]:
     """Return a key that sorts `node-9` before `node-10`."""
     parts = [part.zfill(30) if part.isdecimal() else part for part in re.split("([0-9]+)", name)]
     return [*parts, "", name]

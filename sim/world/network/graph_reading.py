@@ -68,7 +68,7 @@ def read_content(source: GraphFile) -> GraphContent:
         {ids[row]: names[row] for row in kept},
         links,
         is_direct,
-        (*remarks, *_account("nodes", tables.nodes), *_account("edges", tables.edges)),
+        (*remarks, *_summarise("nodes", tables.nodes), *_summarise("edges", tables.edges)),
     )
 
 
@@ -76,7 +76,7 @@ def _has_direct_paths(tables: GraphTables, source: Underlay) -> bool:
     return source.paths == "direct" if source.paths else tables.said.has_direct_paths
 
 
-def _account(what: str, table: CellTable | None) -> list[str]:
+def _summarise(what: str, table: CellTable | None) -> list[str]:
     if table is None:
         return []
     rows, columns = table.account(*table.unused())
@@ -102,7 +102,7 @@ def _links(tables: GraphTables, edges: list[_Edge], remarks: list[str]) -> Links
                 "links, add `directed: false` or `directed: true`, and the fastest will count",
             )
         for each in (pair, (target, source)) if is_directed is False else (pair,):
-            links[each] = min(links[each], own, key=_drawbacks) if each in links else own
+            links[each] = min(links[each], own, key=_edge_cost) if each in links else own
     open_pairs = [(edge.source, edge.target) for edge in edges if edge.is_directed is None]
     mirrored = {(b, a): links[a, b] for a, b in open_pairs if (b, a) not in links}
     unequal = {(a, b) for a, b in open_pairs if links.get((b, a), links[a, b]) != links[a, b]}
@@ -121,6 +121,6 @@ def _links(tables: GraphTables, edges: list[_Edge], remarks: list[str]) -> Links
     return links
 
 
-def _drawbacks(own: Attributes) -> tuple[float, ...]:
+def _edge_cost(own: Attributes) -> tuple[float, ...]:
     """Return a key that sorts parallel edges by delay, then by bandwidth, then by loss."""
     return own.get("delay_ns", inf), -own.get("bits_per_s", inf), own.get("loss_ppb", -1)

@@ -99,16 +99,16 @@ class GraphValues:
         edges = tables.edges
         self.of_edges = {
             "delay_ns": self._delays_ns(edges),
-            "bits_per_s": self._agreed(edges, "bandwidth", BANDWIDTH),
+            "bits_per_s": self._read_role(edges, "bandwidth", BANDWIDTH),
         }
         self.of_nodes: dict[str, Values] = {}
         _check_no_opposite(edges, "delay", DURATION)
         _check_no_opposite(edges, "bandwidth", BANDWIDTH)
         if isinstance(source, Underlay):
-            self.of_edges["loss_ppb"] = self._agreed(edges, "loss", LOSS)
+            self.of_edges["loss_ppb"] = self._read_role(edges, "loss", LOSS)
         if tables.nodes is not None and isinstance(source, Underlay):
             self.of_nodes["host_bits_per_s"] = self._host_bandwidths(tables.nodes)
-            self.of_nodes["host_loss_ppb"] = self._agreed(tables.nodes, "host_loss", LOSS)
+            self.of_nodes["host_loss_ppb"] = self._read_role(tables.nodes, "host_loss", LOSS)
         elif tables.nodes is not None:
             self.of_nodes["stake"] = _stakes(tables.nodes)
         for key, (table, column) in self._contradicted.items():
@@ -137,22 +137,22 @@ class GraphValues:
             _suspect_delays(edges)
         if not found and self._source.measures is not None:
             edges.complain_of_file("no attribute is a latency, so `measures` has no effect")
-        return _merged(edges, "delay", found)
+        return _merge_columns(edges, "delay", found)
 
     def _is_round_trip(self, edges: CellTable, column: str) -> bool:
-        words = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separated(column)).lower()
-        said = measures_in(re.sub(r"(?<![a-z])ping", "rtt", words))
-        measures = self._source.measures or said
+        text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separated(column)).lower()
+        stated = measures_in(re.sub(r"(?<![a-z])ping", "rtt", text))
+        measures = self._source.measures or stated
         captions = (edges.title, *(f"{name} {it}" for name, it in self._own.items()))
         advice = "add `measures: round_trip` or `measures: one_way`"
-        if measures is None and re.search(_MAY_BE_ROUND_TRIP, words):
+        if measures is None and re.search(_MAY_BE_ROUND_TRIP, text):
             edges.complain_of_file(f"`{column}` may hold round trips; {advice}")
         elif measures is None and "round_trip" in map(measures_in, captions):
             edges.complain_of_file(
                 f"a title, a comment or an attribute of the graph speaks of round trips, but the "
                 f"name `{column}` does not; {advice}"
             )
-        if said not in (None, measures):
+        if stated not in (None, measures):
             edges.remarks.append(f"the stated `{measures}` overrides the name `{column}`")
         if measures == "round_trip":
             edges.remarks.append(f"`{column}` holds round trips, which are halved")
@@ -167,9 +167,9 @@ class GraphValues:
         rows = zip(*found, strict=True) if found else [()] * len(nodes)
         return [min(filter(None, row), default=None) for row in rows]
 
-    def _agreed(self, table: CellTable, role: str, dimension: Dimension) -> Values:
+    def _read_role(self, table: CellTable, role: str, dimension: Dimension) -> Values:
         found = {each: self._amounts(table, role, each, dimension) for each in table.find_all(role)}
-        return _merged(table, role, found)
+        return _merge_columns(table, role, found)
 
     def _amounts(self, table: CellTable, role: str, column: str, dimension: Dimension) -> Values:
         table.take(role, column)
@@ -246,7 +246,7 @@ def _check_no_opposite(edges: CellTable, role: str, dimension: Dimension) -> Non
             )
 
 
-def _merged(table: CellTable, role: str, found: Mapping[str, Values]) -> Values:
+def _merge_columns(table: CellTable, role: str, found: Mapping[str, Values]) -> Values:
     """Return the values of the columns of one role, which must agree where a row has several."""
     merged: Values = [None] * len(table)
     for column, values in found.items():
@@ -281,12 +281,12 @@ def _stakes(nodes: CellTable) -> Values:
     if column is None:
         return stakes
     is_bad = np.zeros(len(nodes), np.bool_)
-    for row, cell in enumerate(nodes.written(column, lambda said: False)):
-        number, said = cell or (Decimal(0), notation(""))
-        is_plain = not (said.per or said.nouns or said.unclear or said.currency)
-        is_plain &= all(kind == "share" for kind, _ in said.of)
+    for row, cell in enumerate(nodes.written(column, lambda stated: False)):
+        number, stated = cell or (Decimal(0), notation(""))
+        is_plain = not (stated.per or stated.nouns or stated.unclear or stated.currency)
+        is_plain &= all(kind == "share" for kind, _ in stated.of)
         is_bad[row] = not (is_plain and 0 <= number <= _MOST_STAKE)
         if cell and not is_bad[row]:
-            stakes[row] = round(Fraction(number) * size_of(said.of) * STAKE_UNITS)
+            stakes[row] = round(Fraction(number) * size_of(stated.of) * STAKE_UNITS)
     nodes.complain_all(column, is_bad, "is not a stake from 0 to 10^15")
     return stakes

@@ -87,7 +87,7 @@ def peer_graph(source: PeerSource, count: int, names: Sequence[str] = ()) -> Lin
         graph = read_graph(source)
         order: list[Any] = nodes_named(graph, names) or list(graph)
     else:
-        graph = _generated(source, count)
+        graph = _generate_graph(source, count)
         order = star_order(range(count), source.seed, 0)
     numbers = {name: number for number, name in enumerate(order)}
     peers: LinkGraph = nx.DiGraph()
@@ -98,7 +98,7 @@ def peer_graph(source: PeerSource, count: int, names: Sequence[str] = ()) -> Lin
     return peers
 
 
-def _generated(source: GeneratedGraph, count: int) -> LinkGraph:
+def _generate_graph(source: GeneratedGraph, count: int) -> LinkGraph:
     import networkx as nx
 
     graph: nx.Graph[Any]
@@ -112,7 +112,7 @@ def _generated(source: GeneratedGraph, count: int) -> LinkGraph:
     return graph.to_directed()
 
 
-class _Way(NamedTuple):
+class _PathMetrics(NamedTuple):
     """The values of a path. NaN means that none of its edges states one."""
 
     delay_ns: int = 0
@@ -120,22 +120,22 @@ class _Way(NamedTuple):
     bits_per_s: float = nan
     is_derived: bool = False
 
-    def extended(self, edge: Mapping[str, Any]) -> _Way:
+    def with_edge(self, edge: Mapping[str, Any]) -> _PathMetrics:
         """Return the path with one more edge."""
-        return _Way(
+        return _PathMetrics(
             self.delay_ns + edge["delay_ns"],
-            _combined(self.loss_ppb, edge.get("loss_ppb")),
+            _combine_loss(self.loss_ppb, edge.get("loss_ppb")),
             np.fmin(self.bits_per_s, edge.get("bits_per_s", nan)),
             self.is_derived or "is_derived" in edge,
         )
 
-    def drawbacks(self) -> tuple[float, float]:
+    def tie_break_key(self) -> tuple[float, float]:
         """Return a key by which the best of some equally fast paths comes first."""
         narrowness = -inf if isnan(self.bits_per_s) else -self.bits_per_s
         return narrowness, 0 if isnan(self.loss_ppb) else self.loss_ppb
 
 
-def _combined(loss_ppb: float, more_ppb: int | None) -> float:
+def _combine_loss(loss_ppb: float, more_ppb: int | None) -> float:
     if more_ppb is None:
         return loss_ppb
     return more_ppb if isnan(loss_ppb) else loss_ppb + more_ppb - loss_ppb * more_ppb / 1e9
@@ -148,9 +148,9 @@ def shortest_paths(graph: LinkGraph, names: Sequence[str]) -> PlaceMatrix:
     region. A pair without a path has the kind `unknown`.
     """
     nodes = [node_named(graph, name) or name for name in names]
-    values = np.full((len(_Way._fields), len(nodes), len(nodes)), nan)
+    values = np.full((len(_PathMetrics._fields), len(nodes), len(nodes)), nan)
     for row, start in enumerate(nodes):
-        ways = _ways_from(graph, start)
+        ways = _paths_from(graph, start)
         values[:, row] = np.array([ways.get(end, (nan,) * len(values)) for end in nodes]).T
     delay_ns, loss_ppb, bits_per_s, is_derived = values
     rtt_ns = np.maximum(2 * delay_ns, 2)
@@ -160,22 +160,22 @@ def shortest_paths(graph: LinkGraph, names: Sequence[str]) -> PlaceMatrix:
     return paths if np.isnan(bits_per_s).all() else replace(paths, bits_per_s=bits_per_s)
 
 
-def _ways_from(graph: LinkGraph, start: str) -> dict[str, _Way]:
+def _paths_from(graph: LinkGraph, start: str) -> dict[str, _PathMetrics]:
     """Return the way from one node to each that it reaches, with the losses of the two hosts."""
     import networkx as nx
 
     before, delays = nx.dijkstra_predecessor_and_distance(graph, start, weight="delay_ns")
-    ways = {start: _Way()}
+    ways = {start: _PathMetrics()}
     for end in list(delays)[1:]:
-        tied = [ways[last].extended(graph[last][end]) for last in before[end] if last in ways]
-        ways[end] = min(tied, key=_Way.drawbacks) if tied[1:] else tied[0]
+        tied = [ways[last].with_edge(graph[last][end]) for last in before[end] if last in ways]
+        ways[end] = min(tied, key=_PathMetrics.tie_break_key) if tied[1:] else tied[0]
     if graph.graph["has_direct_paths"]:
-        ways |= {end: _Way().extended(edge) for end, edge in graph[start].items()}
+        ways |= {end: _PathMetrics().with_edge(edge) for end, edge in graph[start].items()}
     loop = graph[start].get(start, {"delay_ns": within_region().rtt_p50_ns // 2})
-    ways[start] = _Way().extended(loop)
+    ways[start] = _PathMetrics().with_edge(loop)
     for end, way in ways.items():
         for host in dict.fromkeys((start, end)):
             if lost_ppb := graph.nodes[host].get("host_loss_ppb"):
-                way = way._replace(loss_ppb=_combined(way.loss_ppb, lost_ppb))
+                way = way._replace(loss_ppb=_combine_loss(way.loss_ppb, lost_ppb))
         ways[end] = way
     return ways

@@ -76,7 +76,7 @@ PLACE_ROLES = {
     "latitude": ("latitude", "lat"),
     "longitude": ("longitude", "lon", "lng", "long"),
 }
-_SAYS: dict[Measures, str] = {
+_PATTERNS: dict[Measures, str] = {
     "round_trip": r"(?<![a-z])(rt[td]s?|round.?trip(?:s|times?)?"
     r"|(?:(?:two|2).?way|rt).?(?:delay|latency)|(?:delay|latency).?(?:(?:two|2).?way|rt))(?![a-z])",
     "one_way": r"(?<![a-z])(owd|one.?way|1.?way)(?![a-z])",
@@ -93,8 +93,8 @@ class _BandwidthUnit(OneOf):
     def spelled(self, value: Scalar) -> Scalar:
         if not isinstance(value, str):
             return value
-        said = notation(one_of(value, BANDWIDTH.units))
-        scale = None if said.nouns else said.scale(BANDWIDTH)
+        stated = notation(one_of(value, BANDWIDTH.units))
+        scale = None if stated.nouns else stated.scale(BANDWIDTH)
         return next((it for it in self.names if notation(it).scale(BANDWIDTH) == scale), value)
 
 
@@ -184,7 +184,7 @@ def read_latencies(source: LatencyTable) -> Latencies:
         return found
     tail = _read(source.tail, replace(source, measures=found.measures))
     rows = np.array([tail.row(name) for name in found.names])
-    high_ns = _picked(tail.p50_ns, rows)
+    high_ns = _submatrix(tail.p50_ns, rows)
     p99_ns = _p99_ns(found.p50_ns, high_ns, source.tail.percentile_micro / 1e6)
     p99_ns = np.where(np.isnan(p99_ns), found.p99_ns, p99_ns)
     return replace(found, p99_ns=p99_ns, account=found.account + tail.account)
@@ -228,7 +228,7 @@ def located(source: LatencyTable, name: str) -> Region | None:
 def _read(file: TableFile, source: LatencyTable) -> Latencies:
     table = read_table(file, ROLES)
     is_list = table.find("from") and table.find("to")
-    found = _pairs(table, source) if is_list or file.columns else _matrix(table, source)
+    found = _read_pairs(table, source) if is_list or file.columns else _read_matrix(table, source)
     if np.isnan(found.p50_ns).all():
         table.check()
         table.fail("no delay is above zero")
@@ -237,7 +237,7 @@ def _read(file: TableFile, source: LatencyTable) -> Latencies:
     return replace(found, account=table.account(*remarks))
 
 
-def _matrix(table: CellTable, source: LatencyTable) -> Latencies:
+def _read_matrix(table: CellTable, source: LatencyTable) -> Latencies:
     """Read a matrix, whose rows are the sources. Its column of names is the first or the last."""
     words = {at: table.words(table.headers[at]) for at in (0, -1)}
     corner = table.headers[0 if words[0] >= words[-1] else -1]
@@ -258,7 +258,7 @@ def _matrix(table: CellTable, source: LatencyTable) -> Latencies:
             "expected a matrix with the same places in its header and its first column, or a list "
             "of pairs with the columns `from`, `to` and `delay`, which `columns` may name"
         )
-    names, (rows, ends) = _numbered(table, sources, list(map(_bare, columns)))
+    names, (rows, ends) = _index_places(table, sources, list(map(_bare, columns)))
     for row in np.setdiff1d(np.arange(len(rows)), np.unique(rows, return_index=True)[1]).tolist():
         if sources[row]:
             table.complain(row, corner, f"`{sources[row]}` has an earlier row")
@@ -283,10 +283,10 @@ def _matrix(table: CellTable, source: LatencyTable) -> Latencies:
     return Latencies(names, measures, p50_ns, usual_p99_ns(p50_ns))
 
 
-def _pairs(table: CellTable, source: LatencyTable) -> Latencies:
+def _read_pairs(table: CellTable, source: LatencyTable) -> Latencies:
     """Read a list of pairs."""
     ends = table.need("from"), table.need("to")
-    names, (rows, columns) = _numbered(table, *map(table.texts, ends))
+    names, (rows, columns) = _index_places(table, *map(table.texts, ends))
     for end, numbers in zip(ends, (rows, columns), strict=True):
         table.complain_all(end, numbers < 0, "")
     high = next(((p, found) for p in _PERCENTILES if (found := table.find(f"p{p}"))), None)
@@ -318,9 +318,11 @@ def _pairs(table: CellTable, source: LatencyTable) -> Latencies:
             stated_ns = np.rint(p50_ns + values * (1 << FIXED_POINT_BITS) / np.std(shape_table()))
         p99_ns = np.where(np.isnan(stated_ns), p99_ns, stated_ns)
     cells = np.maximum(rows, 0) * len(names) + np.maximum(columns, 0)
-    losses = _bounded(table, loss, LOSS, source.loss_unit, "loss_unit", ("0 %", "50 %"))
+    losses = _read_in_range(table, loss, LOSS, source.loss_unit, "loss_unit", ("0 %", "50 %"))
     limits = ("1 kbit/s", "1000 Tbit/s")
-    rates = _bounded(table, bandwidth, BANDWIDTH, source.bandwidth_unit, "bandwidth_unit", limits)
+    rates = _read_in_range(
+        table, bandwidth, BANDWIDTH, source.bandwidth_unit, "bandwidth_unit", limits
+    )
     table.suspect("loss", r"(?<![a-z])loss(?![a-z])")
     table.suspect("bandwidth", "bandwidth|[kmg](?:bps|bit)")
     check_one_setting(table, cells.tolist(), "pair")
@@ -335,7 +337,7 @@ def _pairs(table: CellTable, source: LatencyTable) -> Latencies:
     )
 
 
-def _numbered(
+def _index_places(
     table: CellTable, *columns: Sequence[str | None]
 ) -> tuple[tuple[str, ...], list[NDArray[np.int64]]]:
     """Return the places that some columns name, and the number of each cell's place or -1."""
@@ -360,13 +362,13 @@ def _bare(header: str) -> str:
     return BRACKETS.sub("", header).strip() if has_unit else header
 
 
-def _check_usual(table: CellTable, text: str, remedy: str) -> None:
+def _check_usual(table: CellTable, text: str, advice: str) -> None:
     """Note an error if the delays are a statistic other than the median or the mean."""
     statistic = notation(text, is_header=True).statistic
     if statistic not in ("", "p50", "mean") and not isinstance(table.source, TailTable):
         table.complain_of_file(
             f"the delays are the {statistic}, not the median or the mean; give those too, or add "
-            f"`{remedy}` to use these as the usual delays"
+            f"`{advice}` to use these as the usual delays"
         )
 
 
@@ -374,8 +376,8 @@ def measures_in(text: str) -> Measures | None:
     """Return what a text calls the delays, or None if it has neither name or both."""
     text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separated(text)).lower()
     text = re.sub(r"half[ _-](?:rtt|round.?trip)|rtt(?: ?\(\w+\))? ?/ ?2\b", "one way", text)
-    said = [measures for measures, pattern in _SAYS.items() if re.search(pattern, text)]
-    return said[0] if len(said) == 1 else None
+    stated = [measures for measures, pattern in _PATTERNS.items() if re.search(pattern, text)]
+    return stated[0] if len(stated) == 1 else None
 
 
 def _measures_by_row(table: CellTable, source: LatencyTable, delay: str) -> tuple[Measures, F64]:
@@ -383,14 +385,14 @@ def _measures_by_row(table: CellTable, source: LatencyTable, delay: str) -> tupl
     for column in table.others():
         cells = table.texts(column)
         words = dict.fromkeys(cells if table.words(column) else ())
-        said = {cell: measures_in(cell or "") for cell in words}
+        stated = {cell: measures_in(cell or "") for cell in words}
         are_flags = {(cell or "").lower() for cell in cells} <= {*YES, *NO}
         if are_flags and (kind := measures_in(column)):
             other: Measures = "one_way" if kind == "round_trip" else "round_trip"
-            said = {cell: kind if (cell or "").lower() in YES else other for cell in cells}
-        if any(said.values()):
+            stated = {cell: kind if (cell or "").lower() in YES else other for cell in cells}
+        if any(stated.values()):
             table.describe(column, "round trip or one way")
-            rows = [said[cell] or source.measures or measures_in(delay) for cell in cells]
+            rows = [stated[cell] or source.measures or measures_in(delay) for cell in cells]
             is_unknown = np.array([each is None for each in rows])
             table.complain_all(column, is_unknown, "is neither `round trip` nor `one way`")
             trips = np.array([1.0 + (each == "one_way") for each in rows])
@@ -401,15 +403,15 @@ def _measures_by_row(table: CellTable, source: LatencyTable, delay: str) -> tupl
 
 def _measures(table: CellTable, source: LatencyTable, header: str) -> Measures:
     """Return whether a table holds round trips or one-way delays. Note an error if in doubt."""
-    said = source.measures or measures_in(f"{header} {table.title} {table.source.short_name}")
-    if measures_in(f"{header} {table.title}") not in (None, said):
-        table.remarks.append(f"the stated `{said}` overrides what the table calls its delays")
-    if said is None:
+    stated = source.measures or measures_in(f"{header} {table.title} {table.source.short_name}")
+    if measures_in(f"{header} {table.title}") not in (None, stated):
+        table.remarks.append(f"the stated `{stated}` overrides what the table calls its delays")
+    if stated is None:
         table.complain_of_file(
             "the table does not say whether it holds round trips or one-way delays, which differ "
             "by a factor of two; add `measures: round_trip` or `measures: one_way`"
         )
-    return said or "round_trip"
+    return stated or "round_trip"
 
 
 def _delays_ns(
@@ -426,7 +428,7 @@ def _delays_ns(
     return np.where(values >= least_ns, np.rint(values), np.nan)
 
 
-def _bounded(
+def _read_in_range(
     table: CellTable,
     column: str | None,
     dimension: Dimension,
@@ -462,12 +464,12 @@ def _medians(cells: NDArray[np.int64], values: F64, places: int) -> F64:
     return matrix.reshape(places, places)
 
 
-def _picked(matrix: F64, rows: NDArray[Any]) -> F64:
+def _submatrix(matrix: F64, rows: NDArray[Any]) -> F64:
     """Return the matrix among some of its places, with NaN for those whose row is -1."""
     return np.asarray(np.pad(matrix, (0, 1), constant_values=np.nan)[np.ix_(rows, rows)])
 
 
-def _both_ways(matrix: F64) -> F64:
+def _mirror_gaps(matrix: F64) -> F64:
     return np.where(np.isnan(matrix), matrix.T, matrix)
 
 
@@ -487,12 +489,12 @@ def filled_paths(
     rows = np.where(own < 0, nearest(ours, [places[name] for name in table.names]), own)
     # Two places that share a row are neighbours, so their distance says more than its diagonal.
     usable = (rows[:, None] != rows) | np.isnan(paths.light_ns) | np.diag(own >= 0)
-    both_ns = _both_ways(table.p50_ns)
-    p50_ns = _picked(both_ns, rows)
-    p99_ns = _picked(_both_ways(table.p99_ns), rows)
+    both_ns = _mirror_gaps(table.p50_ns)
+    p50_ns = _submatrix(both_ns, rows)
+    p99_ns = _submatrix(_mirror_gaps(table.p99_ns), rows)
     found = usable & ~np.isnan(p50_ns)
     is_own = (own >= 0)[:, None] & (own >= 0)
-    is_given = found & ~np.isnan(_picked(table.p50_ns, own))
+    is_given = found & ~np.isnan(_submatrix(table.p50_ns, own))
     for kind, where in (("nearby", found), ("mirrored", found & is_own), ("given", is_given)):
         paths.put(where, kind, p50_ns[where], p99_ns[where])
     gaps = np.isnan(paths.p50_ns) & (rows >= 0)
@@ -505,7 +507,7 @@ def filled_paths(
         best_ns = best_ns[~np.isnan(best_ns)]
         paths.put((i, ends), "relayed", best_ns, usual_p99_ns(best_ns))
     loss_ppb, bits_per_s = (
-        None if each is None else _picked(_both_ways(each), rows)
+        None if each is None else _submatrix(_mirror_gaps(each), rows)
         for each in (table.loss_ppb, table.bits_per_s)
     )
     return replace(paths, loss_ppb=loss_ppb, bits_per_s=bits_per_s)

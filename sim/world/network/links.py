@@ -228,7 +228,7 @@ def _effect(verdict: str, delay_ns: int) -> LinkVerdict:
     return DROPPED if verdict == DROP else LinkVerdict(False, verdict == CORRUPT, delay_ns, ())
 
 
-def _combined(one: LinkVerdict, other: LinkVerdict) -> LinkVerdict:
+def _combine_verdicts(one: LinkVerdict, other: LinkVerdict) -> LinkVerdict:
     """Return the joint effect of two verdicts, neither of which drops the message."""
     corrupted = one.corrupted or other.corrupted
     extra_ns = one.extra_ns + other.extra_ns
@@ -307,7 +307,7 @@ class LinkRules:
     def judge(self, src: int, dst: int, now_ns: int, bits: int) -> LinkVerdict | None:
         """Return the verdict on a message sent now; None if no rule concerns it."""
         if not self._from_ns <= now_ns < self._until_ns:
-            self._enter(now_ns)
+            self._refresh_active_rules(now_ns)
         like = self._like
         resume = 0
         found: LinkVerdict | None = None
@@ -326,7 +326,7 @@ class LinkRules:
             each.has_applied = True
             if effect.dropped:
                 return effect
-            found = effect if found is None else _combined(found, effect)
+            found = effect if found is None else _combine_verdicts(found, effect)
             resume = each.resume
         return found
 
@@ -341,7 +341,7 @@ class LinkRules:
     def _is_certain(self, src: int, dst: int, now_ns: int, verdicts: tuple[str, ...]) -> bool:
         """Return whether every message on a link meets a rule with one of some verdicts."""
         if not self._from_ns <= now_ns < self._until_ns:
-            self._enter(now_ns)
+            self._refresh_active_rules(now_ns)
         like = self._like
         resume = 0
         for each in self._in_force:
@@ -362,7 +362,7 @@ class LinkRules:
     def on_link(self, src: int, dst: int, now_ns: int) -> list[LinkRule]:
         """Return the rules that hold for one link at a time, in the order of `in_force`."""
         if not self._from_ns <= now_ns < self._until_ns:
-            self._enter(now_ns)
+            self._refresh_active_rules(now_ns)
         like = self._like
         return [each.rule for each in self._in_force if each.matches[like[src]][like[dst]]]
 
@@ -371,14 +371,14 @@ class LinkRules:
 
         While a node stands in for another, their ends name the nodes to which they then apply.
         """
-        self._enter(now_ns)
+        self._refresh_active_rules(now_ns)
         rules = [each.rule for each in self._in_force]
         if all(node == other for node, other in enumerate(self._like)):
             return rules
-        ends = [(rule, self._moved(rule.sources), self._moved(rule.destinations)) for rule in rules]
+        ends = [(rule, self._remap(rule.sources), self._remap(rule.destinations)) for rule in rules]
         return [replace(rule, sources=a, destinations=b) for rule, a, b in ends]
 
-    def _moved(self, group: NodeGroup) -> NodeGroup:
+    def _remap(self, group: NodeGroup) -> NodeGroup:
         """Return the nodes that are in a group, or stand in for one that is."""
         is_member = group.members(self._sites)
         nodes = tuple([node for node, other in enumerate(self._like) if is_member[other]])
@@ -386,7 +386,7 @@ class LinkRules:
 
     def next_change_ns(self, now_ns: int) -> int:
         """Return when a rule next begins or ends, or FOREVER_NS."""
-        self._enter(now_ns)
+        self._refresh_active_rules(now_ns)
         return self._until_ns
 
     def suspend(self, cause: str, *, on: bool) -> None:
@@ -398,7 +398,7 @@ class LinkRules:
         """From now on, apply the rules for `other` to `node`. Passing `node` twice undoes this."""
         self._like[node] = other
 
-    def _enter(self, now_ns: int) -> None:
+    def _refresh_active_rules(self, now_ns: int) -> None:
         """Find the rules in force now and the interval in which they stay so."""
         self._in_force = [
             each

@@ -105,7 +105,7 @@ def built_in(places: Sequence[Region | None], edition: int | None = None) -> Pla
     late = flags(lambda p: edition == LATEST_EDITION if edition else regions.point_of(p.name))
     is_late = late[:, None] | late
     if late.any():
-        p50_ns[is_late] = np.rint(np.interp(km[is_late], *_curve())) * US_TO_NS
+        p50_ns[is_late] = np.rint(np.interp(km[is_late], *_rtt_curve())) * US_TO_NS
     kind = np.where(np.isnan(km), KINDS.index("unknown"), KINDS.index("fitted")).astype(np.uint8)
     paths = PlaceMatrix(p50_ns, usual_p99_ns(p50_ns), light_ns, kind)
     for provider in ("az", "aws") if late.any() else ():
@@ -113,7 +113,7 @@ def built_in(places: Sequence[Region | None], edition: int | None = None) -> Pla
     known = [(i, p.name) for i, p in enumerate(places) if p and p.provider != regions.CUSTOM]
     for i, a in known:
         for j, b in known:
-            trip = _measured().get((a, b)) if edition == LATEST_EDITION else None
+            trip = _measured_rtts().get((a, b)) if edition == LATEST_EDITION else None
             if trip := trip or regions.tabled_round_trips().get((a, b)):
                 paths.put_trip((i, j), trip)
     paths.put_trip(np.diag_indices(len(places)), regions.within_region())
@@ -124,8 +124,8 @@ def _put_proxies(
     paths: PlaceMatrix, places: Sequence[Region | None], provider: str, where: NDArray[np.bool_]
 ) -> None:
     """Give pairs of places the RTT between the regions of one provider that lie near both."""
-    names = list(dict.fromkeys(a for a, _ in _measured() if a.startswith(f"{provider}:")))
-    trips = [[_measured().get((a, b)) for b in names] for a in names]
+    names = list(dict.fromkeys(a for a, _ in _measured_rtts() if a.startswith(f"{provider}:")))
+    trips = [[_measured_rtts().get((a, b)) for b in names] for a in names]
     values = np.full((len(names) + 1, len(names) + 1, 2), np.nan)
     values[:-1, :-1] = [
         [(trip.rtt_p50_ns, trip.rtt_p99_ns) if trip else (np.nan,) * 2 for trip in row]
@@ -138,7 +138,7 @@ def _put_proxies(
 
 
 @cache
-def _measured() -> Mapping[tuple[str, str], RoundTrip]:
+def _measured_rtts() -> Mapping[tuple[str, str], RoundTrip]:
     """Return the measurements that the edition of 2025 adds, in both directions."""
     table = {}
     for row in regions.data_rows("region_rtt_2025.csv"):
@@ -148,7 +148,7 @@ def _measured() -> Mapping[tuple[str, str], RoundTrip]:
 
 
 @cache
-def _curve() -> tuple[list[int], list[int]]:
+def _rtt_curve() -> tuple[list[int], list[int]]:
     """Return the distances (km) and RTTs (us) between which the fit of 2025 interpolates."""
     rows = regions.data_rows("distance_rtt_2025.csv")
     return [row["distance_km"] for row in rows], [row["rtt_p50_us"] for row in rows]

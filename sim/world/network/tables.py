@@ -104,10 +104,7 @@ class NetworkTables:
 
 
 def build_tables(
-    region_names: Sequence[str],
-    *,
-    loss_ppb: int = 0,
-    custom: Mapping[str, Region] | None = None,
+    region_names: Sequence[str], *, loss_ppb: int = 0, custom: Mapping[str, Region] | None = None
 ) -> NetworkTables:
     """Build the tables of the given sites, in the order given.
 
@@ -142,7 +139,7 @@ def tables_of(names: Sequence[str], paths: PlaceMatrix, loss_ppb: int) -> Networ
     room_ns = p50_ns - np.where(paths.light_ns < p50_ns, paths.light_ns, 2).astype(np.int64)
     most_ns = (room_ns << FIXED_POINT_BITS) // -shape[0]
     spread = np.minimum(p99_ns - p50_ns, most_ns) // 2
-    loss = np.full_like(p50_ns, _checked_loss(loss_ppb))
+    loss = np.full_like(p50_ns, _validate_loss(loss_ppb))
     if paths.loss_ppb is not None:
         loss = np.nan_to_num(paths.loss_ppb, nan=loss_ppb).astype(np.int64)
     flows = None if paths.bits_per_s is None else np.nan_to_num(paths.bits_per_s).astype(np.int64)
@@ -165,12 +162,12 @@ def uniform_tables(
         tuple(names),
         np.full(size, delay_ns, np.int64),
         np.full(size, deviation_ns, np.int64),
-        np.full(size, _checked_loss(loss_ppb), np.int64),
+        np.full(size, _validate_loss(loss_ppb), np.int64),
         shape,
     )
 
 
-def _checked_loss(loss_ppb: int) -> int:
+def _validate_loss(loss_ppb: int) -> int:
     if not 0 <= loss_ppb <= PPB:
         raise ValueError(f"loss: {loss_ppb} ppb is not a probability; need 0 to {PPB}")
     return loss_ppb

@@ -152,7 +152,9 @@ def test_unknown_and_missing_suites_are_refused(monkeypatch: pytest.MonkeyPatch)
 
 
 def test_the_optional_suite_says_how_to_install_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sim.world.crypto.suites._installed", lambda module: module != "pqcrypto")
+    monkeypatch.setattr(
+        "sim.world.crypto.suites._is_installed", lambda module: module != "pqcrypto"
+    )
     assert len(self_check([*available_suites().values()])) == 1
     with pytest.raises(MissingLibrary, match="pip install 'pqcrypto>="):
         suite("pqcrypto")

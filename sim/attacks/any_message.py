@@ -360,8 +360,7 @@ class Forger:
         return (*before, self.changed(item), *after)
 
     def _sign(self, value: Any, before: Any) -> Any:
-        """Sign an attacker's statement. Another signer's statement stays valid only if
-        unchanged."""
+        """Sign an attacker's statement. Another signer's stays valid only if it is unchanged."""
         kind = type(value)
         if kind not in _SIGNERS:
             return value
@@ -377,8 +376,7 @@ class Forger:
     # Values that rest on certificates
 
     def _certificate(self, epoch: int, view: int, block: BlockId) -> QC:
-        """Return a QC with all obtainable signatures, a subset, none, or an additional forged
-        one."""
+        """Return a QC with all obtainable signatures, a subset, none, or an extra forged one."""
         place = (epoch, view, block)
         signatures = dict[int, bytes]()
         for qc in self._seen.of(QC):

@@ -231,8 +231,7 @@ class StakeGrinding(ValidatorAttack):
         return replace(chosen, operations=(*block.operations, signed))
 
     def _score(self, epoch: EpochParameters, beacon: bytes, kind: str) -> int:
-        """Count the views that attackers would lead, with a bonus of one epoch for the last
-        view."""
+        """Count the views that attackers would lead, plus one epoch if they lead the last."""
         trial = replace(epoch, beacon=beacon, memo={})
         length = next(iter(self.coalition.cores.values())).ledger.parameters.epoch_blocks
         led = [self.coalition.owns(leader(trial, view, kind)) for view in range(1, length + 1)]

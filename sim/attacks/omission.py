@@ -190,8 +190,7 @@ class AttendanceTheft(ValidatorAttack):
         return bitmap_weight(bitmap, epoch.weights) >= epoch.quorum
 
     def _steal_attendance(self, me: int, block: Block) -> Block:
-        """Remove the victims' late votes from a block, and add attackers' votes that still
-        count."""
+        """Strip the victims' late votes from a block, and add the attackers' that still count."""
         validator = self.coalition.cores[me]
         state = validator.ledger.state(block.parent)
         if state.epoch != block.epoch:

@@ -17,8 +17,7 @@ from sim.settings.alerting import METRIC, AlertRule, dimension_of, threshold_of
 GRID_NS = 1_000_000_000
 """Simulated time between two evaluations."""
 OPEN = -1
-"""Marks a time that has not come, such as the end of an alert that still fires when the run
-ends."""
+"""Marks a time that has not come, such as the end of an alert that fires until the run ends."""
 _WHOLE_PPM = 1_000_000
 
 Sample: TypeAlias = Mapping[str, Mapping[str, int]]
@@ -145,8 +144,7 @@ def _is_breached(rule: AlertRule, value: int) -> bool:
 
 
 def _push(history: deque[tuple[int, int]], now_ns: int, value: int, window_ns: int) -> None:
-    """Append a value and drop those that left the window, except the last at or before its
-    start."""
+    """Append a value, and drop those before the window except the last at or before its start."""
     history.append((now_ns, value))
     while len(history) > 1 and history[1][0] <= now_ns - window_ns:
         history.popleft()

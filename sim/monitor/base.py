@@ -172,13 +172,11 @@ class MonitorContext:
     cap_ppm: int = 1_000_000
     """Maximum share of the voting weight that one validator may have."""
     baseline: bool = False
-    """Whether the protocol is written as `Rules`, and so has no evidence, epochs or Jolteon
-    votes."""
+    """Whether the protocol is written as `Rules`, without evidence, epochs or Jolteon votes."""
     chained: bool = True
     """Whether each block has exactly one parent."""
     synchronous: bool = False
-    """Whether safety rests on a bound on delays, so that quorums need not share an honest
-    validator."""
+    """Whether safety rests on a delay bound, so quorums need not share an honest validator."""
     invariants: tuple[Invariant, ...] = ()
     """The user-defined invariants of the scenario."""
     withheld: tuple[PayloadRef, ...] = ()
@@ -186,8 +184,7 @@ class MonitorContext:
     turncoats: bool = False
     """Whether some honest validators may be corrupted later, so that their messages are watched."""
     accountable: int = 0
-    """Bitmap of the validators that must never be convicted: they are honest and kept their
-    state."""
+    """Bitmap of the honest validators that kept their state, which must never be convicted."""
     conflict_ns: int | None = None
     """Time of the earlier of two conflicting commits, or None while there is no conflict."""
     parting: tuple[int, BlockId] | None = None

@@ -15,8 +15,7 @@ from sim.protocol.fork_detector import BlockTree
 from sim.protocol.types import PayloadRef
 
 NEAR = 256
-"""Two chains are compared only if their final heights are this close, as each check walks the
-gap."""
+"""The largest gap between final heights at which chains are compared, as each check walks it."""
 
 
 class ForkChoice(Monitor):

@@ -210,8 +210,7 @@ class Jail(OffenceMonitor):
     def __init__(self, context: MonitorContext) -> None:
         super().__init__(context)
         self._due: dict[int, dict[int, int]] = {}
-        """For each epoch, the validators that must have no vote, with the time of their
-        conviction."""
+        """For each epoch, the validators that must have no vote, and when each was convicted."""
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         for epoch in [epoch for epoch in self._due if epoch <= seen.epoch]:

@@ -26,7 +26,7 @@ _LATENCY_STEPS_NS = (100_000_000, 500_000_000)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StabilityParameters:
-    """The score of stability: the mean of the members' uptime and of a score for `latency_ns`.
+    """The stability score: the mean of the members' uptime and of a score for `latency_ns`.
 
     A score below the first value of `below_ppm` calls for level 1, and below the second for level
     2. The latency is a constant, because the chain holds no times that validators agree on.

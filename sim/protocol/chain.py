@@ -38,8 +38,7 @@ _VERIFIABLE_EPOCHS = 4
 
 
 class Chain:
-    """The blocks that a validator holds, and the conclusions that follow from their
-    certificates."""
+    """A validator's block tree, and the commits and epoch changes that its certificates imply."""
 
     def __init__(
         self, ledger: Ledger, *, keep: int, on_safety_violation: str, margin_ppm: int | None = None
@@ -245,6 +244,7 @@ class Chain:
         self.halted = True
 
     def _reconcile(self, block_id: BlockId, out: list[Effect]) -> None:
+        """Resolve a finality fork with `block_id` by fork choice, and emit the new commits."""
         verdict = self.tree.reconcile(block_id)
         orphaned = tuple(block.id for block in verdict.orphaned)
         out.append(Reconciled(verdict.depth, orphaned, verdict.returned))

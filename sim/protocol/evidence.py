@@ -108,7 +108,7 @@ def _is_vote_for(vote: Vote, block: Outline) -> bool:
 
 
 def has_room(evidence: Sequence[Evidence], kind: str, most: int) -> bool:
-    """Return whether a block with this evidence takes a further piece of `kind`."""
+    """Return whether a block that holds `evidence` has room for another piece of `kind`."""
     size = sum([outline_size_bytes(each.voted) for each in evidence if each.voted is not None])
     return len(evidence) < most and (size < OUTLINE_BYTES or kind not in _WITH_OUTLINE)
 

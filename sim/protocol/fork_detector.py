@@ -494,6 +494,7 @@ def _reconciliation(
     held: list[TreeNode],
     adopted: tuple[VerifiedBlock, ...],
 ) -> Reconciliation:
+    """Build the result of a reconciliation, with the batches of `lost` that `held` lacks."""
     last: dict[int, int] = {}
     for node in held:
         for ref in node.block.payload:

@@ -43,7 +43,7 @@ def turn_of(epoch: EpochParameters, view: int) -> int:
 def next_suspensions(
     suspensions: Suspensions, block: Block, epoch: EpochParameters, schedule: str, blocks: int
 ) -> Suspensions:
-    """Return the suspensions after a block that has skipped the views since its parent."""
+    """Return the unexpired suspensions, adding the leaders of the views that `block` skipped."""
     turn = turn_of(epoch, block.view)
     table = draw_table(epoch)
     before = suspensions
@@ -96,7 +96,7 @@ def effective_leader(
 def active_or_substitute(
     scheduled: ValidatorId, view: int, epoch: EpochParameters, active: int
 ) -> ValidatorId:
-    """Return `scheduled` if the bitmap `active` has it, or else one that it has, by weight."""
+    """Return `scheduled` if it is in the bitmap `active`, or else an active one, by weight."""
     if active >> scheduled & 1:
         return scheduled
     who = substitute(epoch, view, active)

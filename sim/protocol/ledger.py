@@ -63,8 +63,7 @@ __all__ = ["GenesisAccount", "Ledger", "LedgerParameters", "LedgerState", "NextE
 _NO_PARENT = bytes(32)
 _EPOCHS_KEPT = 64
 _EPOCHS_REMEMBERED = 4
-"""Number of recent epochs that keep their caches of leaders, certificates and validation
-results."""
+"""Number of recent epochs that keep their cached leaders, certificates and validation results."""
 _COMMITS_KEPT = 1024
 _ELECTIONS_KEPT = 64
 
@@ -230,8 +229,7 @@ class Ledger:
         return known[key]
 
     def is_root(self, block_id: BlockId) -> bool:
-        """Return whether the block closes its epoch and so is the root of the next, as genesis
-        is."""
+        """Return whether the block is the root of an epoch: genesis, or an epoch's last block."""
         return self._states[block_id].root == block_id
 
     def committed(self, block: Block) -> Committed:
@@ -533,7 +531,7 @@ def _close_epoch(state: LedgerState, root: BlockId, parameters: LedgerParameters
 
 
 def _absences(state: LedgerState, min_signed_ppm: int) -> list[tuple[int, int]]:
-    """Return the members that signed too little in this epoch, with their run of such epochs."""
+    """Return the members that signed too little in this epoch, each with its streak of epochs."""
     tally = state.tally
     before = dict(state.books.absences)
     return [
@@ -553,7 +551,7 @@ def _uptimes(state: LedgerState, parameters: LedgerParameters) -> tuple[int, ...
             uptimes[who] += (tally.attended[who] * PPM // tally.expected - uptime) * gain_ppm // PPM
         elif uptime < parameters.weights.min_uptime_ppm:
             # A validator without a vote cannot show that it is back. It counts as present until it
-            # may vote again, or else it would be shut out for good.
+            # may vote again, or else it would be excluded permanently.
             uptimes[who] -= (uptime - PPM) * gain_ppm // PPM
     return tuple(uptimes)
 

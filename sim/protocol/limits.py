@@ -262,7 +262,7 @@ class Limits:
         )
 
     def _body_fits(self, block: Block) -> bool:
-        """Return whether evidence can quote a block, whose fields an attacker may have inflated."""
+        """Return whether a block's encoded body is small enough to be quoted in evidence."""
         if self.word or block is self._last_fitting:  # All validators check the same block in turn.
             return True
         if fits := len(canonical(*block.body())) <= self._body:
@@ -290,11 +290,11 @@ class Limits:
         )
 
     def shares(self) -> PeerShares:
-        """Return new accounts of all peers for a resource with one worker."""
+        """Return a new per-peer rate limiter for a resource with one worker."""
         return PeerShares(self._identities, self.share_ppm, self.burst_ns)
 
     def shortened(self, reply: Again) -> Again:
-        """Return as much of a reply with lost messages as fits into its limit.
+        """Return a retransmission truncated to its size limit.
 
         The smallest parts go first, so that an attacker's large messages displace no others. The
         requester asks for the rest when its timer next expires.

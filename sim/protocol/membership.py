@@ -24,7 +24,7 @@ def seated(stakes: Sequence[int], weights: Sequence[int], seats: int | None) -> 
 def limit_churn(
     held: Sequence[int], target: WeightTable, limit_ppm: int, cap_ppm: int
 ) -> WeightTable:
-    """Return the weights that lie as close to `target` as a gain of `limit_ppm` in all allows.
+    """Move the weights towards `target`, with a total gain in share of at most `limit_ppm`.
 
     `held` is the weight that validators carry over from the last epoch. Those that have no weight
     in `target` leave at once, and their share goes to the others in proportion. From there, every

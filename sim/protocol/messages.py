@@ -258,7 +258,7 @@ def part_size_bytes(value: Any, sizes: Sizes) -> int:
 
 
 def _aggregate(items: tuple[Any, ...], sizes: Sizes) -> tuple[tuple[Any, ...], int]:
-    """Return the items of a list that travel, and the bytes of bitmaps that stand for the others.
+    """Return the items left after signature aggregation, and the size of the signer bitmaps.
 
     With aggregation, one of several equal messages travels, with a bitmap of all their signers.
     """
@@ -349,6 +349,7 @@ def signed_statements(message: Message) -> tuple[Statement, ...]:
 
 
 def _of(value: Any) -> tuple[Statement, ...]:
+    """Return the (signer, signed bytes, signature) of each signature in a part of a message."""
     if value is None or isinstance(value, (int, bytes)):
         return ()
     if isinstance(value, Vote):

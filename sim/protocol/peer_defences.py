@@ -1,4 +1,4 @@
-"""The order in which a busy validator serves its peers, and the terms for which it shuts them out.
+"""A validator's defences against flooding peers: weighted fair queueing and temporary bans.
 
 Both drivers use them. The state machine does not know of them.
 """
@@ -32,7 +32,7 @@ _CREDITS_PER_TIMER: Final = 4
 
 
 class PeerRanks:
-    """The standing of every peer in one epoch.
+    """Each peer's class and resource share in one epoch.
 
     A member votes. Half of its share follows its stake and the other half is the same for all, so
     no share is below half of an equal one. A candidate does not vote, but owns at least the minimum
@@ -110,7 +110,7 @@ class FairOrder:
         return not self._turns
 
     def add(self, ranks: PeerRanks, peer: ValidatorId, work: Any) -> None:
-        """Let some work wait behind the earlier work for the same peer."""
+        """Append work to a peer's queue."""
         queue = ranks.queue_of(peer)
         if queue not in self._queues:
             self._queues[queue] = deque()
@@ -123,7 +123,7 @@ class FairOrder:
         return self._queues[self._non_members[0] if owner == _NON_MEMBERS else owner][0]
 
     def charge(self, ranks: PeerRanks, work_ns: int, is_done: bool) -> None:
-        """End the turn of the `first` work, which has taken `work_ns`, and leaves if it is done."""
+        """Charge `work_ns` to the peer of the `first` work, and dequeue that work if it is done."""
         start_ns, _, owner = heappop(self._turns)
         self._earliest_ns = max(self._earliest_ns, start_ns - self._credit_ns)
         share_ppm = ranks.members_ppm.get(owner, ranks.stakeless_ppm)
@@ -159,7 +159,7 @@ class FairOrder:
 
 
 class ShutOuts:
-    """The peers that one validator does not listen to. Each further offence doubles the time."""
+    """The peers that one validator has temporarily banned. Each further offence doubles the ban."""
 
     def __init__(self, first_ns: int) -> None:
         self._first_ns = first_ns
@@ -171,7 +171,7 @@ class ShutOuts:
         return peer in self._terms and now_ns < self._terms[peer][0]
 
     def blame(self, peer: ValidatorId, now_ns: int) -> bool:
-        """Shut a peer out. Return False if it is already, since its message was then under way."""
+        """Ban a peer and return True, unless bans are off or it is banned (a message in flight)."""
         if not self._first_ns or self.holds(peer, now_ns):
             return False
         length_ns = 2 * self._terms[peer][1] if peer in self._terms else self._first_ns

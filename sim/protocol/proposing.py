@@ -20,7 +20,7 @@ from sim.protocol.types import QC, TC, Block, BlockId, Evidence, Operation, Vali
 _VERDICTS_KEPT = 64
 """Number of cached validation results. Each keeps its block in memory."""
 LATE_VOTES_PER_VOTER = 2
-"""Under leader reputation, a block credits at most so many votes of one member. With more, many
+"""Under leader reputation, a block credits at most this many votes of one member. With more, many
 small members could save up their votes, and make an honest block too large to arrive in time."""
 
 
@@ -157,7 +157,7 @@ def _has_idle_evidence(block: Block, chain: Chain) -> bool:
 
 
 def _credited_voters(chain: Chain, justify: QC) -> dict[tuple[BlockId, int], int]:
-    """Return the voters so far of each block and view whose late votes a child may still credit."""
+    """Return the credited voters of each (block, view) that accepts late votes, as bitmaps."""
     recent = chain.ledger.state(justify.block).tally.recent
     credited = {(credit.block, credit.view): credit.voters for credit in recent}
     if recent:
@@ -166,7 +166,7 @@ def _credited_voters(chain: Chain, justify: QC) -> dict[tuple[BlockId, int], int
 
 
 def make_room(chain: Chain, pool: Mempool, operation: Operation, out: list[Effect]) -> None:
-    """Free a place in a full pool of operations, if it holds one of less use than `operation`.
+    """Evict from a full pool the committed operations, or else one less useful than `operation`.
 
     Operations that never take effect would otherwise keep their places for ever.
     """

@@ -268,7 +268,7 @@ def punish_downtime(
 
 
 def _room_for_downtime(state: StakeState, most_ppm: int, parameters: StakeParameters) -> int:
-    """Return how much more stake downtime may take out of the vote."""
+    """Return how much more stake may be burned or jailed for downtime within `most_ppm`."""
     # The state does not say why a validator is in jail. Only a tombstone can rule out downtime.
     longest = NEVER if "downtime" in parameters.tombstone else NEVER - 1
     pairs = zip(state.bonded, state.jailed_until, strict=True)

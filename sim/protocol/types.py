@@ -32,8 +32,7 @@ def canonical(*parts: object) -> bytes:
 
 
 new_tuple: Final = tuple.__new__
-"""Builds a named tuple from its class and a tuple of all fields, twice as fast as the class
-does."""
+"""Builds a named tuple from its class and a tuple of all fields, twice as fast as the class."""
 
 
 _SHORT: Final = 64

@@ -124,11 +124,11 @@ class Validator:
 
     @property
     def halted(self) -> bool:
-        """Whether the validator has stopped for good because it saw two conflicting commits."""
+        """Whether the validator has stopped permanently because it saw two conflicting commits."""
         return self.chain.halted
 
     def room_for(self, timeout: Timeout) -> tuple[int, tuple[int, ...]]:
-        """Return the weight at which timeouts like this one make it act, and each signer's weight.
+        """Return the weight below which such timeouts can be batched, and the signers' weights.
 
         As long as their total weight stays below it and no other event comes between them, a driver
         may collect one such timeout of each signer, and pass them to `count_timeouts`.
@@ -136,7 +136,7 @@ class Validator:
         return self.timeouts.room_for(self, timeout)
 
     def count_timeouts(self, messages: list[TimeoutMessage]) -> list[Effect]:
-        """Count their signers' timeouts within `room_for`. The only effects are rejections."""
+        """Count a batch of timeouts that stays within `room_for`. It can only yield rejections."""
         out: list[Effect] = []
         for message in messages:
             self.timeouts.on_timeout(self, message.timeout.signer, message, out)
@@ -145,7 +145,7 @@ class Validator:
     # Messages and timers
 
     def receive(self, sender: ValidatorId, message: Message, out: list[Effect]) -> None:
-        """Hand a message whose signatures hold to its duty. The frequent kinds come first."""
+        """Dispatch a verified message to its duty. The frequent kinds come first."""
         if isinstance(message, VoteMessage):
             self.leading.on_vote(self, sender, message, out)
         elif isinstance(message, Proposal):

@@ -23,8 +23,7 @@ FARTHEST = 1 << 60
 DEEPEST = 8
 """The number of levels to which signed messages and tuples may be nested in a signed message."""
 _SHARED_PARTS = 64
-"""The most parts of a value whose signers may share a signature. It bounds the work of comparing
-an attacker's values."""
+"""The most parts of an aggregable value. It bounds the work of comparing an attacker's values."""
 
 
 class _WordFields(NamedTuple):
@@ -42,13 +41,11 @@ class Word(_WordFields):
 
     __slots__ = ()
     holds: ClassVar[Any] = bytes
-    """The type of the value: bytes, int, None, Certificate, a phase, or tuples and unions of
-    them."""
+    """The value's type: bytes, int, None, Certificate, a phase, or tuples and unions of them."""
     durable: ClassVar[bool] = True
     """Whether a validator still knows after a restart that it has sent this message."""
     counts_as: ClassVar[Phase | None] = None
-    """For a proposal, the ballot phase in which its signature also counts as a vote for the
-    block."""
+    """For a proposal, the ballot phase in which its signature also counts as a vote for it."""
     max_bytes: ClassVar[int] = 0
     """Raises the protocol's limit on the size of a signed message to this many bytes."""
 
@@ -69,8 +66,7 @@ class Ballot(Word):
     """
 
     exclusive: ClassVar[bool] = True
-    """Whether at most one block can get a certificate in a view and at a height. `explore` warns
-    if it sees two."""
+    """Whether only one block per view and height can be certified. `explore` warns of a second."""
 
 
 class BlockWord(Word):
@@ -78,8 +74,7 @@ class BlockWord(Word):
 
     holds = Block
     fresh: ClassVar[bool] = True
-    """Whether the block must be the sender's own and of the message's view. If not, it may be
-    older."""
+    """Whether the block must be the sender's own and of this view. If not, it may be older."""
 
 
 Phase: TypeAlias = type[Word]

@@ -22,9 +22,9 @@ _LOOKS_PER_AGE = 64
 
 
 def next_look_ns(since_ns: int, now_ns: int) -> int:
-    """Return when to look again for a batch that has been held up since some time.
+    """Return when to poll again for a batch that has been delayed since `since_ns`.
 
-    It is then noticed late by a sixty-fourth of its age, but by 1 ms to 50 ms.
+    The interval is a sixty-fourth of that delay, clamped to between 1 ms and 50 ms.
     """
     pause_ns = (now_ns - since_ns) // _LOOKS_PER_AGE
     return now_ns + min(max(_SHORTEST_LOOK_NS, pause_ns), _LONGEST_LOOK_NS)
@@ -63,8 +63,7 @@ class Payload(Protocol):
         """
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        """Take back references that overflowed the validator's mempool, to offer them again
-        later."""
+        """Take back references that overflowed the validator's mempool, to offer them again."""
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Mark the transactions of `block` as final. Each counts once, in whichever history."""

@@ -10,6 +10,6 @@
 - `catching_up`: the answers to such requests, and snapshots.
 - `pools`: a place in a block for evidence, late votes and stake operations.
 
-Each duty keeps its own state, and is given the `Validator` as `core` to reach the others.
+Each duty keeps its own state, and is given the `Validator` to reach the others.
 `sim/docs/model/liveness.md` argues why every wait ends.
 """

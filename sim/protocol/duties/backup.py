@@ -1,4 +1,4 @@
-"""Keep a faulty leader from spoiling the turn of the leader before it, or of the one after it.
+"""Stop a faulty leader from making the previous or the next leader's view fail.
 
 Leader reputation blames the leader of a skipped view, so no other leader may be able to cause that.
 As in MonadBFT (Jalalzai et al., arXiv:2502.20692), a vote goes to the block's proposer as well as
@@ -29,16 +29,16 @@ if TYPE_CHECKING:
 BACKUP_TIMER: Final = "backup"
 """The purpose of the timer after which a validator makes up for a leader's silence."""
 WAITS_PER_TIMER: Final = 3
-"""A view's timer is divided into so many waits. Each should be longer than a calm view."""
+"""The number of waits in one view timer. Each should be longer than a fault-free view."""
 SHORT_WAITS_PER_TIMER: Final = 12
 """The wait before a QC is passed on. It only keeps a validator that is catching up from sending
 one for every view that it passes."""
 _COPIES: Final = 4
-"""If a quorum holds a certified block, a member that may lack it gets about so many copies."""
+"""The expected copies of a certified block sent to a non-signer, if a quorum holds the block."""
 
 
 class Backup:
-    """What a validator has done in its latest views to get the next certificate."""
+    """The fallback by which a validator fetches or forwards a QC when a leader is silent."""
 
     def __init__(self) -> None:
         self._voted: Block | None = None
@@ -46,14 +46,14 @@ class Backup:
         self._entered_ns = 0
 
     def on_entered(self, validator: Validator, out: list[Effect], *, by_qc: bool) -> None:
-        """Wait briefly for another leader's proposal, in a view that a QC has begun."""
+        """Start a short timer for another leader's proposal, if a QC began the view."""
         self._entered_ns = validator.now_ns
         view = validator.view
         if by_qc and view not in validator.voting.proposals and not validator.leads(view):
             _set_timer(validator, _timer_part_ns(validator, SHORT_WAITS_PER_TIMER), out)
 
     def on_voted(self, validator: Validator, block: Block, out: list[Effect]) -> None:
-        """Wait for the next proposal, but leave one wait of the view's timer to get the QC."""
+        """Start the timer for the next proposal, leaving time in the view to request the QC."""
         self._voted = block
         wait_ns = _timer_part_ns(validator, WAITS_PER_TIMER)
         latest_ns = self._entered_ns + validator.pacemaker.delay_ns() - wait_ns

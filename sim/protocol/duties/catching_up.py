@@ -1,4 +1,4 @@
-"""Answer peers' requests for certificates, blocks and snapshots, and take in their answers.
+"""Serve peers' requests for certificates, blocks and snapshots, and process their responses.
 
 `fetching` decides which peers are asked. A peer's answer leads to further requests only to that
 peer, so that a false answer costs no other peer its turn.
@@ -154,7 +154,7 @@ def _store_blocks(
 def _follow_up(
     validator: Validator, event: BlocksReceived, request: PendingFetch, out: list[Effect]
 ) -> None:
-    """Request what a valid answer without new blocks has left out, if anything."""
+    """After a valid response without new blocks, retry at another height or release the peer."""
     sender = event.sender
     blocks = event.response.blocks
     is_empty = not blocks and event.response.proof is None
@@ -197,7 +197,7 @@ def _search_fork_point(
 def on_state_sync(
     validator: Validator, sender: ValidatorId, message: StateSyncMessage, out: list[Effect]
 ) -> None:
-    """Pass on a message of state sync, and continue from a snapshot once it is complete."""
+    """Handle a state sync message, and install the snapshot once it is complete."""
     chain = validator.chain
     source = ChainSource(chain)
     fetched = validator.state_sync.receive(source, sender, message, validator.now_ns, out)

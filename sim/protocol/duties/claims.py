@@ -59,13 +59,13 @@ def is_open(validator: Validator, claim: Claim) -> bool:
 
 
 def needs_no_block(validator: Validator, ref: CertificateRef) -> bool:
-    """Return whether a certificate alone settles a claim."""
+    """Return whether catching up to `ref` takes only a certificate, and no block download."""
     tree = validator.chain.tree
     return ref.epoch == validator.epoch and (ref.block == ANYTHING or ref.block in tree)
 
 
 def is_near(validator: Validator, ref: CertificateRef) -> bool:
-    """Return whether the answer to a claim holds at most a few blocks."""
+    """Return whether fetching what a peer claims to hold takes at most a few blocks."""
     if ref.epoch == validator.epoch:
         # A view adds at most one block to a branch, so a few views mean a few blocks. Any number of
         # views is near if the answer is a certificate alone.

@@ -1,4 +1,4 @@
-"""Pass from one epoch to the next, and deal with peers that are in another one.
+"""Epoch changes, and the handling of peers that are in an earlier or a later epoch.
 
 An epoch proof shows that the last block of an epoch was committed. That block is the root of the
 next epoch.
@@ -28,8 +28,7 @@ if TYPE_CHECKING:
     from sim.protocol.validator import Validator
 
 EARLY_MESSAGES: Final = 8
-"""Number of messages of the next epoch that are kept per sender until this epoch's proof
-arrives."""
+"""Number of next-epoch messages buffered per sender until this epoch's proof arrives."""
 
 
 class Epochs:
@@ -179,7 +178,7 @@ class Epochs:
 
 
 def _may_have_a_seat(validator: Validator, peer: ValidatorId) -> bool:
-    """Return whether a peer votes or owns the minimum stake, which bounds the number of such."""
+    """Return whether a peer is a member or owns the minimum stake, which limits Sybils."""
     stake = validator.final_state().books.stake
     if not 0 <= peer < len(stake.bonded):
         return False

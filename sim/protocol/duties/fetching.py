@@ -9,7 +9,7 @@ peers that were asked have more weight than the faulty validators can have. That
 answers, which cost a downlink as much as one proposal costs the uplink of a leader.
 
 **Far claims** have large answers, so the validator asks one source at a time, and draws it by
-weight for each answer. If an answer is overdue, it draws a further source. Its patience follows the
+weight for each answer. If an answer is overdue, it draws a further source. Its timeout follows the
 fastest recent answer. The draw is only among the peers that have claimed so far, which may all be
 faulty, and a source that was overdue can be drawn again if it repeats its claim.
 
@@ -50,7 +50,7 @@ TICKS_PER_TIMER: Final = 8
 _TIMEOUT_IN_RESPONSES: Final = 3
 """A source may take this many times as long as the fastest answer since one was overdue."""
 _TIMEOUT_BACKOFF: Final = 4
-"""The factor by which an overdue answer lengthens the patience."""
+"""The factor by which an overdue response lengthens the timeout."""
 
 
 class PendingFetch(NamedTuple):
@@ -127,7 +127,7 @@ class Fetching:
         self.on_claim(validator, peer, ref, out)
 
     def on_tick(self, validator: Validator, out: list[Effect]) -> None:
-        """Serve the claims, and keep ticking while a near claimant has not had its turn."""
+        """Request what peers claim to hold, and tick again while a near claim is unrequested."""
         self._is_ticking = False
         self._serve_near(validator, out)
         self._serve_far(validator, out)
@@ -143,7 +143,7 @@ class Fetching:
         out.append(SetTimer((0, 0, FETCH_TIMER), _tick_ns(validator)))
 
     def _claimants(self, validator: Validator, *, near: bool) -> list[ValidatorId]:
-        """Forget the claims that are no longer open, and return the near or the far claimants."""
+        """Drop stale claims, and return the peers that are slightly ahead if `near`, else far."""
         self.claims = {peer: each for peer, each in self.claims.items() if is_open(validator, each)}
         return [peer for peer, each in self.claims.items() if is_near(validator, each.ref) == near]
 
@@ -168,7 +168,7 @@ class Fetching:
             self.ask_now(validator, peer, out)
 
     def ask_now(self, validator: Validator, peer: ValidatorId, out: list[Effect]) -> None:
-        """Ask a peer for its claim, if that is near and the peer has not been asked for it."""
+        """Request the certificate or blocks of a peer's near claim, unless already requested."""
         claim = self.claims.get(peer)
         if claim is None or claim.asked_ns is not None or not is_near(validator, claim.ref):
             return
@@ -215,7 +215,7 @@ class Fetching:
         out.append(RequestBlocks(peer, wanted, above, validator.epoch))
 
     def pop_request(self, peer: ValidatorId, response: BlocksResponse) -> PendingFetch | None:
-        """Return the request that a response answers, or None if it is unasked or a duplicate."""
+        """Pop the request that a response matches; None if unsolicited or repeated."""
         request = self._requests.get(peer)
         if request is None or (
             response.blocks and response.blocks[0].height != request.above_height + 1
@@ -228,7 +228,7 @@ class Fetching:
     # Far claims
 
     def is_far_behind(self, validator: Validator) -> bool:
-        """Return whether so much weight claims to be far ahead that an honest validator is."""
+        """Return whether the peers that claim to be far ahead must include an honest one."""
         far = self._claimants(validator, near=False) if self.claims else []
         # A peer that is only polled has claimed nothing. If it counted, a validator that is up to
         # date could take itself to be behind, and withhold its timeouts.
@@ -236,12 +236,12 @@ class Fetching:
         return sum([weight_of(validator, peer) for peer in stated]) > validator.chain.epoch.join
 
     def _serve_far(self, validator: Validator, out: list[Effect]) -> None:
-        """Draw a source among the far claimants, unless the download has one."""
+        """Start a download from a random peer that claims to be far ahead, unless one runs."""
         if self._source is not None:
             return
         if (validator.epoch, validator.view) != self._position:
             # The validator has moved on without a source, so this is a new download. False claims
-            # may have made it patient in order to delay this one.
+            # may have inflated the timeout in order to delay this one.
             self._timeout_ns = _tick_ns(validator)
         if far := self._claimants(validator, near=False):
             source = _sample_peer(validator, far)
@@ -258,9 +258,9 @@ class Fetching:
         out.append(SetTimer((0, 0, SOURCE_TIMER), self._timeout_ns))
 
     def on_overdue(self, validator: Validator, out: list[Effect]) -> None:
-        """Draw a further source. The answer of the last one is still accepted.
+        """Switch the download to another peer. The last one's late response is still accepted.
 
-        The patience grows, since the cause may be this validator's own link, which each further
+        The timeout grows, since the cause may be this validator's own link, which each further
         answer would have to share.
         """
         if self._source is not None:
@@ -293,7 +293,7 @@ class Fetching:
         self._download_from(validator, _sample_peer(validator, peers), above, out)
 
     def release_peer(self, validator: Validator, peer: ValidatorId, out: list[Effect]) -> None:
-        """Note that `peer` has nothing more to give. If it is the source, draw the next."""
+        """If the download comes from `peer`, which has no more blocks, move on to another peer."""
         if peer == self._source:
             # The source's claim is forgotten, so that it is not drawn again unless it claims anew.
             # Any other peer's answer leaves the download as it is.

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from sim.protocol.validator import Validator
 
 _TIMEOUTS_BEFORE_LEAN_BLOCKS: Final = 2
-"""After so many timeouts without a commit, a block leaves out late votes and stake operations.
+"""After this many timeouts without a commit, a block leaves out late votes and stake operations.
 Attackers with many seats can supply so many of them that no block arrives in time."""
 
 
@@ -100,7 +100,7 @@ class Leading:
                 accuse(validator, evidence, out, gossip=True)
 
     def _reserve_qc(self, validator: Validator, qc: QC, out: list[Effect]) -> None:
-        """Keep the QC of an own block, and send it to those who have asked for it already."""
+        """Hold the QC of this validator's block in reserve, or send it if voters have asked."""
         requesters = self._requesters.pop(qc.block, {})
         if not requesters:
             self._in_reserve[qc.block] = qc
@@ -113,7 +113,7 @@ class Leading:
     def release(
         self, validator: Validator, requester: ValidatorId, block: BlockId, out: list[Effect]
     ) -> None:
-        """Act on the QC of an own block, which a voter has not got from the next leader."""
+        """Process the reserved QC that a voter requests, or queue the voter until the QC forms."""
         qc = self._in_reserve.pop(block, None)
         if validator.chain.certificate(block) is not None:
             return

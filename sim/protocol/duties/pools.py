@@ -86,7 +86,7 @@ def _replaces(validator: Validator, operation: Operation) -> bool:
 
 
 def submit(validator: Validator, operation: Operation, out: list[Effect]) -> None:
-    """Send an operation of this validator's operator to all."""
+    """Broadcast a stake operation that this validator's operator has submitted."""
     if validator.parameters.ask_to_return and operation.validator == validator.me:
         # The operator does not know which nonces the requests to return have used.
         queued = [nonce + 1 for who, nonce in validator.pool.operations if who == validator.me]
@@ -96,7 +96,7 @@ def submit(validator: Validator, operation: Operation, out: list[Effect]) -> Non
 
 
 def ask_to_return(validator: Validator, out: list[Effect]) -> None:
-    """Ask to leave the jail, if this validator is in it and has served its term."""
+    """Broadcast an unjail operation if this validator is jailed and has served its term."""
     if not validator.parameters.ask_to_return:
         return
     nonce = validator.final_state().books.nonces[validator.me]

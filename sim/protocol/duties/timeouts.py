@@ -1,4 +1,4 @@
-"""End a view that has failed: send, count and join timeouts, and act on their certificate.
+"""View changes: send, count and join timeouts, and process timeout certificates.
 
 Three rules bring honest validators back into one view:
 
@@ -165,7 +165,7 @@ class Timeouts:
         validator.enter(tc.view + 1, "timeout", out)
 
     def room_for(self, validator: Validator, timeout: Timeout) -> tuple[int, tuple[int, ...]]:
-        """Return the weight at which timeouts like this one cause an action; see `Validator`."""
+        """Return the weight below which such timeouts can be batched, and the signers' weights."""
         chain = validator.chain
         view = timeout.view
         epoch = chain.epoch

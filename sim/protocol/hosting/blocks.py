@@ -85,7 +85,7 @@ class BlockStore:
         return first
 
     def certify(self, certificate: Certificate, now_ns: int) -> bool:
-        """Return whether a certificate is news to this store, which needs none."""
+        """Ignore a certificate and return False. Only the store of a DAG keeps certificates."""
         return False
 
     def add(self, blocks: tuple[Block, ...], now_ns: int) -> None:
@@ -227,7 +227,7 @@ class BlockStore:
             self.lowest_height = max(self.lowest_height, oldest.height + 1)
 
     def _within_quota(self, blocks: dict[BlockId, Block]) -> dict[BlockId, Block]:
-        """Return the lowest blocks of each proposer, without the descendants of any other block.
+        """Return each proposer's lowest blocks up to a quota, minus descendants of the excess.
 
         Otherwise an attacker could fill the store with a chain of its own proposals. A lagging
         validator may need `kept` blocks of one honest proposer.

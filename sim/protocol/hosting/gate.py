@@ -3,8 +3,7 @@
 A message is accepted or rejected in its entirety. The result depends only on the message and the
 protocol, so it is computed once for all receivers.
 
-A word is a signed message, a slot is its (phase, view, height), and a tally holds the words of a
-slot.
+A slot is the (phase, view, height) of a signed message, and a tally holds a slot's messages.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The waits of a protocol written as `Rules` for a batch of its own clients, or of any gateway.
+"""Track the batches that an idle `Rules` validator waits for: its own, or any gateway's.
 
 The driver says when the batch is ready. If it cannot foresee that, the validator polls.
 """
@@ -20,7 +20,7 @@ LANE_POLL = "(lane)"
 _SHORTEST_PAUSE_NS: Final = 5_000_000
 _LONGEST_PAUSE_NS: Final = 80_000_000
 _PAUSES_PER_STALL: Final = 64
-"""A pause is this part of the time without a commit, as each look at a long backlog is slow."""
+"""The poll interval is the time since the last commit over this, as scanning a backlog is slow."""
 
 
 class IdleLane:
@@ -58,12 +58,12 @@ class IdleLane:
         out.append(RequestPayload((), AWAITED_ANY_BATCH, None, self._next_tx))
 
     def on_batch(self, first: int) -> None:
-        """Note that the batch that begins with transaction `first` is here."""
+        """Stop waiting for an own batch, now that the one from transaction `first` is here."""
         if self.lacks(first):
             self._first = FARTHEST
 
     def forget(self) -> None:
-        """End both waits, so that the next query looks again."""
+        """Stop waiting for any batch, so that the next query asks the driver again."""
         self._first = FARTHEST
         self._next_tx = ()
 
@@ -72,7 +72,7 @@ class IdleLane:
         return answered_ns == self._asked_ns
 
     def pause_ns(self, committed: int, now_ns: int) -> int:
-        """Return the time until the next poll of a validator with so many final blocks."""
+        """Return the delay of the next poll, which grows while `committed` stays the same."""
         if committed != self._committed:
             self._committed = committed
             self._committed_ns = now_ns

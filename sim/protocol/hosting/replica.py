@@ -2,9 +2,7 @@
 
 It does the work that all protocols need, so that their authors need not: it validates messages,
 signs at most one message (a `Word`) per phase, view and height, runs timers, survives restarts,
-fills blocks with transactions, and requests lost messages again.
-
-A replica is also called a core: a validator's state machine, without clock or network.
+fills blocks with transactions, and requests lost messages again. It has no clock or network.
 """
 
 from __future__ import annotations
@@ -63,8 +61,7 @@ from sim.protocol.words import (
 )
 
 REPAIR: Final = "(repair)"
-"""The timer on which a validator asks its peers for lost messages, if it has not committed
-since."""
+"""The timer for requesting lost messages, if nothing was committed since it was set."""
 _PACE: Final = "(pace)"
 _POLL: Final = "(poll)"
 _POLLS_PER_TIMER: Final = 8
@@ -95,8 +92,7 @@ class Replica:
         self.parameters = parameters
         self.electorate = electorate
         self.epoch = 0
-        """The height that the rules have entered, in protocols whose views restart at each
-        height."""
+        """The height that the rules have entered, if views restart at each height."""
         self.view = 0
         self.halted = False
         self.committed = 0
@@ -248,7 +244,7 @@ class Replica:
         return f"{place} and has received {', '.join(heard) or 'nothing'}; {quorum}"
 
     def _concerns_only_lanes(self, event: Event) -> bool:
-        """Return whether `upon` can do nothing about an event that has been taken in."""
+        """Return whether an event concerns only batch dissemination, so `upon` can be skipped."""
         if self._upon_waits:
             return False
         if not isinstance(event, MessageReceived):
@@ -324,8 +320,7 @@ class Replica:
         return True
 
     def spoke(self, phase: Phase, view: int, height: int = 0) -> bool:
-        """Return whether this validator has already signed a message for this phase, view and
-        height.
+        """Return whether this validator has signed a message for this phase, view and height.
 
         The result is also True for views so old that their record has been pruned, and at heights
         at which it is not in the validator set.
@@ -397,7 +392,7 @@ class Replica:
         self._out.append(RequestPayload((), 0, None, None, self.blocks.tip.next_tx))
 
     def _first_open_tx(self, next_tx: tuple[int, ...]) -> tuple[int, ...]:
-        """Return where the transactions of a block continue, given those of its first parent."""
+        """Return each gateway's first transaction for a block whose parent ends at `next_tx`."""
         if self.chained:
             return next_tx
         # After a snapshot, the parent may be another validator's block.
@@ -462,7 +457,7 @@ class Replica:
         return refs
 
     def has_watched(self) -> bool:
-        """Return whether `waiting` has asked for transactions, which it does not propose."""
+        """Return whether `waiting` has ever polled for transactions, to watch the leader."""
         return self._polls > 0
 
     def waiting(self) -> PayloadRef | None:
@@ -626,7 +621,7 @@ class Replica:
         return self.state_sync.offer_if_pruned(source, self._sender, 0, height, self._out)
 
     def _on_state_sync(self, message: StateSyncMessage) -> bool:
-        """Pass on a message of state sync. Return whether a snapshot has been installed."""
+        """Handle a state sync message, and return whether it installed a snapshot."""
         out = self._out
         now_ns = self._now_ns
         fetched = self.state_sync.receive(self._sync_source(), self._sender, message, now_ns, out)
@@ -827,8 +822,7 @@ class Replica:
         self.rules.restart()
 
     def _request_lost_messages(self) -> None:
-        """If stalled, ask each peer for the messages that it signed, and two peers for all that
-        they have received."""
+        """If stalled, ask each peer for its own messages, and two peers for all that they hold."""
         self._start_timer(REPAIR, None, self.patience(self._stalls - 1))
         self._asked.clear()
         self._awaited.clear()

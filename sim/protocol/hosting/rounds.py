@@ -29,7 +29,7 @@ _LINKS_KEPT: Final = 32
 
 
 class Ancestry:
-    """What follows from a block and its parents. It is computed once for all validators."""
+    """A DAG block's parent links and whether they are valid, computed once for all validators."""
 
     __slots__ = ("derived", "first", "named", "previous", "well_formed")
 
@@ -132,7 +132,7 @@ class RoundStore(BlockStore):
         return self._rounds.get(view, _EMPTY)
 
     def links(self, block: Block) -> Ancestry:
-        """Return the links of a held block above the last committed leader's round."""
+        """Return the cached parent links of a held block above the last committed leader."""
         shared = self._electorate.links
         known: Ancestry | None = shared.get(block.id)
         if known is None:
@@ -291,7 +291,7 @@ class RoundStore(BlockStore):
         return block.id in self.round(block.view).certificates
 
     def _next_tx(self, block: Block) -> tuple[int, ...]:
-        """Return where the transactions continue after a block. Only its proposer needs that."""
+        """Return each gateway's next transaction after a block. Only its proposer needs that."""
         parent = self.held.get(block.parent) if block.proposer == self._me else None
         next_tx = self.tip.final_tx if parent is None else parent.next_tx
         if block.proposer != self._me or not block.payload:

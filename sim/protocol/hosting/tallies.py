@@ -1,4 +1,4 @@
-"""The signed messages (words) that one validator has received, counted by phase, view and height.
+"""The signed messages that one validator has received, counted by phase, view and height.
 
 A `Word` is one signed message, and a slot is its (phase, view, height). This module forms
 certificates, bounds what is kept, and works out what a peer is missing.
@@ -35,8 +35,7 @@ class Tally:
         self.shared = shared
         """Whether other validators hold this object too, so that it is copied before a change."""
         self.closed = False
-        """Whether further messages are ignored, because they are ballots and a quorum has
-        agreed."""
+        """Whether further messages are ignored, because a quorum of ballots has agreed."""
         self.eager = False
         self.quorum = 0
         """The quorum weight. It is set on first use, as is `eager`, which says whether the rules
@@ -102,8 +101,7 @@ _NOTHING: Final = Tally()
 
 
 class Tallies:
-    """All signed messages and certificates that a validator has received. The caller validates
-    them."""
+    """A validator's received messages and certificates, which the caller has validated."""
 
     def __init__(self, electorate: Electorate, *, chained: bool) -> None:
         self.slots: dict[Slot, Tally] = {}
@@ -206,8 +204,7 @@ class Tallies:
     # Counting
 
     def age(self, view: int, height: int) -> int:
-        """Return by how much a signed message of this view and height precedes the last final
-        block.
+        """Return how far a message of this view and height lies behind the last final block.
 
         The distance is in heights if the message has a height and the blocks form a chain, and
         otherwise in views.

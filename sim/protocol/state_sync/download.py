@@ -6,7 +6,7 @@ epochs with their proofs, and the ledger's state at the newest checkpoint. The l
 first, so that the checkpoint is still recent when the download ends.
 
 A peer that sends a false chunk is not asked again. The chunk of a silent peer is requested from
-another one after `patience_ns`. Either way, a faulty peer only costs time.
+another one after a timeout. Either way, a faulty peer only costs time.
 """
 
 from __future__ import annotations
@@ -40,9 +40,9 @@ from sim.protocol.types import QC, Block, EpochParameters, ValidatorId, digest
 TIMER = "(download)"
 """The purpose of the timer on which a download checks for silent peers."""
 _RETRY_AFTER_TIMEOUTS: Final = 8
-"""A silent peer is asked again after this many times the patience."""
+"""A silent peer is asked again after this many timeouts."""
 _MAX_BACKOFF: Final = 64
-"""The patience doubles while no peer answers in time, up to this multiple of its first value."""
+"""The timeout doubles while no peer responds in time, up to this multiple of its first value."""
 
 
 class FetchedSnapshot(NamedTuple):
@@ -100,7 +100,7 @@ class Download:
     def on_offer(
         self, peer: ValidatorId, offer: SnapshotOffer, now_ns: int, out: list[Effect]
     ) -> None:
-        """Note a peer's offer, which replaces its earlier one, and request what is believed now."""
+        """Store a peer's latest snapshot offer, and request the chunks that are now trusted."""
         if peer in self._banned:
             return
         self._offers[peer] = offer
@@ -263,7 +263,7 @@ class Download:
             self._offers[peer] = offer._replace(epochs=(), checkpoints=())
 
     def _verify_epochs(self, out: list[Effect]) -> None:
-        """Walk the chain of epochs as far as they have arrived."""
+        """Verify the received epochs in order, and advance the trusted epoch as far as possible."""
         while self._epochs:
             trusted = self._trusted
             self._epochs = {n: each for n, each in self._epochs.items() if n > trusted.epoch}
@@ -282,7 +282,7 @@ class Download:
             self._target = None
 
     def _ban_peer(self, peer: ValidatorId, reason: str, out: list[Effect]) -> None:
-        """Ask a peer nothing more. Its offer still counts: it is only believed with others."""
+        """Stop requesting chunks from a peer. Its offer stays, since none is trusted alone."""
         out.append(Rejected(peer, "chunk", reason))
         self._banned.add(peer)
         for known in (self._idle, self.asked, self._silent):

@@ -1,7 +1,7 @@
-"""Decide which of the peers' claims about epochs and snapshots to believe.
+"""Decide which of the peers' claims about epochs and snapshots to trust.
 
 A block's id does not cover the state after it, so a certificate does not authenticate that state.
-A digest is therefore believed once members of the last verified epoch with enough weight have
+A digest is therefore trusted once members of the last verified epoch with enough weight have
 offered it, as in PBFT's state transfer (Castro and Liskov, OSDI 1999, section 4.3).
 """
 
@@ -18,7 +18,7 @@ Offers: TypeAlias = dict[ValidatorId, SnapshotOffer]
 
 
 def vouching_weight(epoch: EpochParameters) -> int:
-    """Return the weight that must make the same claim before it is believed.
+    """Return the weight that must make the same claim before it is trusted.
 
     This is the overlap of two quorums, 2Q - W. Attackers with that weight can fork the chain
     anyway, and of the quorum that committed a block, at least that weight is neither down nor
@@ -51,13 +51,13 @@ def listed_epoch(offer: SnapshotOffer, number: int) -> bytes | None:
 
 
 def epoch_digest(offers: Offers, number: int, epoch: EpochParameters) -> bytes | None:
-    """Return the believed digest of the parameters of epoch `number`, if there is one."""
+    """Return the trusted digest of the parameters of epoch `number`, if there is one."""
     claims = ((peer, listed_epoch(offer, number)) for peer, offer in offers.items())
     return next(filter(None, trusted_claims(claims, epoch)), None)
 
 
 def next_epoch(offers: Offers, epoch: EpochParameters) -> int | None:
-    """Return the first epoch after `epoch` whose digest is believed, if any.
+    """Return the first epoch after `epoch` whose digest is trusted, if any.
 
     That is the directly following one, unless the peers have pruned its proof too.
     """
@@ -67,7 +67,7 @@ def next_epoch(offers: Offers, epoch: EpochParameters) -> int | None:
 
 
 def checkpoints(offers: Offers, epoch: EpochParameters) -> list[Checkpoint]:
-    """Return the believed checkpoints of an epoch."""
+    """Return the trusted checkpoints of an epoch."""
     claims = ((peer, each) for peer, offer in offers.items() for each in offer.checkpoints)
     trusted = trusted_claims(claims, epoch)
     return [each for each in trusted if each.epoch == epoch.epoch and each.chunks]

@@ -20,8 +20,7 @@ PROVIDERS = ("aws", "az")
 """Providers that plans are written for."""
 PAIRED = "the region that Azure has paired with it"
 RESERVED_ADDRESSES = 5
-"""Addresses reserved per subnet (AWS VPC user guide, "Subnet CIDR blocks"; Azure "Virtual network
-FAQ")."""
+"""Addresses reserved per subnet (AWS VPC, "Subnet CIDR blocks"; Azure, "Virtual network FAQ")."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,8 +81,7 @@ class Site:
         return partition_of(self.region)
 
     def subnets(self) -> tuple[Subnet, ...]:
-        """Return one subnet per zone. Validators are spread evenly, with extras in the first
-        zones."""
+        """Return one subnet per zone, with validators spread evenly and extras in the first."""
         bits = max(0, (self.zones - 1).bit_length())
         blocks = list(ipaddress.IPv4Network(self.block).subnets(prefixlen_diff=bits))
         each, rest = divmod(self.validators, self.zones)
@@ -133,8 +131,7 @@ class CloudDeployment:
         return list(dict.fromkeys(found))
 
     def visitors(self) -> list[tuple[str, str, int]]:
-        """Return (kind of client, network, port) for all allowed inbound traffic but
-        validators'."""
+        """Return (client kind, network, port) for all allowed ingress except from validators."""
         ports = self.clouds.ports
         doors = {
             "agents": ports.agents,
@@ -159,7 +156,7 @@ class CloudDeployment:
         return sum(map(site.tunnels_to, self.tunnelled(site)))
 
     def as_number(self, site: Site) -> int:
-        """Return the number by which a site's tunnels are known in BGP. Each site has its own."""
+        """Return the private BGP autonomous system number of a site, which is unique to it."""
         return _FIRST_PRIVATE_AS + [each.region for each in self.sites].index(site.region)
 
     def gateway_block(self, site: Site) -> ipaddress.IPv4Network:

@@ -1,7 +1,7 @@
-"""What providers sell and allow: classes of volumes, tunnels, and the limits of a machine.
+"""Cloud providers' volume classes, VPN tunnel capacities and instance limits.
 
 The figures are in `data/limits.csv` and `data/volumes.csv`, with their sources. Runs do not apply
-them. Plans keep to them, and the bill and the exported plans buy by them.
+them. Plans respect them, and cost estimates and exported plans size their resources by them.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def _read_csv(table: str, provider: str) -> list[dict[str, str]]:
 def provider_limit(place: str, name: str, vcpus: float = inf) -> float:
     """Return a limit of a provider or of one of its regions, or infinity if none is known.
 
-    If it grows with the size of a machine, it is that for so many `vcpus`, or else the highest.
+    If it grows with the size of a machine, return the limit for `vcpus`, by default the highest.
     """
     rows = (row for row in _read_csv("limits.csv", place.partition(":")[0]) if row["limit"] == name)
     values = (float(row["value"]) for row in rows if int(row["least_vcpus"] or 0) <= vcpus)
@@ -64,7 +64,7 @@ def most_volumes(machine: Machine) -> float:
 
 
 def volumes_for(place: str, gib: int, bytes_per_s: float = 0) -> Volumes:
-    """Return the fewest volumes that together have a size and a speed, of the smallest class."""
+    """Return the fewest volumes that provide a capacity and throughput, of the smallest class."""
     found = []
     for row in _read_csv("volumes.csv", place.partition(":")[0]):
         fastest = int(row["most_bytes_per_s"])
@@ -112,7 +112,7 @@ def tunnel_units(rates: RegionRates) -> dict[str, int]:
 
 
 def needs_transit(region: str, tunnels: int, bits_per_s: float) -> bool:
-    """Return whether a region's tunnels, which carry so much together, need a transit gateway.
+    """Return whether the number or total traffic of a region's tunnels needs a transit gateway.
 
     A virtual private gateway of AWS is free, but all its tunnels share the bandwidth of one.
     """

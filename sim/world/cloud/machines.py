@@ -195,7 +195,7 @@ def own_types(source: MachineTable) -> dict[str, Machine]:
 
 @remembered
 def read_types(source: MachineTable) -> tuple[dict[str, Machine], tuple[str, ...]]:
-    """Return `own_types`, and the account of what was read."""
+    """Return the machine types of a user's table by name, and a summary of how it was read."""
     table = read_table(source, _ROLES)
     name_column = type_column(table, "name") or table.need("name")
     counts = processors(table, 100_000)

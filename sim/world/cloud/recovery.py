@@ -1,4 +1,4 @@
-"""Estimate disaster recovery by drawing its stages, from a loss of validators to the next commit.
+"""Estimate disaster recovery by sampling its stages, from an outage to the next commit.
 
 If the remaining weight is a quorum, consensus recovers by itself: the views of lost leaders time
 out until two blocks are certified in consecutive views. Otherwise the chain stalls until the

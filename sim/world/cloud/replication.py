@@ -15,8 +15,7 @@ Marks = TypeVar("Marks")
 
 @dataclass(frozen=True, slots=True)
 class ReplicatedRecord(Generic[Marks]):
-    """Data written at `written_ns`. `marks` is what a standby that has it knows about the
-    region."""
+    """Data written at `written_ns`. `marks` is what it tells a standby about the region."""
 
     written_ns: int
     size_bytes: int
@@ -61,8 +60,7 @@ class Stream(Generic[Marks]):
         """The bytes written and the bytes arrived since the last `drain`."""
 
     def write(self, record: ReplicatedRecord[Marks]) -> None:
-        """Append a record, which must have at least 1 byte and not be older than the previous
-        one."""
+        """Append a record, which must have at least 1 byte and be no older than the last."""
         self.waiting.append((record, record.size_bytes))
         self.waiting_bytes += record.size_bytes
         self.written_bytes += record.size_bytes

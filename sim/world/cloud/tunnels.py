@@ -36,7 +36,7 @@ class Tunnel:
     waited_ns: int = 0
 
     def carry(self, size_bytes: int, span_ns: int) -> None:
-        """Pass a step of length `span_ns`, during which `size_bytes` entered the tunnel."""
+        """Advance the backlog and counters by a step of `span_ns` in which `size_bytes` entered."""
         packets = -(-size_bytes // SEGMENT_BYTES)
         self.packets += packets
         self.waited_ns += packets * self.backlog_ns

@@ -45,8 +45,7 @@ class PolicyError(ValueError):
 
 
 class Decision(NamedTuple):
-    """An access decision. `policies` has the ids of the deciding policies, and is empty if none
-    matched."""
+    """An access decision, with the ids of the deciding `policies`, if any matched."""
 
     allowed: bool
     policies: tuple[str, ...]
@@ -85,8 +84,7 @@ class AccessController:
         self.principals: dict[str, Principal] = {}
         self._cache: dict[tuple[str, str, str], Decision] = {}
         self.stale_allows = 0
-        """The number of actions allowed from the cache that the policies would have denied by
-        then."""
+        """The number of actions allowed from the cache that the policies would have denied."""
         self._revoked_ns: dict[str, int] = {}
 
     # Principals, roles, sessions
@@ -255,8 +253,7 @@ class AccessController:
                 principal.used[role, action] = now_ns
 
     def unused(self) -> list[tuple[str, str, str]]:
-        """Return the permissions that were granted but never used, as sorted (principal, role,
-        action).
+        """Return the granted but unused permissions, as sorted (principal, role, action).
 
         The action "*" means that no action of the role was used, so the role could be removed.
         """

@@ -47,8 +47,7 @@ class Outcome(IntEnum):
 
 
 class AuditRecord(NamedTuple):
-    """One log entry. `acts` is the number of actions that it represents, since some are
-    aggregated."""
+    """One log entry. `acts` is the number of actions that it aggregates."""
 
     sequence: int
     time_ns: int
@@ -196,8 +195,7 @@ class AuditLogger:
     def tally(
         self, time_ns: int, principal_class: str, action: str, policy: str = "", *, count: int = 1
     ) -> None:
-        """Count actions allowed from the cache. `flush` writes one record per class, action and
-        second."""
+        """Count actions allowed from the cache, for `flush` to log per class, action and second."""
         key = (time_ns // SECOND_NS, principal_class, action, policy)
         self._tallies[key] = self._tallies.get(key, 0) + count
 

@@ -15,8 +15,7 @@ NOTIFY_WITHIN_NS = 72 * 3_600_000_000_000
 
 @dataclass(slots=True)
 class RegisteredBreach:
-    """One breach. Its deadline runs from `aware_ns`; if `high_risk`, subjects must be notified
-    too."""
+    """One breach. Its deadline runs from `aware_ns`. If `high_risk`, subjects need notice too."""
 
     number: int
     occurred_ns: int
@@ -33,8 +32,7 @@ class RegisteredBreach:
 
 
 class BreachRegister:
-    """All breaches in order of awareness. Every entry and notification is also logged in
-    `audit`."""
+    """All breaches in order of awareness. Entries and notifications are also logged in `audit`."""
 
     def __init__(self, audit: AuditLogger) -> None:
         self.audit = audit

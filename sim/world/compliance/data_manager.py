@@ -329,8 +329,7 @@ class DataManager:
         return len(there)
 
     def expire(self, replica: str, now_ns: int) -> int:
-        """Delete one replica's rows that are past retention and not on hold; return their
-        number."""
+        """Delete a replica's rows that are past retention and not on hold; return how many."""
         limit = self.settings.retention_ns
         if not limit:
             return 0

@@ -42,7 +42,6 @@ class KeyBackups:
         return None
 
     def until_ns(self, token: str, now_ns: int) -> int:
-        """Return when the last snapshot with a subject's key expires, or `now_ns` if none has
-        it."""
+        """Return when the last snapshot with a subject's key expires, or else `now_ns`."""
         ends = [s.expires_ns for s in self.snapshots if token in s.keys]
         return max([now_ns, *ends])

@@ -94,8 +94,7 @@ class MerkleTree:
         return self._subtree_hash(0, size) if size else EMPTY_ROOT
 
     def inclusion_proof(self, index: int, size: int | None = None) -> list[bytes]:
-        """Return the proof that the leaf at `index` is in the tree, ordered from the leaf
-        upwards."""
+        """Return the proof that the leaf at `index` is in the tree, from the leaf upwards."""
         size = self._size_or_default(size)
         if not 0 <= index < size:
             raise IndexError(f"leaf {index} is not in a tree of {size}")
@@ -113,8 +112,7 @@ class MerkleTree:
         return proof
 
     def consistency_proof(self, old: int, size: int | None = None) -> list[bytes]:
-        """Return the proof that the tree of `old` leaves is a prefix of the tree of `size`
-        leaves."""
+        """Return the proof that the tree of `old` leaves is a prefix of that of `size` leaves."""
         size = self._size_or_default(size)
         if not 0 <= old <= size:
             raise IndexError(f"a tree of {old} leaves is not a prefix of one of {size}")

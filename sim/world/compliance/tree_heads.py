@@ -99,8 +99,7 @@ class Witness:
         return ""
 
     def compare(self, other: SignedHead) -> SplitViewProof | None:
-        """Compare another witness's head with this one's, and return proof of a split view, if
-        any."""
+        """Return proof of a split view if another witness's head conflicts with this one's."""
         mine = self.latest
         if mine is None or mine.head.size != other.head.size or mine.head.root == other.head.root:
             return None

@@ -1,4 +1,4 @@
-"""The settings of certificates of availability for batches, and what their signatures cost."""
+"""The settings of availability certificates for batches, and the cost of their signatures."""
 
 from __future__ import annotations
 

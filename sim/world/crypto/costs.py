@@ -64,8 +64,7 @@ def signing_attempts(bits: int) -> int:
 
 @dataclass(frozen=True, slots=True)
 class CostModel:
-    """The CPU times of one suite (a signature library) on one core. `source` says where the values
-    come from."""
+    """The CPU times of one signature library (suite) on one core, and their `source`."""
 
     suite: str
     keygen_ns: int

@@ -24,8 +24,7 @@ REMEMBERED = 20_000
 
 
 class PassedOnUnverified(RuntimeError):
-    """An honest validator sent an invalid signature, which indicates a bug in the protocol's
-    code."""
+    """An honest validator sent an invalid signature, which indicates a bug in the protocol."""
 
 
 class Signer(Protocol):
@@ -90,8 +89,7 @@ class RealSigner:
         return self._cache_result(statement, self._check(statement))
 
     def verify_all(self, statements: Sequence[Statement]) -> bool:
-        """Return whether all statements are valid. All are verified and cached, even after a
-        failure."""
+        """Return whether all statements are valid. It verifies and caches each regardless."""
         if self._pool is not None:
             return self._verify_threaded(self._pool, statements)
         answers = [self.verify(*statement) for statement in statements]

@@ -99,8 +99,7 @@ def widened(pending: Pending, capacity: int) -> Pending:
 
 
 def orders(stations: int, capacity: int, count: int) -> list[Order]:
-    """Allocate `count` instances of `Order` for `capacity` events each; they share scratch
-    space."""
+    """Allocate `count` instances of `Order` for `capacity` events each, sharing scratch space."""
     places = sparse_zeros(capacity + stations + 2, np.int32)
     cells, loose = (sparse_zeros(capacity + _AT_ONCE, kind) for kind in (np.int32, np.int64))
     firsts = np.zeros((count, stations + 1), dtype=np.int64)

@@ -43,7 +43,7 @@ _RESHAPING = untyped.ReconstructSSA, untyped.GenericRewrites, untyped.DeadBranch
 
 
 def dispatcher(function: Callable[..., Any], options: dict[str, Any], cached: bool) -> Any:
-    """Return what compiles and runs a kernel; if `cached`, its machine code is kept on disk."""
+    """Return a Numba dispatcher for a kernel; if `cached`, its machine code is kept on disk."""
     flags = {"nopython": True, "no_cfunc_wrapper": True, "boundscheck": None, **options}
     made = Kernel(function, {}, flags, WholePipeline)
     if cached:
@@ -52,7 +52,7 @@ def dispatcher(function: Callable[..., Any], options: dict[str, Any], cached: bo
 
 
 def announce(called: Any, options: dict[str, Any], attributes: tuple[str, ...]) -> None:
-    """Let kernels call a function, which is then compiled into them."""
+    """Register a function with Numba, so that it is compiled into the kernels that call it."""
     vars(called.py_func)["attributes"] = attributes
     unwrapped = {"no_cpython_wrapper": True, "no_cfunc_wrapper": True}
     flags = {"nopython": True, "boundscheck": None, **unwrapped, **options}

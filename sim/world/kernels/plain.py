@@ -22,12 +22,12 @@ log = logging.getLogger("creto-sim")
 
 
 def dispatcher(function: Callable[..., Any], options: dict[str, Any], cached: bool) -> Any:
-    """Return what compiles and runs a kernel; if `cached`, its machine code is kept on disk."""
+    """Return a Numba dispatcher for a kernel; if `cached`, its machine code is kept on disk."""
     return _cached_njit(function, options) if cached else numba.njit(**options)(function)
 
 
 def announce(called: Any, options: dict[str, Any], attributes: tuple[str, ...]) -> None:
-    """Let kernels call a function. LLVM's `attributes` are hints, and are ignored."""
+    """Register a function with Numba for kernels to call, ignoring the LLVM hints `attributes`."""
     extending.overload(called, jit_options=options, strict=False)(lambda *a, **k: called.py_func)
 
 

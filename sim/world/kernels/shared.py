@@ -49,8 +49,7 @@ inlined = inner_kernel(_nrt=False, forceinline=True)
 
 # Without `forceinline=False`, Numba would hand that option down from an `inlined` caller.
 noinline = inner_kernel("noinline", _nrt=False, forceinline=False)
-"""Like `inner`, but never inlined. Use it for a hot loop, which then has all registers to
-itself."""
+"""Like `inner`, but never inlined. Use it for a hot loop, which then gets all the registers."""
 
 cold = inner_kernel("noinline", "cold", _nrt=False, forceinline=False)
 """Like `noinline`, for a rarely taken path. Callers are optimised for the case without the call."""

@@ -10,7 +10,7 @@ WATCHER: ContextVar[Callable[[bool], None]] = ContextVar("watcher", default=lamb
 
 
 class Compilation:
-    """How far this process is with compiling."""
+    """The progress of kernel compilation in this process."""
 
     share: float | None = None
     """The part of the kernels' bytecode that is done; None unless this process has the turn."""

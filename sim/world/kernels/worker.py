@@ -24,7 +24,7 @@ _COMMAND = "from sim.world.kernels.worker import serve; serve()"
 
 
 class CompilingProcess:
-    """Starts the process, or raises OSError."""
+    """A subprocess that compiles kernels. The constructor starts it, or raises OSError."""
 
     def __init__(self) -> None:
         path = os.pathsep.join(str(folder) or os.getcwd() for folder in sys.path)
@@ -101,7 +101,7 @@ def _remember_call_types() -> None:
 
 
 def _take_input() -> int:
-    """Return the pipe of standard input, which is then no longer in reach of other libraries."""
+    """Return a private copy of standard input, and redirect the original to the null device."""
     pipe = os.dup(0)
     with open(os.devnull, "rb") as nothing:
         os.dup2(nothing.fileno(), 0)

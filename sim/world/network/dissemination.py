@@ -28,8 +28,7 @@ def star_order(receivers: Sequence[int], key: int, message: int) -> list[int]:
 
 @lru_cache(maxsize=1024)
 def _partial_hashes(key: int, receivers: tuple[int, ...]) -> tuple[I64, U64]:
-    """Return the sorted receivers, and the part of their draws that is the same for all
-    messages."""
+    """Return the sorted receivers, and the part of their hashes that all messages share."""
     ids = np.sort(np.asarray(receivers, np.int64))
     return ids, begin_array(key, ids)
 

@@ -1,4 +1,4 @@
-"""Derive the latencies of a graph's edges from their lengths, or from where their ends are."""
+"""Derive the latencies of a graph's edges from their lengths or their endpoints' coordinates."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class DerivedDelays(NamedTuple):
 def derive_delays(
     tables: GraphTables, source: GraphFile, delays_ns: Values, ends: Ends, names: Sequence[str]
 ) -> DerivedDelays:
-    """Return what the distances add to the stated delays, and note what is then still missing."""
+    """Derive missing edge delays from lengths or coordinates, and record errors for the rest."""
     edges = tables.edges
     missing = [row for row, each in enumerate(delays_ns) if each is None and ends[row]]
     way: str | None = source.derive
@@ -136,7 +136,7 @@ def _lengths_km(edges: CellTable, rows: list[int]) -> dict[int, float]:
 def _distances_km(
     tables: GraphTables, source: GraphFile, rows: list[int], ends: Ends, names: Sequence[str]
 ) -> tuple[dict[int, float], DerivedDelays]:
-    """Return the great-circle length of some edges, and what became of nodes without a place."""
+    """Return the great-circle lengths of edges, and how nodes without coordinates were handled."""
     nodes = tables.nodes
     if nodes is None:
         tables.edges.fail("an edge list has no coordinates of nodes; remove `derive`")

@@ -1,4 +1,4 @@
-"""Read the marks on a graph's edges that say whether each is in service, and which way it leads."""
+"""Read the attributes that give the status (in service or not) and direction of a graph's edges."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _DIRECTIONS = {
 
 
 def leave_out_inactive(tables: GraphTables) -> None:
-    """Leave out the edges that are out of service. A column that `where` names is the user's."""
+    """Drop the edges that are out of service, ignoring columns that `where` already filters."""
     edges = tables.edges
     stated = (edges.source.columns or {}).get("status")
     if stated is None:
@@ -139,7 +139,7 @@ def directions(tables: GraphTables, source: GraphFile) -> list[bool | None]:
 
 
 def _direction_columns(edges: CellTable) -> list[tuple[str, str]]:
-    """Return the columns that give directions, each after its role."""
+    """Return (role, column) for each column that gives the direction of edges."""
     found = {role: edges.find(role) for role in ("directed", "bidirectional")}
     if found["directed"] is None and "directed" not in (edges.source.columns or {}):
         worded = next((each for each in edges.others() if _has_directions(edges, each)), None)

@@ -1,4 +1,4 @@
-"""Find the nodes of a graph in its tables, and give each a name of its own."""
+"""Find the nodes of a graph in its tables, and give each a unique name."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class NamedNodes(NamedTuple):
 
 
 def named_nodes(tables: GraphTables, source: GraphFile, remarks: list[str]) -> NamedNodes:
-    """Return the nodes. Errors are noted in the tables, and other findings in `remarks`."""
+    """Return the nodes' ids and names. Errors go to the tables, and other findings to `remarks`."""
     written, ends = _ids_and_ends(tables, source)
     ids = _as_names(written, source)
     for name, count in Counter(dict(zip(written, ids, strict=True)).values()).items():
@@ -75,7 +75,7 @@ def _ids_and_ends(tables: GraphTables, source: GraphFile) -> tuple[list[str], En
 def _in_one_spelling(
     tables: GraphTables, columns: list[list[str | None]], source: GraphFile
 ) -> list[list[str | None]]:
-    """Return the ends of an edge list, which has no list of nodes to show that one is misspelt."""
+    """Merge, keep or report variant spellings of names in an edge list without a node list."""
     if source.spellings == "keep":
         return columns
     counts = Counter(text for column in columns for text in column if text)
@@ -92,7 +92,7 @@ def _in_one_spelling(
 
 
 def _normalise(name: str) -> str:
-    """Return what the spellings of a name have in common. The letters `a` and `A` stay apart."""
+    """Return a name without markup, blanks or case. Single letters such as `A` keep their case."""
     bare = _DECORATION.sub("", unicodedata.normalize("NFKC", name))
     bare = re.sub(r"^([0-9]+)\.0$", r"\1", bare)
     return bare.casefold() if len(bare) > 1 else bare or name

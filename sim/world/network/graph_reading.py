@@ -1,4 +1,4 @@
-"""Give the tables of a graph their meaning: its nodes, and the link in each direction."""
+"""Convert the tables of a graph file into nodes and directed links."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class _Edge(NamedTuple):
 
 
 def read_content(source: GraphFile) -> GraphContent:
-    """Return what a graph file means. Raises TableErrors."""
+    """Read a graph file into nodes and directed links with their attributes. Raises TableErrors."""
     tables = read_tables(source, *roles_of(source), source.snapshot)
     leave_out_inactive(tables)
     remarks = list(tables.said.remarks)

@@ -81,7 +81,7 @@ _OPPOSITE = "rev|reverse|return|back|backward"
 
 
 def roles_of(source: GraphFile) -> tuple[Roles, Roles]:
-    """Return the roles of the attributes of nodes and of edges that this use of a graph has."""
+    """Return the node and edge attributes recognised for this kind of graph, with their aliases."""
     if isinstance(source, Underlay):
         return _NODE_ROLES | _HOST_ROLES, _EDGE_ROLES | {"loss": _LOSSES}
     return _NODE_ROLES | {"stake": ("stake",)}, _EDGE_ROLES
@@ -172,6 +172,7 @@ class GraphValues:
         return _merge_columns(table, role, found)
 
     def _amounts(self, table: CellTable, role: str, column: str, dimension: Dimension) -> Values:
+        """Parse a column into integers of the base unit, and report values out of range."""
         table.take(role, column)
         declared = self._declared_unit(table, column, dimension)
         if dimension is LOSS:
@@ -211,7 +212,7 @@ class GraphValues:
     def _unit_for(
         self, table: CellTable, column: str, dimension: Dimension, key: str, declared: str | None
     ) -> str | None:
-        """Return the unit that a key gives, unless the column has its own."""
+        """Return the unit that the scenario's `key` sets, or None if the column states its own."""
         unit: str | None = getattr(self._source, key)
         scale = notation(unit or "").scale(dimension)
         own = table.heading(column).scale(dimension)

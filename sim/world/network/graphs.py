@@ -113,7 +113,7 @@ def _generate_graph(source: GeneratedGraph, count: int) -> LinkGraph:
 
 
 class _PathMetrics(NamedTuple):
-    """The values of a path. NaN means that none of its edges states one."""
+    """The delay, loss and bandwidth of a path. NaN means that none of its edges states one."""
 
     delay_ns: int = 0
     loss_ppb: float = nan
@@ -161,7 +161,7 @@ def shortest_paths(graph: LinkGraph, names: Sequence[str]) -> PlaceMatrix:
 
 
 def _paths_from(graph: LinkGraph, start: str) -> dict[str, _PathMetrics]:
-    """Return the way from one node to each that it reaches, with the losses of the two hosts."""
+    """Return the metrics of the path to each reachable node, including the two hosts' losses."""
     import networkx as nx
 
     before, delays = nx.dijkstra_predecessor_and_distance(graph, start, weight="delay_ns")

@@ -60,8 +60,7 @@ def regenerate() -> list[int]:
 
 
 def regenerate_normal() -> list[int]:
-    """Compute the standard normal's table, `data/normal_shape.csv`; 2**20 is one standard
-    deviation.
+    """Compute the standard normal's table `data/normal_shape.csv`, in which sigma is 2**20.
 
     The ends preserve the means of the first and last intervals. Each such mean is the density at
     the interval's edge divided by its probability.

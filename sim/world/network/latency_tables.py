@@ -172,7 +172,7 @@ def place_name(text: str) -> str:
 
 
 def _key(name: str) -> str:
-    """Return what all spellings of a place have in common. `us-east-1` is not `us-east1`."""
+    """Return the normalised lookup key of a place name. `us-east-1` is not `us-east1`."""
     return name if name in regions.known_regions() else folded(name) or name
 
 
@@ -373,7 +373,7 @@ def _check_usual(table: CellTable, text: str, advice: str) -> None:
 
 
 def measures_in(text: str) -> Measures | None:
-    """Return what a text calls the delays, or None if it has neither name or both."""
+    """Return whether a text names round trips or one-way delays; None for neither or both."""
     text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separated(text)).lower()
     text = re.sub(r"half[ _-](?:rtt|round.?trip)|rtt(?: ?\(\w+\))? ?/ ?2\b", "one way", text)
     stated = [measures for measures, pattern in _PATTERNS.items() if re.search(pattern, text)]
@@ -453,7 +453,7 @@ def _p99_ns(p50_ns: F64, high_ns: F64, percentile: float) -> F64:
 
 
 def _medians(cells: NDArray[np.int64], values: F64, places: int) -> F64:
-    """Return the matrix with the median of the values of each of its flat cells."""
+    """Return a square matrix with the median of `values` for each flat index in `cells`."""
     cells = cells[~np.isnan(values)]
     values = values[~np.isnan(values)]
     order = np.lexsort((values, cells))

@@ -1,4 +1,4 @@
-"""The time that bytes take on a link, and the queue of a validator's CPU workers, in nanoseconds.
+"""Link serialisation time and the queue of a validator's CPU workers, in nanoseconds.
 
 Calls must come in time order. Each call returns the job's completion time immediately, because
 under first-in, first-out service that depends only on earlier jobs.
@@ -91,8 +91,7 @@ class Cpu:
         return first if first > self._rest_ns else self._rest_ns
 
     def serve_split(self, now_ns: int, service_ns: int) -> int:
-        """Queue a job that is split equally among all workers; return when the last part is
-        done."""
+        """Queue a job split equally among all workers, and return when its last part is done."""
         part = -(-service_ns // self.workers)
         if self.slowdown_ppm == PPM and self._last_end_ns <= now_ns:
             self.busy_ns += part * self.workers

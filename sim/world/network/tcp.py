@@ -1,4 +1,4 @@
-"""What TCP does at its sender: slow start, Nagle's algorithm, loss, and the retransmission timer.
+"""A model of a TCP sender: slow start, Nagle's algorithm, loss, and the retransmission timer.
 
 The rules follow Linux (net/ipv4/tcp_output.c). The congestion window grows by the bytes
 acknowledged, up to twice what is in use, and is halved for each retransmission timeout of idle
@@ -33,7 +33,7 @@ def first_timeout_ns(round_trip_ns: int, margin_ns: int) -> int:
 
 
 def expiry_ns(timeout_ns: int) -> int:
-    """Return after how long a timer expires on average, since it waits for the end of its slot.
+    """Return the mean time until a Linux timer fires, which is at the end of its timer wheel slot.
 
     Long timers have coarse slots (kernel/time/timer.c), so they are up to an eighth late.
     """

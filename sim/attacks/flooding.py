@@ -70,16 +70,8 @@ class InvalidSignatureFlood(ValidatorAttack):
         validator = self.coalition.cores[me]
         block = digest("flood", self.coalition.key, self._sent)
         first = self._sent * self.signatures
-        votes = tuple(
-            Vote(
-                validator.epoch,
-                validator.view,
-                block,
-                (first + i) % self.coalition.identities,
-                FORGED,
-            )
-            for i in range(self.signatures)
-        )
+        voters = ((first + i) % self.coalition.identities for i in range(self.signatures))
+        votes = tuple(Vote(validator.epoch, validator.view, block, who, FORGED) for who in voters)
         if len(votes) == 1:
             return [VoteMessage(votes[0])]
         most = self.coalition.identities

@@ -188,8 +188,5 @@ def _most_kept(validator: Validator | Replica) -> int:
         return KEPT_STATEMENTS
     uncertified = KEPT_OF_EACH * (1 if validator.chained else validator.electorate.size)
     per_phase = uncertified + KEPT_OF_EACH + KEPT_CERTIFICATES
-    return (
-        len(phases_of(type(validator.rules))) * per_phase
-        + _KEPT_BLOCKS
-        + validator.parameters.store_blocks
-    )
+    phases = len(phases_of(type(validator.rules)))
+    return phases * per_phase + _KEPT_BLOCKS + validator.parameters.store_blocks

@@ -80,8 +80,8 @@ def check_evidence(evidence: Evidence) -> str | None:
 
 def _check_equivocation(evidence: Evidence, pair: tuple[Any, ...]) -> str | None:
     """Return why two votes or two headers do not show that the offender equivocated, or None."""
-    has_other_parts = (evidence.votes and evidence.headers) or evidence.voted or evidence.timeout
-    if len(pair) != 2 or has_other_parts:
+    is_mixed = bool(evidence.votes and evidence.headers)
+    if len(pair) != 2 or is_mixed or evidence.voted or evidence.timeout:
         return "malformed"
     if any(signer != evidence.offender for _, _, _, signer, _ in pair):
         return "wrong_offender"

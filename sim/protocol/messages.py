@@ -240,11 +240,8 @@ def part_size_bytes(value: Any, sizes: Sizes) -> int:
         return 4 * FIELD_BYTES + sig
     if kind is Evidence:
         outline = 0 if value.voted is None else outline_size_bytes(value.voted)
-        return (
-            4 * FIELD_BYTES
-            + outline
-            + part_size_bytes((value.votes, value.headers, value.timeout), sizes)
-        )
+        statements = part_size_bytes((value.votes, value.headers, value.timeout), sizes)
+        return 4 * FIELD_BYTES + outline + statements
     if kind is Chunk:
         data = len(value.data) + min(max(0, value.filler_bytes), _LARGEST)
         return 4 * FIELD_BYTES + data + part_size_bytes(value[3:], sizes)

@@ -870,9 +870,8 @@ class Replica:
         self.mine = {slot: self.mine[slot] for slot in tallies.recent_slots(self.mine)}
         self._private = {slot: self._private[slot] for slot in self.mine if slot in self._private}
         messages = 1 + sum([tally.size() for tally in tallies.slots.values()])
-        self._prune_above = len(tallies.slots) + max(
-            _MIN_SLOTS, min(len(tallies.slots) * _MESSAGES_PER_PRUNING // messages, _MIN_SLOTS**2)
-        )
+        headroom = min(len(tallies.slots) * _MESSAGES_PER_PRUNING // messages, _MIN_SLOTS**2)
+        self._prune_above = len(tallies.slots) + max(_MIN_SLOTS, headroom)
 
 
 def _new_block_store(

@@ -260,10 +260,8 @@ def processors(
     of_socket = named.get("corepersocket")
     columns = {role: table.find(role) for role in ("vcpus", "cores")}
     factors = [Decimal(1)] * len(table)
-    is_open = "cores" not in (table.source.columns or {}) and folded(columns["cores"] or "") in (
-        "",
-        "cpus",
-    )
+    is_stated = "cores" in (table.source.columns or {})
+    is_open = not is_stated and folded(columns["cores"] or "") in ("", "cpus")
     if of_socket and sockets and (is_open or columns["cores"] == of_socket):
         columns["cores"] = table.take("cores", of_socket)
         factors = [each or Decimal(1) for each in table.decimals(table.take("sockets", sockets))]

@@ -104,22 +104,13 @@ def episode(
     routing = int(rng.integers(recovery.routing_ttl_ns + 1))
     # Survivors repeat their timeouts once per timer period, so views resume within one period.
     consensus = int(rng.integers(stages.timer_base_ns))
-    total = detection + decision + promotion + routing
+    failover = (detection, decision, promotion, routing)
+    total = sum(failover)
     reachable = whole - sum(weights[node] for node in uncopied)
     if recovery.standby == "none" or reachable < quorum or back_ns <= total:
         return Episode(BY_ITS_END, 0, 0, 0, 0, consensus, back_ns + consensus, 0, 0)
     chain = 0 if safe else age_ns
-    return Episode(
-        BY_STANDBY,
-        detection,
-        decision,
-        promotion,
-        routing,
-        consensus,
-        total + consensus,
-        chain,
-        records,
-    )
+    return Episode(BY_STANDBY, *failover, consensus, total + consensus, chain, records)
 
 
 def _records_lost_ns(stages: Stages, rng: np.random.Generator) -> int:

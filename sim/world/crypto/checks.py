@@ -124,8 +124,7 @@ def _run_known_answer_tests(suite: SignatureSuite) -> KeyPair:
     if sizes != (PUBLIC_KEY_BYTES, SECRET_KEY_BYTES, SIGNATURE_BYTES):
         raise SuiteFailure(f"suite {suite.name}: sizes {sizes} are not those of ML-DSA-87")
     altered = bytes([signature[0] ^ 1]) + signature[1:]
-    if suite.verify(keys.public, _MESSAGE + b"!", signature) or suite.verify(
-        keys.public, _MESSAGE, altered
-    ):
+    forgeries = ((_MESSAGE + b"!", signature), (_MESSAGE, altered))
+    if any(suite.verify(keys.public, *forgery) for forgery in forgeries):
         raise SuiteFailure(f"suite {suite.name} accepts an altered message or signature")
     return keys

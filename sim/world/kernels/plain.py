@@ -49,9 +49,8 @@ def _cached_njit(function: Callable[..., Any], options: dict[str, Any]) -> Any:
 def _cache_folder() -> str:
     """Return the cache folder, or "" without one. Explain the slowdown before the first use."""
     folder = plain_folder()
-    if not numba.__version__.startswith(f"{TUNED_NUMBA}.") and not (
-        folder and any(folder.iterdir())
-    ):
+    is_tuned = numba.__version__.startswith(f"{TUNED_NUMBA}.")
+    if not is_tuned and not (folder and any(folder.iterdir())):
         log.warning(
             "the kernels are tuned for Numba %s and are slower with Numba %s; results are the same",
             TUNED_NUMBA,

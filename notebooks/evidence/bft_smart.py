@@ -172,7 +172,7 @@ def _value(trial: Trial, at_s: float, folder: Path) -> float:
     return 1e3 * min(own_s - healed_s for own_s, by_s in own if healed_s < own_s <= by_s + 0.5)
 
 
-def simulated(trial: Trial, folder: Path) -> float:
+def simulate_trial(trial: Trial, folder: Path) -> float:
     """Return a trial's value. If the time of its fault matters, that is the median of three."""
     is_timed = trial.measure not in ("latency_ms", "per_s")
     return median(_value(trial, at_s, folder) for at_s in (_FAULTS_AT_S if is_timed else [0]))
@@ -182,7 +182,7 @@ def _rows() -> pl.DataFrame:
     rows = []
     with TemporaryDirectory() as folder:
         for trial, reals in real_values().items():
-            value = simulated(trial, Path(folder))
+            value = simulate_trial(trial, Path(folder))
             real = median(reals)
             figures = {"runs": len(reals), "real": round(real, 1), "simulated": round(value, 1)}
             rows.append(trial._asdict() | figures | {"error": round(value / real - 1, 4)})

@@ -43,7 +43,7 @@ class Target(NamedTuple):
     seed: int = 1
 
 
-def _searched(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
+def _run_searches(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
     rows = []
     for target in targets:
         search = unseen.searched(target.protocol, target.seed, cpu_s)
@@ -156,25 +156,25 @@ def _correct_fingerprint() -> Fingerprint:
 MEASUREMENTS = (
     Measurement(
         "monadbft_mutants",
-        lambda: _searched(_monadbft_mutants(), MUTANT_CPU_S),
+        lambda: _run_searches(_monadbft_mutants(), MUTANT_CPU_S),
         _monadbft_fingerprint,
         "about 8 CPU-minutes",
     ),
     Measurement(
         "baseline_mutants",
-        lambda: _searched(_baseline_mutants(), MUTANT_CPU_S),
+        lambda: _run_searches(_baseline_mutants(), MUTANT_CPU_S),
         _baselines_fingerprint,
         "about 3 CPU-minutes",
     ),
     Measurement(
         "known_flaws",
-        lambda: _searched(_flaws(), FLAW_CPU_S),
+        lambda: _run_searches(_flaws(), FLAW_CPU_S),
         _flaws_fingerprint,
         "about 3 CPU-minutes",
     ),
     Measurement(
         "false_alarms",
-        lambda: _searched(_correct(), CORRECT_CPU_S),
+        lambda: _run_searches(_correct(), CORRECT_CPU_S),
         _correct_fingerprint,
         "about 3 CPU-minutes",
     ),

@@ -74,7 +74,7 @@ def _is_close(a: float | None, b: float | None) -> bool:
     return a is b if a is None or b is None else math.isclose(a, b, rel_tol=TOLERANCE)
 
 
-def numbered(values: Iterable[float]) -> Metrics:
+def by_position(values: Iterable[float]) -> Metrics:
     """Name values by their position."""
     return {f"case {number}": value for number, value in enumerate(values)}
 

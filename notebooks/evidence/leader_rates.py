@@ -40,7 +40,7 @@ SEEDS = (1, 2, 3)
 _WORKERS = 2
 _CLIENTS = {"rate": "10 /s"}
 _SAFETY = [{"safety": "held"}]
-_CALM_AT_FULL_SIZE = {"adversaries": [], "duration": "1 min", "expect": _SAFETY}
+_FULL_SIZE_BASELINE = {"adversaries": [], "duration": "1 min", "expect": _SAFETY}
 _KINDS = {"mute": "mute_leader", "late": "delay_proposals"}
 _PANELS = {
     "block_rate": ("Block rate (% of calm)", 100),
@@ -90,11 +90,11 @@ def full_size_runs() -> list[RateRun]:
     attacked = load_scenario(f"findings/{findings.LONG_RUN}")
     return [
         RateRun("Repaired", "spoiled", attacked, is_full_size=True),
-        RateRun("Repaired", "none", attacked.set(_CALM_AT_FULL_SIZE), is_full_size=True),
+        RateRun("Repaired", "none", attacked.set(_FULL_SIZE_BASELINE), is_full_size=True),
     ]
 
 
-def measured(run: RateRun) -> dict[str, Any]:
+def measure_rates(run: RateRun) -> dict[str, Any]:
     """Carry out a run, and return its rates."""
     scenario = run.scenario
     probe = Probe(scenario).run()
@@ -164,7 +164,7 @@ def _rows() -> pl.DataFrame:
     # The longest run comes first, so that the other worker does the rest meanwhile.
     runs = [*full_size_runs(), *small_runs()]
     with ProcessPoolExecutor(_WORKERS, get_context("spawn")) as pool:
-        rows = pl.DataFrame(list(pool.map(measured, runs)), infer_schema_length=None)
+        rows = pl.DataFrame(list(pool.map(measure_rates, runs)), infer_schema_length=None)
     draw(rows.filter(is_full_size=False), IMAGES / "leader-rates.png")
     return rows
 

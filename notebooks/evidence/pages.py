@@ -48,11 +48,11 @@ def page_texts(frames: Mapping[str, pl.DataFrame]) -> dict[Path, str]:
 def _readme(templates: Environment, frames: Mapping[str, pl.DataFrame]) -> str:
     template = templates.get_template("README.j2")
 
-    def filled(found: re.Match[str]) -> str:
+    def render_block(found: re.Match[str]) -> str:
         block = template.blocks[found[2]](template.new_context(dict(frames)))
         return f"{found[1]}{''.join(block).strip()}\n{found[3]}"
 
-    return _MEASURED.sub(filled, README.read_text("utf-8"))
+    return _MEASURED.sub(render_block, README.read_text("utf-8"))
 
 
 def _where(frame: pl.DataFrame, **values: Any) -> pl.DataFrame:

@@ -46,7 +46,7 @@ def _tcp_rows() -> pl.DataFrame:
 
 def _tcp_fingerprint() -> Fingerprint:
     """The comparison is so quick that it is its own fingerprint."""
-    transfers = fingerprints.numbered(_tcp_rows()["simulated_ms"])
+    transfers = fingerprints.by_position(_tcp_rows()["simulated_ms"])
     return fingerprints.of(real_tcp.measured_rows(), runs={"transfers": transfers})
 
 
@@ -60,7 +60,7 @@ def _trouble_rows(every: int = 1) -> pl.DataFrame:
 
 
 def _trouble_fingerprint() -> Fingerprint:
-    sample = fingerprints.numbered(_trouble_rows(every=15)["simulated"])
+    sample = fingerprints.by_position(_trouble_rows(every=15)["simulated"])
     return fingerprints.of(tcp_in_trouble.measured_rows(), runs={"sample": sample})
 
 

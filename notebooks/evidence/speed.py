@@ -42,7 +42,7 @@ def _timed_scenarios() -> dict[str, sim.Scenario]:
     }
 
 
-def _timed(folder: Path, *words: str, compiled: bool) -> dict[str, Any]:
+def _time_command(folder: Path, *words: str, compiled: bool) -> dict[str, Any]:
     """Run `creto-sim` as a user would, with a cache of machine code in `folder`."""
     settings = {name: text for name, text in os.environ.items() if name != "CRETO_SIM_COMPILED"}
     settings["NUMBA_CACHE_DIR"] = str(folder / "cache")
@@ -67,7 +67,9 @@ def _timed_run(
 ) -> dict[str, Any]:
     print(f"{work}, {'compiled' if compiled else 'as installed'}", flush=True)
     file = scenario.set(name="timed").save(folder / "timed.yaml")
-    times = _timed(folder, "run", str(file), "--quiet", "--out", str(folder), compiled=compiled)
+    times = _time_command(
+        folder, "run", str(file), "--quiet", "--out", str(folder), compiled=compiled
+    )
     run = sim.open_run(folder / "timed/latest")
     assert (run.manifest["platform"]["core"] != "interpreted") == compiled
     blocks = run.frame()["blocks_committed"].item()
@@ -87,7 +89,7 @@ def _speed_rows() -> pl.DataFrame:
         # The main job leaves some of this scenario's kernels uncompiled.
         _timed_run(folder, "warm-up", sim.load_scenario("million_agents_dht"), compiled=False)
         rows += [_timed_run(folder, *each, compiled=False) for each in scenarios.items()]
-        rows.append({"work": "compile"} | _timed(folder, "compile", compiled=True))
+        rows.append({"work": "compile"} | _time_command(folder, "compile", compiled=True))
         rows += [_timed_run(folder, *each, compiled=True) for each in scenarios.items()]
     return pl.DataFrame(rows)
 

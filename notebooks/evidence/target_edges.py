@@ -83,7 +83,7 @@ def _trial(walk: Walk, text: str, seed: int) -> dict[str, Any]:
     return place | {"seed": seed, "verdict": served.verdict}
 
 
-def _walked(walk: Walk) -> list[dict[str, Any]]:
+def _run_walk(walk: Walk) -> list[dict[str, Any]]:
     """Return all trials of a walk. `edge` marks the last value that holds, and the next one."""
     trials: dict[int, list[dict[str, Any]]] = {}
 
@@ -143,7 +143,7 @@ def draw_map(trials: pl.DataFrame) -> None:
 
 
 def _rows() -> pl.DataFrame:
-    rows = [row for walk in side_by_side(_walked, WALKS) for row in walk]
+    rows = [row for walk in side_by_side(_run_walk, WALKS) for row in walk]
     trials = pl.DataFrame(rows, infer_schema_length=None)
     draw_map(trials)
     return trials

@@ -160,7 +160,7 @@ SPIKES = ((DOCUMENTED, 3), (DOCUMENTED, 10), (ON_TARGET, 10))
 """The designs that get a spike, each with the factor on all its requests."""
 
 
-def _changed(name: str) -> dict[str, Any]:
+def _judge_change(name: str) -> dict[str, Any]:
     """Judge one target after a change, and bill the changed design."""
     design, key, settings = CHANGES[name]
     scenario = sim.load_scenario(design, SHORT | dict(settings))
@@ -173,7 +173,7 @@ def _changed(name: str) -> dict[str, Any]:
     return {"change": name, "design": design, "key": key, **row, "monthly_usd": usd}
 
 
-def _spiked(spike: tuple[str, int]) -> dict[str, Any]:
+def _judge_spike(spike: tuple[str, int]) -> dict[str, Any]:
     """Return whether a design recovers from a spike, by the rule of `capacity --recover-from`."""
     design, factor = spike
     scenario = Disturbance.parse(f"{factor}x {_SPIKE}").applied(sim.load_scenario(design))
@@ -211,8 +211,8 @@ def _longest_lag() -> dict[str, Any]:
 
 def _changes() -> pl.DataFrame:
     rows = [_longest_lag(), _lost_provider()]
-    rows += side_by_side(_changed, CHANGES)
-    rows += side_by_side(_spiked, SPIKES)
+    rows += side_by_side(_judge_change, CHANGES)
+    rows += side_by_side(_judge_spike, SPIKES)
     return pl.DataFrame(rows, infer_schema_length=None)
 
 

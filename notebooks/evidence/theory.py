@@ -22,7 +22,7 @@ def _theory_rows() -> pl.DataFrame:
 
 def _theory_fingerprint() -> Fingerprint:
     small = (components.stations(400), components.races(10), systems.steps(sizes=(4,)))
-    found = fingerprints.numbered(value for frame in small for value in frame["found"])
+    found = fingerprints.by_position(value for frame in small for value in frame["found"])
     return fingerprints.of(_TOPICS, runs={"closed forms": found})
 
 

@@ -20,7 +20,7 @@ AHEAD = "ahead"
 """The subfolder of a search that holds the studies for which it has not asked yet."""
 
 
-def moved(run: Run, own: Path) -> Run:
+def move_study(run: Run, own: Path) -> Run:
     """Move a study that was begun ahead to the folder `own`, and return it there."""
     own.mkdir(parents=True, exist_ok=True)
     point_latest(path := run.path.rename(own / run.path.name))
@@ -59,7 +59,7 @@ class StudiesAhead:
             study = QueuedStudy(scenario, own.parent, begun)
         self.queue.finish(study, progress, is_late)
         if study.run is not None and study.run.path.parent != own:
-            study.run = moved(study.run, own)
+            study.run = move_study(study.run, own)
         return study.run
 
     def _study(self, scenario: Scenario) -> QueuedStudy:

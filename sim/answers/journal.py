@@ -31,7 +31,7 @@ class _Task(Generic[J]):
         self.job = job
 
 
-def _timed(run: Callable[[J], R], task: _Task[J]) -> tuple[R, float]:
+def _time_task(run: Callable[[J], R], task: _Task[J]) -> tuple[R, float]:
     began_ns = cpu_time_ns()
     return run(task.job), (cpu_time_ns() - began_ns) / 1e9
 
@@ -95,7 +95,7 @@ class JobJournal(Generic[J, R]):
         self._begun = set[str]()
         then()
         if self._waiting and time.time() < self.deadline_s:
-            run = partial(_timed, self._run)
+            run = partial(_time_task, self._run)
             slots = self.slots()
             Supervisor(source=self, slots=slots, work=run, stop=lambda: self.work.is_late).run()
         if self._waiting:
@@ -109,7 +109,7 @@ class JobJournal(Generic[J, R]):
         self._begun.add(key)
         return _Task(key, self._waiting[key])
 
-    def done(self, task: _Task[J], result: tuple[R | None, float]) -> None:
+    def on_result(self, task: _Task[J], result: tuple[R | None, float]) -> None:
         found, cpu_s = result
         self.work.cpu_s += cpu_s
         if found is not None:
@@ -118,7 +118,7 @@ class JobJournal(Generic[J, R]):
                 file.write(f"\n{line}")
             self._keep(task.key, found)
 
-    def failed(self, task: _Task[J], reason: str) -> None:
+    def on_failure(self, task: _Task[J], reason: str) -> None:
         self._keep(task.key, self._on_error(task.job, reason))
 
     def _keep(self, key: str, result: R) -> None:

@@ -36,7 +36,7 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
     files = dict[str, str]()
     scenarios = 0
 
-    def copied(place: str, contents: Mapping[str, tuple[Path, bytes]]) -> None:
+    def copy_inputs(place: str, contents: Mapping[str, tuple[Path, bytes]]) -> None:
         for name, entry in keep(folder / place, contents).items():
             files[Path(place, COPIES, name).as_posix()] = entry["sha256"]
 
@@ -47,7 +47,7 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
             text = value.to_yaml()
             place = "" if scenarios == 1 and _is_free(folder, text) else f"scenario-{scenarios}"
             (folder / place).mkdir(exist_ok=True)
-            copied(place, input_files(value))
+            copy_inputs(place, input_files(value))
             name = Path(place, "scenario.yaml").as_posix()
             write_text(folder / name, text)
             files[name] = hashlib.sha256(text.encode()).hexdigest()
@@ -55,7 +55,7 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
         if isinstance(value, Path | InputPath):
             name = f"tables/{Path(value).name}"
             content = value.read_bytes() if isinstance(value, Path) else value.content or b""
-            copied("", {name: (Path(value), content)})
+            copy_inputs("", {name: (Path(value), content)})
             return {_FILE: f"{COPIES}/{name}"}
         if (table := frame_input(value)) is not None:
             return plain(table)
@@ -67,7 +67,7 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
 
     request = {"scenarios": plain(given), "arguments": plain(named), "files": files}
     stored: dict[str, Any] = json.loads(json.dumps(request, default=str))
-    return stored | {"signature": signature(_signed(stored))}
+    return stored | {"signature": signature(_signed_bytes(stored))}
 
 
 def _is_free(folder: Path, text: str) -> bool:
@@ -78,7 +78,7 @@ def _is_free(folder: Path, text: str) -> bool:
     return bool(written.get(file.name) == hashlib.sha256(file.read_bytes()).hexdigest())
 
 
-def _signed(request: Mapping[str, Any]) -> bytes:
+def _signed_bytes(request: Mapping[str, Any]) -> bytes:
     parts = [request[key] for key in ("scenarios", "arguments", "files")]
     return json.dumps(parts, sort_keys=True).encode()
 
@@ -86,7 +86,7 @@ def _signed(request: Mapping[str, Any]) -> bytes:
 def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
     """Return the stored scenarios and arguments, without executing any code. Raises RunError."""
 
-    def checked(name: str) -> Path:
+    def verified_file(name: str) -> Path:
         file = folder / name
         digest = hashlib.sha256(file.read_bytes()).hexdigest() if file.is_file() else ""
         if digest != request["files"].get(name):
@@ -99,14 +99,14 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
         if not isinstance(plain, dict):
             return plain
         if _SCENARIO in plain:
-            return load_scenario(checked(plain[_SCENARIO]), run_code=False)
+            return load_scenario(verified_file(plain[_SCENARIO]), run_code=False)
         if _FILE in plain:
-            return checked(plain[_FILE])
+            return verified_file(plain[_FILE])
         return {key: value(each) for key, each in plain.items()}
 
     try:
         for name in request["files"]:
-            checked(name)
+            verified_file(name)
         given = value(request["scenarios"])
         named = dict(value(request["arguments"]))
     except (KeyError, TypeError, ValueError) as error:
@@ -124,7 +124,7 @@ def code_of_request(folder: Path, request: Mapping[str, Any]) -> RunCode:
     actions = [action for each in scenarios for action in code_actions(each)]
     classes = re.findall(r"[\w./-]+:[A-Z]\w*", json.dumps(named, default=str))
     actions += [f"load the class {name}" for name in classes]
-    is_own = not actions or is_signed(_signed(request), request.get("signature"))
+    is_own = not actions or is_signed(_signed_bytes(request), request.get("signature"))
     for file in sorted(folder.glob("**/checkpoints/*/world")):
         actions.append(f"unpickle {file.relative_to(folder).as_posix()}")
         is_own = is_own and is_own_checkpoint(file)

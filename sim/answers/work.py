@@ -22,7 +22,7 @@ from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import rounded
 from sim.analysis.results import stored_results
 from sim.answers import stored
-from sim.answers.ahead import AHEAD, StudiesAhead, moved
+from sim.answers.ahead import AHEAD, StudiesAhead, move_study
 from sim.answers.answer import INCONCLUSIVE, Answer, summary_of
 from sim.answers.budget import TimeBudget
 from sim.answers.errors import OutOfTime, Problem, SearchInterrupted, Unworkable
@@ -39,7 +39,7 @@ from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import cpu_text, total_cpu_s
 from sim.settings.quantities import QuantityError, Share
-from sim.study.display import displayed
+from sim.study.display import display_status
 from sim.study.progress import RunStatus, SearchStatus
 from sim.study.runner import StudyProgress, WorkerPool, pool_of, resume_study, run_study
 from sim.study.side_by_side import StudyQueue
@@ -156,7 +156,7 @@ class Work(ExitStack):
             self.callbacks = Callbacks(tried=progress)
         elif progress is not False:
             status = SearchStatus()
-            self.enter_context(displayed(status, None))
+            self.enter_context(display_status(status, None))
             self.callbacks = Callbacks(
                 trying=status.trying, tried=print, progress=status, advised=print
             )
@@ -286,17 +286,17 @@ class Work(ExitStack):
         It is copied if another search of this kind has it. Raises OutOfTime and SearchInterrupted.
         """
         own = self.path / place / folder_name(scenario.name)
-        found = stored_study(own, scenario) or self._borrowed(own, scenario)
+        found = stored_study(own, scenario) or self._borrow_study(own, scenario)
         if found is None and self._ahead is None:
             left = stored_study(self.path / AHEAD / own.name, scenario)
-            found = left and moved(left, own)
+            found = left and move_study(left, own)
         if found is not None and found.state == "complete":
-            return self._counted(found)
+            return self._charge_study(found)
         if self.is_late and self._ahead is None:
             raise OutOfTime
         self.estimate(*self._foreseen or [scenario])
         if not self._has_spare_workers:
-            return self._finished(scenario, found, own.parent)
+            return self._finish_study(scenario, found, own.parent)
         ahead = self._ahead or self._begin_ahead(scenario, place)
         progress = self.callbacks.progress or (lambda _: None)
         try:
@@ -305,7 +305,7 @@ class Work(ExitStack):
             raise SearchInterrupted(str(self.path)) from None
         if found is None:
             raise OutOfTime
-        return self._counted(found)
+        return self._charge_study(found)
 
     def expect(self, scenarios: Iterable[Scenario], place: str) -> None:
         """Name the studies that `study` will probably be asked for next, in that order.
@@ -357,7 +357,7 @@ class Work(ExitStack):
             begin(begun.path)
         else:
             self.estimate(scenario)
-        return self._finished(scenario, begun, out, begin)
+        return self._finish_study(scenario, begun, out, begin)
 
     def _elsewhere(self, own: Path, scenario: Scenario) -> Run | None:
         """Return the complete study of a scenario from another search of this kind, or None."""
@@ -368,7 +368,7 @@ class Work(ExitStack):
                 return found
         return None
 
-    def _borrowed(self, own: Path, scenario: Scenario) -> Run | None:
+    def _borrow_study(self, own: Path, scenario: Scenario) -> Run | None:
         if (found := self._elsewhere(own, scenario)) is None:
             return None
         # A copy that is interrupted must not look like a complete study.
@@ -378,7 +378,7 @@ class Work(ExitStack):
         point_latest(copy := partial.rename(own / found.path.name))
         return open_run(copy)
 
-    def _finished(
+    def _finish_study(
         self,
         scenario: Scenario,
         found: Run | None,
@@ -404,9 +404,9 @@ class Work(ExitStack):
             found = open_run(resume_study(found.path, workers=pool, progress=progress).path)
         if found.state == "interrupted":
             raise SearchInterrupted(str(self.path))
-        return self._counted(found)
+        return self._charge_study(found)
 
-    def _counted(self, found: Run) -> Run:
+    def _charge_study(self, found: Run) -> Run:
         """Add a study's CPU time to that of the search. Raises OutOfTime if it was cut short."""
         ended_ns = sum(each.result.cpu_ns for each in stored_results(found))
         # A paused run has no result yet, so only the manifest has its time.
@@ -462,7 +462,7 @@ class Work(ExitStack):
         write_json(self.path / stored.NAME, self._stored | ending | summary_of(answer))
         return answer
 
-    def unanswered(self, title: str) -> stored.StoredAnswer:
+    def finish_unanswered(self, title: str) -> stored.StoredAnswer:
         """Store and return what a search has tried that ran out of time before any answer."""
         table = TextTable(["tried so far"], [[line] for line in self._findings])
         lines = [("best so far", self._best_so_far)] if self._best_so_far else []

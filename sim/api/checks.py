@@ -304,7 +304,7 @@ def replay(
         raise KeyboardInterrupt
     second = open_run(outcome.path)
     shown = scene(second, stretch) if detail == "messages" else None
-    nodes = _chosen(named, shown.validators) if shown and named else ()
+    nodes = _parse_validators(named, shown.validators) if shown and named else ()
     same = replaying.compare_replay(run, second)
     found = Replayed(run, outcome.path, stretch, same, shown, nodes, rows)
     try:
@@ -342,7 +342,7 @@ def _problems(
         yield "validators", f"{named}: expected numbers and ranges, such as 0,3,10-14"
 
 
-def _chosen(named: str, count: int) -> tuple[int, ...]:
+def _parse_validators(named: str, count: int) -> tuple[int, ...]:
     """Return the validators that a text such as `0,3,10-14` names, in that order."""
     ranges = [range(int(low), int(high or low) + 1) for low, high in re.findall(_RANGE, named)]
     if not all(each and each[-1] < count for each in ranges):

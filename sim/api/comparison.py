@@ -49,13 +49,13 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
 
     def to_latex(self) -> str:
         """Return the differences as a LaTeX table with their intervals. It needs no package."""
-        return latex_table(self._captioned())
+        return latex_table(self._captioned_table())
 
     def to_markdown(self) -> str:
         """Return the differences as a Markdown table with their intervals."""
-        return markdown_table(self._captioned())
+        return markdown_table(self._captioned_table())
 
-    def _captioned(self) -> TextTable:
+    def _captioned_table(self) -> TextTable:
         card = self.card()
         return replace(self.whole_table(), title=card.title, notes=[*self.notes(), *self.caveats])
 

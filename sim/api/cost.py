@@ -122,14 +122,14 @@ def cost(
     table = price_table(prices)
     found = []
     for each in (run,) if other is None else (run, other):
-        opened = each if isinstance(each, Run) else _opened(Path(each))
+        opened = each if isinstance(each, Run) else _open_run_to_bill(Path(each))
         has_points = other is None or len(opened.settings) > 1
         plain = bills.bill(opened, table, point if has_points else None, replicate)
         found.append(Bill(*(getattr(plain, field.name) for field in fields(plain))))
     return found[0] if other is None else BillDifference(*found)
 
 
-def _opened(path: Path) -> Run:
+def _open_run_to_bill(path: Path) -> Run:
     """Open a run. Raises RunError with the way to a bill if the path is a scenario or a plan."""
     if path.is_file() and path.suffix.lower() in (".yaml", ".yml"):
         raise RunError(

@@ -15,13 +15,13 @@ from sim.answers.work import SearchProgress, Work, Workers, folder_for
 from sim.api.running import ScenarioLike
 from sim.api.scenarios import load_scenario
 from sim.search.curve.costs import check_names
-from sim.search.curve.curves import Curves, make_curves, paired
-from sim.search.curve.fitting import Fit, divided, make_fit
+from sim.search.curve.curves import Curves, colour_indices, make_curves
+from sim.search.curve.fitting import Fit, make_fit, split_testbeds
 from sim.search.curve.measured import read_points, table_file
 from sim.search.curve.runs import MOST_POINTS
 from sim.search.curve.samples import STATISTICS, Statistic, own_load
 from sim.search.curve.testbeds import Crashed
-from sim.search.curve.variants import labelled
+from sim.search.curve.variants import scenarios_by_label
 from sim.settings.fields import to_plain
 from sim.settings.input_files import InputPath
 
@@ -88,9 +88,9 @@ def curve(
         measured = [] if beside is None else read_points(beside, where)
         axes = {key: [v] if isinstance(v, str) else list(v) for key, v in (vary or {}).items()}
         names = [labels] if isinstance(labels, str) else list(labels)
-        curves = labelled(loaded, axes, names)
+        curves = scenarios_by_label(loaded, axes, names)
         loads = list(map(own_load, curves.values()))
-        colours = paired(measured, curves)
+        colours = colour_indices(measured, curves)
         statistic = statistic or (measured[0].statistic if measured else "mean")
         asked: dict[str, Any] = {"points": points, "statistic": statistic, "replicates": replicates}
         asked |= {"labels": names} if names else {}
@@ -98,7 +98,7 @@ def curve(
         table = None if beside is None else _stored_table(beside)
         work.begin("curve", folder, *loaded, vary=axes, beside=table, where=where, **asked)
         return make_curves(curves, colours, points, statistic, replicates, work)
-    return work.unanswered("Latency against throughput")
+    return work.finish_unanswered("Latency against throughput")
 
 
 def fit(
@@ -157,13 +157,13 @@ def fit(
         names = list(dict.fromkeys(name.removeprefix("clients.costs.") for name in costs))
         check_names(names)
         sizes = [size] if isinstance(size, int) else list(size)
-        seen, unseen = divided(loaded, measured, sizes, crashed)
+        seen, unseen = split_testbeds(loaded, measured, sizes, crashed)
         asked = {"costs": names, "size": sizes, "crashed": crashed, "replicates": replicates}
         folder = folder_for(out, loaded, "fit", measured, asked)
         work.begin("fit", folder, loaded, points=_stored_table(points), where=where, **asked)
         found = make_fit(loaded, seen, unseen, names, replicates, work)
         return replace(found, scenario=load_scenario(found.scenario))
-    return work.unanswered(f"Costs fitted for {loaded.name}")
+    return work.finish_unanswered(f"Costs fitted for {loaded.name}")
 
 
 def _problems(replicates: int | None) -> list[str]:

@@ -42,7 +42,7 @@ def regions(
     [338.0, 338.0]
     """
     network, listed = _network(scenario, edition)
-    asked = list(dict.fromkeys(_known(network, name, listed) for name in names))
+    asked = list(dict.fromkeys(_resolve_region(network, name, listed) for name in names))
     if not asked:
         return _places(network, listed)
     shown = asked if len(asked) > 1 else list(dict.fromkeys([*asked, *listed]))
@@ -89,7 +89,7 @@ def _network(scenario: Any, edition: int | None) -> tuple[NetworkSettings, Seque
     return network, list(dict.fromkeys(listed))
 
 
-def _known(network: NetworkSettings, text: str, listed: Sequence[str]) -> str:
+def _resolve_region(network: NetworkSettings, text: str, listed: Sequence[str]) -> str:
     """Return the region that a text names. A city stands for a listed point in that city."""
     name = region_named(network, text)
     if name not in listed:

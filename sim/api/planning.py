@@ -93,10 +93,10 @@ def plan(
     asked |= {"recover_from": recover_from, "runners_up": runners_up}
     request = request_of(loaded, {"low": low, "expected": agents, "high": high}, **asked)
     asked |= {"agents": agents, "low": low, "high": high}
-    return _planned(loaded, request, prices, out, Work(workers, progress, budget), asked)
+    return _run_planner(loaded, request, prices, out, Work(workers, progress, budget), asked)
 
 
-def _planned(
+def _run_planner(
     loaded: Scenario,
     request: PlanRequest,
     prices: PriceSource,
@@ -112,7 +112,7 @@ def _planned(
         folder = folder_for(out, loaded, "plan", source_digest(), request, table.tables[:-1])
         work.begin("plan", folder, loaded, prices=file, **asked)
         return make_plan(loaded, request, table, work)
-    return work.unanswered(f"Deployment plan: {title_of(loaded)}")
+    return work.finish_unanswered(f"Deployment plan: {title_of(loaded)}")
 
 
 def _with_path(prices: PriceSource) -> PriceSource:

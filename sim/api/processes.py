@@ -32,7 +32,7 @@ class Network:
         self._place = place
         self._replicate = world
         self._stores: list[simpy.Store] = []
-        world.chain_rows.first_commits.append(self._committed)
+        world.chain_rows.first_commits.append(self._on_commit)
 
     @property
     def point(self) -> int:
@@ -67,7 +67,7 @@ class Network:
         self._stores.append(simpy.Store(self._replicate.env))
         return self._stores[-1]
 
-    def _committed(self, block: Block, now_ns: int) -> None:
+    def _on_commit(self, block: Block, now_ns: int) -> None:
         transactions = sum(ref.tx_count for ref in block.payload)
         height = self._replicate.chain_rows.height_of(block)
         for store in self._stores:

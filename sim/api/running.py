@@ -17,7 +17,7 @@ from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import compile_advice
 from sim.study import runner
-from sim.study.display import displayed, ipython_shell
+from sim.study.display import display_status, ipython_shell
 from sim.study.progress import RunStatus, StudyStatus
 from sim.study.runner import StudyProgress, WorkerPool
 
@@ -87,7 +87,7 @@ def run(
         if phase is not None:
             phase(name)
 
-    with displayed(status, progress, compile_advice(loaded)) as report:
+    with display_status(status, progress, compile_advice(loaded)) as report:
         outcome = engine.run(
             loaded,
             Path(out),
@@ -172,7 +172,7 @@ def run_study(
     """
     loaded = load_scenario(scenario)
     pool = runner.pool_of(workers)
-    with displayed(StudyStatus(), progress, pool.compile_advice(loaded)) as report:
+    with display_status(StudyStatus(), progress, pool.compile_advice(loaded)) as report:
         outcome = runner.run_study(
             loaded,
             Path(out),
@@ -208,7 +208,7 @@ def resume_study(
     """
     folder = path.path if isinstance(path, Run) else Path(path)
     pool = runner.pool_of(workers)
-    with displayed(StudyStatus(), progress) as report:
+    with display_status(StudyStatus(), progress) as report:
         outcome = runner.resume_study(folder, workers=pool, progress=report, started=started)
     return _study_result(outcome)
 

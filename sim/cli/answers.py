@@ -48,7 +48,7 @@ def answer(
     for name in names:
         print_found(screen, name)
 
-    def started(folder: Path) -> None:
+    def on_start(folder: Path) -> None:
         folders.append(folder)
         screen.out(folder)
 
@@ -61,7 +61,7 @@ def answer(
             if "progress" in inspect.signature(function).parameters:
                 stack.enter_context(live_line(screen, status.line, status.details))
                 named["progress"] = Callbacks(
-                    started,
+                    on_start,
                     status.trying,
                     lambda finding: print_hanging(screen, "  ", finding, "dim"),
                     status,
@@ -73,11 +73,11 @@ def answer(
     except KeyboardInterrupt:
         print_error(f"creto-sim: interrupted; {remedy()}")
         return INTERRUPTED
-    print_answer(found, csv, json, _written(found.path) if folders else ())
+    print_answer(found, csv, json, _written_files(found.path) if folders else ())
     return found.exit_code
 
 
-def _written(folder: Path | None) -> list[Path]:
+def _written_files(folder: Path | None) -> list[Path]:
     from sim.answers.stored import read_search
 
     stored = None if folder is None else read_search(folder)

@@ -18,7 +18,7 @@ from sim.cli.table_keys import TableKeys, advice_as_options, alternatives, pairs
 app = typer.Typer()
 
 
-def _repeated(name: str, metavar: str, text: str) -> typer.models.OptionInfo:
+def _list_option(name: str, metavar: str, text: str) -> typer.models.OptionInfo:
     option: typer.models.OptionInfo = typer.Option(
         name, metavar=metavar, help=f"{text} May be repeated."
     )
@@ -27,19 +27,19 @@ def _repeated(name: str, metavar: str, text: str) -> typer.models.OptionInfo:
 
 _Where = Annotated[
     list[str] | None,
-    _repeated("--where", "COLUMN=VALUE", "Use only these rows: --where validators=10,50."),
+    _list_option("--where", "COLUMN=VALUE", "Use only these rows: --where validators=10,50."),
 ]
 _Vary = Annotated[
     list[str] | None,
-    _repeated("--vary", "KEY=A,B", "One curve for each value: --vary validators.count=4,10."),
+    _list_option("--vary", "KEY=A,B", "One curve for each value: --vary validators.count=4,10."),
 ]
 _Labels = Annotated[
     list[str] | None,
-    _repeated("--label", "TEXT", "The name of a curve: give one for each, in order."),
+    _list_option("--label", "TEXT", "The name of a curve: give one for each, in order."),
 ]
 _Costs = Annotated[
     list[str] | None,
-    _repeated(
+    _list_option(
         "--cost",
         "NAME",
         "A cost to fit: receive, verify, hash_per_kib, store_per_kib, execute, delay, message or "
@@ -48,7 +48,7 @@ _Costs = Annotated[
 ]
 _Sizes = Annotated[
     list[int] | None,
-    _repeated(
+    _list_option(
         "--size", "COUNT", "Fit to the points of so many validators. Default: the scenario's."
     ),
 ]

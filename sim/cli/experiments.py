@@ -30,7 +30,7 @@ app = typer.Typer()
 DataFolder = Annotated[Path, typer.Option(metavar="DIR", help="Folder for data and figures.")]
 
 
-def _shared(
+def _options(
     out: Path, workers: int | None, scheduler: str | None, budget: str | None, csv: bool, json: bool
 ) -> dict[str, Any]:
     """Return the options that the experiments share, as arguments of `answer`."""
@@ -79,7 +79,7 @@ def dht(
     and "attack" measure success and latency while nodes leave or misbehave. The data is written as
     Parquet, and the figure as SVG and PNG. A study refuses the options that it does not use.
     """
-    shared = _shared(out, workers, scheduler, budget, csv, json)
+    shared = _options(out, workers, scheduler, budget, csv, json)
     shared |= {"nodes": nodes, "lookups": lookups, "replicates": replicates, "seed": seed}
     shared |= {"k": k, "alpha": alpha, "timeout": timeout, "deadline": deadline}
     return answer(sim.dht, study, online=online, offline=offline, shape=shape, **shared)
@@ -113,7 +113,7 @@ def baselines(
     Blocks are empty, certificates use ML-DSA-87, and there are no faults. The default sizes take
     minutes, because four of the protocols send n * n messages per block.
     """
-    shared = _shared(out, workers, scheduler, budget, csv, json)
+    shared = _options(out, workers, scheduler, budget, csv, json)
     return answer(sim.baselines, sizes or (), delay_ms=delay, seed=seed, **shared)
 
 
@@ -139,7 +139,7 @@ def phase(
     from what counting the votes predicts.
     """
     count = workers if workers > 1 else None if scheduler else 0
-    shared = _shared(out, count, scheduler, budget, csv, json)
+    shared = _options(out, count, scheduler, budget, csv, json)
     return answer(sim.phase, validators, runs=runs, seed=seed, **shared)
 
 
@@ -170,7 +170,7 @@ def recovery(
     scenarios, the command also says which one to choose.
     """
     loaded = [load(name, set_, seed) for name in scenarios]
-    shared = _shared(out, workers, scheduler, budget, csv, json)
+    shared = _options(out, workers, scheduler, budget, csv, json)
     return answer(sim.recovery, *loaded, names=scenarios, draws=draws, runs=runs, **shared)
 
 
@@ -207,6 +207,6 @@ def published(
     connections, pauses and way of counting. Running all deployments takes minutes. A value that is
     more than 25 % off is marked as a miss, which does not change the exit code.
     """
-    shared = _shared(out, workers, scheduler, budget, csv, json)
+    shared = _options(out, workers, scheduler, budget, csv, json)
     shared |= {"overrides": overrides or (), "seed": seed}
     return answer(sim.published, names or (), causes=causes, quirks=quirks, **shared)

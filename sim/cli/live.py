@@ -63,36 +63,38 @@ Save = Annotated[
 _DEPLOYED = "One validator per process"
 
 
-def _deployed(metavar: str, text: str) -> Any:
+def _deploy_option(metavar: str, text: str) -> Any:
     return typer.Option(metavar=metavar, help=text, rich_help_panel=_DEPLOYED)
 
 
 Validator = Annotated[
     str | None,
-    _deployed(
+    _deploy_option(
         "N", "Run only this validator, until SIGTERM or Ctrl-C. Give its number, or its host."
     ),
 ]
 Peers = Annotated[
     Path | None,
-    _deployed(
+    _deploy_option(
         "FILE",
         "File with one line per validator: HOST or HOST:PORT. Default: all on loopback, with "
         "ports from 7000 on, and metrics from 9464 on.",
     ),
 ]
 Listen = Annotated[
-    str | None, _deployed("ADDRESS", "Listen on this IP address. Default: 127.0.0.1.")
+    str | None, _deploy_option("ADDRESS", "Listen on this IP address. Default: 127.0.0.1.")
 ]
 Data = Annotated[
     Path | None,
-    _deployed(
+    _deploy_option(
         "DIR", "Folder for the validator's state and record. Default: validators/SCENARIO/N."
     ),
 ]
 Collect = Annotated[
     Path | None,
-    _deployed("DIR", "Turn the validators' records below this folder into a run, for `compare`."),
+    _deploy_option(
+        "DIR", "Turn the validators' records below this folder into a run, for `compare`."
+    ),
 ]
 Out = Annotated[
     Path | None, typer.Option(metavar="DIR", help="Folder for the results. Default: results.")

@@ -191,7 +191,7 @@ def workers_of(
     return WorkerPool(count=count, scheduler=scheduler, time_limit_s=limit_s, attempts=attempts)
 
 
-def worker_words(
+def worker_arguments(
     count: int | None, scheduler: str | None, time_limit: str | None, attempts: int
 ) -> list[str]:
     """Return the worker options that differ from their defaults, as words of a command line."""

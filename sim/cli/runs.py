@@ -106,7 +106,7 @@ def run(
             lambda **display: sim.run_study(loaded, out, workers=asked, **recorded, **display),
             output,
             introduce,
-            options.worker_words(workers, scheduler, time_limit, attempts),
+            options.worker_arguments(workers, scheduler, time_limit, attempts),
         )
     if quiet:
         result, code = _until_stopped(lambda: sim.run(loaded, out, progress=False, **recorded))
@@ -207,7 +207,7 @@ def resume(
         lambda **display: sim.resume_study(opened, workers=asked, **display),
         output,
         output.screen.out,
-        options.worker_words(workers, scheduler, time_limit, attempts),
+        options.worker_arguments(workers, scheduler, time_limit, attempts),
     )
 
 
@@ -227,14 +227,14 @@ def _supervise(
     screen = output.screen
     folders = list[Path]()
 
-    def started(path: Path) -> None:
+    def on_start(path: Path) -> None:
         folders.append(path)
         if not output.quiet:
             introduce(path)
 
     try:
         with nullcontext(False) if output.quiet else study_progress(screen) as status:
-            run, code = _until_stopped(lambda: study(progress=status, started=started))
+            run, code = _until_stopped(lambda: study(progress=status, started=on_start))
     except ExecutorLost as error:
         remedy = f"; {_resume_hint(folders[0], words)}" if folders else ""
         raise UsageError(f"{error}{remedy}") from None

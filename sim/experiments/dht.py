@@ -117,7 +117,7 @@ def network() -> NetworkTables:
     return build_tables(regions())
 
 
-def world(count: int, chance: Chance, wires: NetworkTables, **settings: Any) -> Bundle:
+def build_dht(count: int, chance: Chance, wires: NetworkTables, **settings: Any) -> Bundle:
     """Build a DHT of `count` agents."""
     host = np.arange(HOSTS)
     rounds, site = np.divmod(host, len(regions()))
@@ -178,7 +178,7 @@ def _cost(count: int, style: int, plan: StudySize) -> dict[str, int]:
     lookups = min(plan.lookups, COST_LOOKUPS[style])
     begun = time.process_time_ns()
     settings = {"style": style, "k": COST_K[style], "proximity": False, **plan.routing}
-    bundle = world(count, Chance(plan.seed, 0), network(), **settings)
+    bundle = build_dht(count, Chance(plan.seed, 0), network(), **settings)
     built_ns = time.process_time_ns() - begun
     rng = np.random.default_rng(plan.seed)
     sources = rng.integers(0, count, lookups)
@@ -241,7 +241,7 @@ def hierarchy(plan: StudySize) -> pl.DataFrame:
     for replicate in range(plan.first, plan.replicates):
         chance = Chance(plan.seed, replicate)
         kinds = (routing.KADEMLIA, routing.HIERARCHICAL)
-        worlds = [world(plan.nodes, chance, wires, kind=kind, **plan.routing) for kind in kinds]
+        worlds = [build_dht(plan.nodes, chance, wires, kind=kind, **plan.routing) for kind in kinds]
         region = worlds[0].node["region"].astype(np.int64)
         for percent in OWN_REGION_PERCENT:
             rng = chance.stream("dht/hierarchy")
@@ -286,7 +286,9 @@ def churn(plan: StudySize) -> pl.DataFrame:
     for replicate, style, paths in product(range(plan.first, plan.replicates), WAYS, PATHS):
         chance = Chance(plan.seed, replicate)
         settings = {"style": style, "disjoint_paths": paths, **plan.routing}
-        bundle = equilibrium(world(plan.nodes, chance, wires, **settings), chance, plan.sessions)
+        bundle = equilibrium(
+            build_dht(plan.nodes, chance, wires, **settings), chance, plan.sessions
+        )
         rng = chance.stream("dht/churn")
         alive = np.flatnonzero(bundle.node["up"])
         sources = rng.choice(alive, plan.lookups)
@@ -354,7 +356,9 @@ def attack(plan: StudySize) -> pl.DataFrame:
         range(plan.first, plan.replicates), WAYS, (routing.DROP, routing.POISON), PATHS
     ):
         chance = Chance(plan.seed, replicate)
-        bundle = world(plan.nodes, chance, wires, style=style, disjoint_paths=paths, **plan.routing)
+        bundle = build_dht(
+            plan.nodes, chance, wires, style=style, disjoint_paths=paths, **plan.routing
+        )
         rng = chance.stream("dht/attack")
         rank = rng.permutation(plan.nodes)
         honest = np.flatnonzero(rank * 100 >= plan.nodes * max(MALICIOUS_PERCENT))

@@ -47,7 +47,7 @@ CUT_NS = 5 * NS
 LONGEST_PAUSE_NS = 60 * NS
 MESSAGE_NS = 250 * MS
 """An upper bound on the time to deliver and process a message between the two regions."""
-PATIENCE_NS = 600 * NS
+TIMEOUT_NS = 600 * NS
 LENGTHS_NS = tuple(round(10 ** (9 + step / 16)) for step in range(49))
 """The lengths of the partitions, from 1 s to 1,000 s."""
 CONSENSUS = Consensus(timer_base_ns=2 * NS, min_block_interval_ns=250 * MS, leader="round_robin")
@@ -70,10 +70,10 @@ class GrowingPause:
         """Handle an event like a validator, but lengthen the timer of a view that goes on."""
         out = self._core.handle(event, now_ns)
         if isinstance(event, TimerFired) and event.timer_id[2] == "view":
-            out = [self._slowed(e, event) if isinstance(e, SetTimer) else e for e in out]
+            out = [self._back_off(e, event) if isinstance(e, SetTimer) else e for e in out]
         return out
 
-    def _slowed(self, timer: SetTimer, fired: TimerFired) -> SetTimer:
+    def _back_off(self, timer: SetTimer, fired: TimerFired) -> SetTimer:
         if timer.timer_id != fired.timer_id:
             return timer
         view, pause_ns = self._pause
@@ -135,7 +135,7 @@ def _scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
         title="A cut that heals",
         question="When is the next commit?",
         seed=seed,
-        duration_ns=healed_ns + PATIENCE_NS,
+        duration_ns=healed_ns + TIMEOUT_NS,
         network=NetworkSettings(bandwidth_bits_per_s=10**9),
         validators=Validators(
             count=VALIDATORS, placement=Placement(("aws:us-gov-west-1", "aws:us-gov-east-1"))

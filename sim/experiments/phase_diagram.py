@@ -153,7 +153,7 @@ def phase_diagram(
         for level, count in places
         for replicate in range(runs)
     ]
-    found = list(starmap(happened, units))
+    found = list(starmap(has_outcome, units))
     return tuple(
         DiagramCell(outcome, level, validators, count, runs, sum(hits))
         for i, (level, count) in enumerate(places)
@@ -200,7 +200,7 @@ def measure_phase(
         return phase_frame(validators, runs, seed, work.starmap)
 
 
-def happened(unit: DiagramTask) -> bool:
+def has_outcome(unit: DiagramTask) -> bool:
     """Simulate one run; return True if it broke safety or halted, whichever the task asks."""
     probe = Probe(scenario(unit), unit.replicate, rows=NullRecorder())
     if unit.outcome == "safety_violated":

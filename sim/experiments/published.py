@@ -183,7 +183,7 @@ def measure(scenario: Scenario) -> dict[str, float]:
     if len(final) < 2 or not kept:
         raise TooFewBlocks(f"{scenario.name}: too few transactions were committed to measure")
 
-    def waited(counted: list[tuple[PayloadRef, ProposedBlock]]) -> float:
+    def mean_wait(counted: list[tuple[PayloadRef, ProposedBlock]]) -> float:
         times = [
             each.committed_ns - (submitted_ns.get(ref) or clients.submitted_ns(ref))
             for ref, each in counted
@@ -193,8 +193,8 @@ def measure(scenario: Scenario) -> dict[str, float]:
     found = {
         "block": fmean(each.committed_ns - each.proposed_ns for _, each in kept),
         "plain block": fmean(each.committed_ns - each.proposed_ns for each in final),
-        "client": waited(kept),
-        "plain client": waited(batches),
+        "client": mean_wait(kept),
+        "plain client": mean_wait(batches),
         "interval": (final[-1].committed_ns - final[0].committed_ns) / (len(final) - 1),
     }
     return {name: value / _MS for name, value in found.items()}
@@ -309,7 +309,9 @@ def published_answer(rows: Sequence[PublishedRow], *, stepwise: bool) -> PlainAn
         added = [(r.deployment, r.figure, *each) for r in rows for each in r.steps.items()]
         frames["causes"] = pl.DataFrame(added, ["deployment", "metric", "step", "ms"], orient="row")
         for causes, alike in itertools.groupby(rows, lambda row: list(row.steps)[1:]):
-            tables.append(TextTable(["added, ms", "", *causes, "left"], [*map(_added, alike)], 2))
+            tables.append(
+                TextTable(["added, ms", "", *causes, "left"], [*map(_added_latencies, alike)], 2)
+            )
     ratios = {f"{row.deployment} {row.figure}": row.ratio for row in rows}
     draw = partial(bars, "Published deployments", "simulated / published", ratios, "{:.2f}")
     title = "Published deployments beside their simulation"
@@ -326,7 +328,7 @@ def _cells(row: PublishedRow) -> list[str]:
     return [row.deployment, row.figure, *times, f"{row.ratio:.2f}", "" if row.within else "miss"]
 
 
-def _added(row: PublishedRow) -> list[str]:
+def _added_latencies(row: PublishedRow) -> list[str]:
     """Format the latency that each cause adds, and the remainder up to the published value."""
     steps = itertools.pairwise(map(round, [*row.steps.values(), fmean(row.runs)]))
     return [row.deployment, row.figure, *(f"{b - a:+}" if a != b else "0" for a, b in steps)]

@@ -28,7 +28,7 @@ from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Safety
 from sim.settings.distributions import BuiltInDistribution
-from sim.study.survival.chain import STANDBY_PATIENCE_NS
+from sim.study.survival.chain import STANDBY_TIMEOUT_NS
 from sim.study.survival.losses import Loss, places
 from sim.study.survival.outcomes import GOES_ON, HALTS, LossSurvival
 from sim.study.survival.trials import Trials
@@ -186,7 +186,7 @@ def _draw(
     restarts = Chance(scenario.seed, 0).stream(f"recovery/{place.scope}/{place.name}/gateways")
     provider = provider_of(place.name.partition("/")[0])
     incidents = BuiltInDistribution(kind="known", figure=_INCIDENTS.get(provider, "incident_aws"))
-    uncopied = _uncopied(scenario, place)
+    uncopied = _without_replica(scenario, place)
     needed = _weight_needed(trials, place, survival)
     for _ in range(count):
         length = incidents.draw_ns(stream)
@@ -279,7 +279,7 @@ def service_ns(row: Mapping[str, int]) -> int:
     return max(row["rto_ns"], row.get("agents_rto_ns", 0))
 
 
-def _uncopied(scenario: Scenario, place: Loss) -> frozenset[int]:
+def _without_replica(scenario: Scenario, place: Loss) -> frozenset[int]:
     """Return the validators that have no copy left when their zone, region or provider is lost.
 
     If a scenario names no `sites`, copies are assumed to be in another region, and with another
@@ -404,7 +404,7 @@ def lose_region(scenario: Scenario, number: int, regions: Sequence[str] = ()) ->
     regions = regions or [place.name for place in places(scenario) if place.scope == "region"]
     region = regions[number % len(regions)]
     has_standby = region in standing(scenario)
-    waited_ns = STANDBY_PATIENCE_NS if has_standby else 8 * scenario.consensus.longest_timer_ns
+    waited_ns = STANDBY_TIMEOUT_NS if has_standby else 8 * scenario.consensus.longest_timer_ns
     alone = replace(
         scenario,
         agents=None,

@@ -139,7 +139,7 @@ class Resilience(Answer):
             lost: _means([each.metrics for each in results if each.point == point], self._is_loaded)
             for point, lost in enumerate(self.losses())
         }
-        return replace(self, measured=measured, path=path)._revised()
+        return replace(self, measured=measured, path=path)._revise_fewest()
 
     def jobs(self) -> list[tuple[Scenario, Grouping, tuple[Group, ...]]]:
         """Return the arguments of `lose_groups` for each grouping."""
@@ -155,9 +155,9 @@ class Resilience(Answer):
                     followed[group.key] = LossSurvival(**fields)
             for count, fields in result["together"]:
                 followed[grouping.by, count] = LossSurvival(**fields)
-        return replace(self, followed=followed)._revised()
+        return replace(self, followed=followed)._revise_fewest()
 
-    def _revised(self) -> Resilience:
+    def _revise_fewest(self) -> Resilience:
         """Return a copy in which the fewest groups are no more than any run has shown to need."""
         if self._is_split:
             return self
@@ -450,7 +450,7 @@ class Resilience(Answer):
                     "quote them, raise `duration` or `replicates`."
                 )
         yield from self._at_two_thirds()
-        yield from self._unexamined()
+        yield from self._coverage_notes()
         if any(each.by == AREA and each.label is None for each in self.groupings):
             yield f"area: the validators within {NEARBY_KM} km of one place."
         placement = self.scenario.validators.placement
@@ -469,7 +469,7 @@ class Resilience(Answer):
         if isinstance(self.scenario.validators.stake, DEALT_STAKES):
             yield "Stakes are dealt at random; the shares are those of the first replicate."
 
-    def _unexamined(self) -> Iterator[str]:
+    def _coverage_notes(self) -> Iterator[str]:
         """Note the combinations of groups and the columns that were not examined."""
         if any(each.at_least is not None for each in self.groupings):
             yield (

@@ -58,19 +58,19 @@ class ExperimentWork(Work):
         def count() -> int:
             return len(journal.asked.keys() & journal.results.keys())
 
-        def done() -> str:
+        def progress() -> str:
             return f"{count():,} of {plural(len(journal.asked), 'run')}"
 
         if count():
-            self.say(f"{done()} were stored earlier")
+            self.say(f"{progress()} were stored earlier")
         else:
             self.advise(*scenarios)
         try:
-            journal.finish(lambda: self.status(done()))
+            journal.finish(lambda: self.status(progress()))
         except OutOfTime:
             self.is_complete = False
         if count():
-            self.say(f"{done()} done")
+            self.say(f"{progress()} done")
         return [journal.results[key].value if key in journal.results else None for key in keys]
 
     def conclude(
@@ -78,7 +78,7 @@ class ExperimentWork(Work):
     ) -> Answer:
         """Store and return the answer that `describe` gives for the data of the finished jobs."""
         if not len(data):
-            return self.unanswered("The experiment has no result yet")
+            return self.finish_unanswered("The experiment has no result yet")
         found = replace(describe(data), path=self.path)
         if not self.is_complete:
             warnings = [("unfinished", self.shortfall()), *found.summary.warnings]

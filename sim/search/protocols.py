@@ -27,7 +27,7 @@ def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
     Of a scenario, the user-defined attacks, faults and monitors that it names are included.
     """
     parts: dict[str, Any] = {}
-    if isinstance(protocol := _loaded(protocol), Scenario):
+    if isinstance(protocol := _load_protocol(protocol), Scenario):
         plain = to_plain(protocol)
         protocol = plain.pop("protocol")
         for (section, _), part in own.own_parts(plain):
@@ -45,7 +45,7 @@ def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
 
 def scenario_of(protocol: ProtocolLike) -> Scenario:
     """Return a scenario that has the protocol, as which a search's folder keeps it and its code."""
-    if isinstance(protocol := _loaded(protocol), Scenario):
+    if isinstance(protocol := _load_protocol(protocol), Scenario):
         return protocol
     heading = {"schema": "creto-sim/1", "name": "protocol", "title": "The protocol under test"}
     network = {"duration": "1 s", "validators": {"count": 7}}
@@ -67,7 +67,7 @@ def is_scenario(protocol: ProtocolLike) -> bool:
     return isinstance(protocol, Scenario)
 
 
-def _loaded(protocol: ProtocolLike) -> ProtocolLike:
+def _load_protocol(protocol: ProtocolLike) -> ProtocolLike:
     if not isinstance(protocol, str | os.PathLike):
         return protocol
     name = os.fspath(protocol)

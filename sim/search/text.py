@@ -29,10 +29,10 @@ def _section(key: str, value: Any) -> list[str]:
         return [f"{key}:", *(f"  - {flow(item)}" for item in value)]
     if key == "lockstep":
         return [f"{key}:", *(f"  {row}" for name in value for row in _section(name, value[name]))]
-    return _wrapped(f"{key}: {{", [f"{name}: {flow(item)}" for name, item in value.items()])
+    return _wrap_map(f"{key}: {{", [f"{name}: {flow(item)}" for name, item in value.items()])
 
 
-def _wrapped(opening: str, items: list[str]) -> list[str]:
+def _wrap_map(opening: str, items: list[str]) -> list[str]:
     """Return a flow map over as few lines as its items fit on."""
     lines = list[str]()
     line = opening
@@ -53,10 +53,10 @@ def flow(value: Any) -> str:
         return "[" + ", ".join(flow(item) for item in value) + "]"
     if isinstance(value, bool):
         return "true" if value else "false"
-    return _quoted(value) if isinstance(value, str) else str(value)
+    return _quote_text(value) if isinstance(value, str) else str(value)
 
 
-def _quoted(text: str) -> str:
+def _quote_text(text: str) -> str:
     """Quote a text if YAML would read it as something else, or if a comma would split it."""
     from sim.settings.document import reads_as_text
 

@@ -25,7 +25,7 @@ def ipython_shell() -> object | None:
 
 
 @contextmanager
-def displayed(
+def display_status(
     status: RunStatus | StudyStatus,
     progress: Callable[[Any], None] | bool | None,
     advice: str | None = None,

@@ -209,7 +209,7 @@ class OpenStudy:
         outcomes = list(sweep.outcomes())
         for result, _ in outcomes:
             self.writer.add(result)
-        wanted = sweep.wanted()
+        wanted = sweep.replicates_needed()
         verdict = by_point(((result.point, each) for result, each in outcomes), len(wanted), wanted)
         state, error = sweep.ending()
         summary = {"title": sweep.scenario.title, **verdict.summary, **more}

@@ -147,7 +147,7 @@ class Sweep:
                 )
         return None
 
-    def done(self, task: StudyTask, result: StoredResult) -> None:
+    def on_result(self, task: StudyTask, result: StoredResult) -> None:
         place = (task.place.point, task.place.replicate)
         state = result.result.state
         task.claim_file.unlink(missing_ok=True)
@@ -168,8 +168,8 @@ class Sweep:
             self._failed += state == "failed"
         self._count(place[0])
 
-    def failed(self, task: StudyTask, reason: str) -> None:
-        self.done(task, without_tables(task, "failed", reason))
+    def on_failure(self, task: StudyTask, reason: str) -> None:
+        self.on_result(task, without_tables(task, "failed", reason))
 
     def _settle(self, point: int) -> None:
         """Decide on more replicates of a point once all that were wanted are complete.
@@ -188,7 +188,7 @@ class Sweep:
                 return
             self._want(point, target)
 
-    def wanted(self) -> list[int]:
+    def replicates_needed(self) -> list[int]:
         """Return how many replicates each point needs, given the results so far."""
         return [wanted for _, wanted in self._counts]
 

@@ -103,7 +103,7 @@ class StudyQueue:
         for study in self._wanted:
             if study.has_ended or study.is_stopping:
                 continue
-            opened = study.opened or self._opened(study)
+            opened = study.opened or self._open_study(study)
             if not opened.sweep.has_waiting:
                 continue
             if not self._has_room_for(opened):
@@ -113,15 +113,15 @@ class StudyQueue:
                 return task
         return None
 
-    def done(self, task: StudyTask, result: StoredResult) -> None:
+    def on_result(self, task: StudyTask, result: StoredResult) -> None:
         study, opened = self._taken_back(task)
-        opened.sweep.done(task, result)
+        opened.sweep.on_result(task, result)
         self._close_if_idle(study)
 
-    def failed(self, task: StudyTask, reason: str) -> None:
+    def on_failure(self, task: StudyTask, reason: str) -> None:
         study, opened = self._taken_back(task)
         if not study.is_stopping:
-            opened.sweep.failed(task, reason)
+            opened.sweep.on_failure(task, reason)
         self._close_if_idle(study)
 
     def _taken_back(self, task: StudyTask) -> tuple[QueuedStudy, OpenStudy]:
@@ -138,7 +138,7 @@ class StudyQueue:
         running = sum(len(each.in_hand) for each in self._open)
         return running < min(each.width() for each in (opened, *busy))
 
-    def _opened(self, study: QueuedStudy) -> OpenStudy:
+    def _open_study(self, study: QueuedStudy) -> OpenStudy:
         before = study.run
         writer = (
             RunWriter.resume(before) if before else new_directory(study.scenario, study.out, ())

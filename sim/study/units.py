@@ -109,17 +109,17 @@ class StudyTask:
     installed: Mapping[str, str] = field(default_factory=dict)
     """The digest of each `package.module:Class`, whose code does not travel with the scenario."""
 
-    def staged(self, suffix: str) -> Path:
+    def staging_path(self, suffix: str) -> Path:
         """Return the path of one of this unit's files in the staging folder."""
         return self.session.folder / f"{self.place.point}-{self.place.replicate}.{suffix}"
 
     @property
     def progress_file(self) -> Path:
-        return self.staged("json")
+        return self.staging_path("json")
 
     @property
     def claim_file(self) -> Path:
-        return self.staged("claim")
+        return self.staging_path("claim")
 
     @property
     def checkpoint_folder(self) -> Path:
@@ -208,7 +208,7 @@ class _Attempt:
     def __init__(self, unit: StudyTask) -> None:
         self.unit = unit
         self.id = secrets.token_hex(4)
-        self.folder = unit.staged(self.id)
+        self.folder = unit.staging_path(self.id)
         self.reached = UnitState("building", 0)
         self._stop = StopRequest()
         self._started_s = time.monotonic()
@@ -256,7 +256,7 @@ class _Attempt:
     def _publish(self) -> None:
         self._check_claim()
         target = self.unit.folder
-        outdated = self.unit.staged(f"{self.id}.old")
+        outdated = self.unit.staging_path(f"{self.id}.old")
         target.parent.mkdir(parents=True, exist_ok=True)
         with suppress(FileNotFoundError):
             os.replace(target, outdated)  # These are the tables of an earlier interruption.
@@ -310,7 +310,7 @@ class _Attempt:
 
     def _report(self) -> None:
         self._reported_s = time.monotonic()
-        temporary = self.unit.staged("tmp")
+        temporary = self.unit.staging_path("tmp")
         with suppress(OSError):  # A full disk must not end a run that needs no space right now.
             temporary.write_text(json.dumps(self.reached._asdict()), encoding="utf-8")
             os.replace(temporary, self.unit.progress_file)

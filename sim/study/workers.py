@@ -47,11 +47,11 @@ class TaskSource(Protocol[T, Gathered]):
         """Return the next task; None if there is none until another result arrives."""
         ...
 
-    def done(self, task: T, result: Gathered) -> None:
+    def on_result(self, task: T, result: Gathered) -> None:
         """Take a result, which may lead to further tasks."""
         ...
 
-    def failed(self, task: T, reason: str) -> None:
+    def on_failure(self, task: T, reason: str) -> None:
         """Record that a task has no result, and why."""
         ...
 
@@ -209,10 +209,10 @@ class Supervisor(Generic[T, R]):
         if error is None:
             self.tasks += 1
             self._in_a_row = 0
-            self.source.done(task, future.result())
+            self.source.on_result(task, future.result())
         else:
             name = "" if isinstance(error, TaskError) else f"{type(error).__name__}: "
-            self.source.failed(task, f"{name}{error}")
+            self.source.on_failure(task, f"{name}{error}")
 
     def _retry(self, task: T) -> None:
         """Retry a task whose worker died, unless workers keep dying at the same point of it."""
@@ -223,7 +223,7 @@ class Supervisor(Generic[T, R]):
         if self._deaths[place] < self.attempts:
             self._again.append(task)
         else:
-            self.source.failed(task, f"its worker died {self._deaths[place]} times")
+            self.source.on_failure(task, f"its worker died {self._deaths[place]} times")
 
     def _rebuild(self, slot: WorkerSlot) -> None:
         self.broken += 1
@@ -244,4 +244,4 @@ class Supervisor(Generic[T, R]):
                 self.overdue += 1
                 each.slot.rebuild()
                 reason = f"it exceeded its time limit of {self.time_limit_s:g} s"
-                self.source.failed(each.task, reason)
+                self.source.on_failure(each.task, reason)

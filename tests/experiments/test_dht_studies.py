@@ -69,7 +69,7 @@ def test_more_paths_find_more_and_cost_more(attack: pl.DataFrame) -> None:
 @pytest.mark.integration
 def test_sessions_are_in_equilibrium() -> None:
     chance = Chance(3, 0)
-    bundle = dht.equilibrium(dht.world(20_000, chance, dht.network()), chance)
+    bundle = dht.equilibrium(dht.build_dht(20_000, chance, dht.network()), chance)
     on = weibull_mean_ns(0.615110, 10_172_310_000_000)
     off = weibull_mean_ns(0.476480, 24_820_590_000_000)
     share = on / (on + off)

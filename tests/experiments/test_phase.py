@@ -17,7 +17,7 @@ from sim.experiments.phase_diagram import (
     DiagramTask,
     Outcome,
     frame,
-    happened,
+    has_outcome,
     line,
     phase_diagram,
     scenario,
@@ -115,7 +115,7 @@ def test_a_frame_holds_integers_only() -> None:
 def test_runs_are_units_that_can_be_sent_to_workers() -> None:
     unit = DiagramTask("halted", 0, 4, 0, 0, 1)
     assert pickle.loads(pickle.dumps(unit)) == unit
-    assert not happened(unit)
+    assert not has_outcome(unit)
     assert scenario(unit).adversaries == ()
     with pytest.raises(ValueError, match="need two honest"):
         phase_diagram("halted", 7, byzantine=[6])

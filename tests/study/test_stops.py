@@ -164,12 +164,12 @@ def test_until_does_not_decide_without_a_replicate_that_is_unfinished(tmp_path):
     for number, result in enumerate(results):
         result.result.metrics["forks"] = number
     for task, result in zip(tasks[1:], results[1:], strict=True):
-        sweep.done(task, result)
-    sweep.done(tasks[0], units.without_tables(tasks[0], "paused", "time"))
-    assert sweep.wanted() == [30]
+        sweep.on_result(task, result)
+    sweep.on_result(tasks[0], units.without_tables(tasks[0], "paused", "time"))
+    assert sweep.replicates_needed() == [30]
     resumed = Sweep(scenario, writer, units.Session(tmp_path), MemoryBudget([scenario], 1))
     resumed.keep({(0, number): result for number, result in enumerate(results)})
-    assert resumed.wanted() == [60]
+    assert resumed.replicates_needed() == [60]
 
 
 @pytest.mark.slow

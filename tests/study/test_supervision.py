@@ -25,12 +25,12 @@ class Listed:
     def next(self) -> Task | None:
         return self.left.pop(0) if self.left else None
 
-    def done(self, task: Task, result: tuple[int, int]) -> None:
+    def on_result(self, task: Task, result: tuple[int, int]) -> None:
         assert task.number not in self.results
         assert result[0] == task.number
         self.results[task.number] = result[1]
 
-    def failed(self, task: Task, reason: str) -> None:
+    def on_failure(self, task: Task, reason: str) -> None:
         assert task.number not in self.reasons
         self.reasons[task.number] = reason
 

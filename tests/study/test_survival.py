@@ -278,7 +278,7 @@ def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
         judgement = replace(failing) if cut_off or fails_if_down else LoadJudgement()
         return _LossRun(_Agents(), judgement, 0, 0)
 
-    monkeypatch.setattr(LoadTrials, "_decided", decided)
+    monkeypatch.setattr(LoadTrials, "_run_until_decided", decided)
     scenario = four_regions()
     trials = LoadTrials(scenario, (), SimpleNamespace(affords=lambda *_: True))
     chain = LossSurvival(down="goes on", basis="run", left_ppm=875_000, quorum_ppm=670_000)

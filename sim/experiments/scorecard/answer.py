@@ -21,7 +21,7 @@ from sim.plots.targets import MarginBar, margins
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 
-_WORDS: dict[Verdict, str] = {"met": "yes", "missed": "no", "open": "unclear"}
+_VERDICT_TEXTS: dict[Verdict, str] = {"met": "yes", "missed": "no", "open": "unclear"}
 _HEADS = ("target", "met", "limit", "found", "margin")
 _FARTHEST = 10
 """A nearly idle resource says little about what fills first, so no larger headroom is named."""
@@ -120,7 +120,7 @@ class Scorecard:
 
 def verdict_text(verdict: Verdict, *, is_impossible: bool = False) -> str:
     """Return the answer to "Is it met?"."""
-    return "impossible" if is_impossible else _WORDS[verdict]
+    return "impossible" if is_impossible else _VERDICT_TEXTS[verdict]
 
 
 def margin_text(target: DesignTarget, margin: float | None) -> str:

@@ -210,7 +210,7 @@ def limits_of(stated: Mapping[str, str | int] | None = None) -> TargetLimits:
             del limits[key]
         else:
             try:
-                limits[key] = _parsed(key, value)
+                limits[key] = _parse_limit(key, value)
             except QuantityError as error:
                 problems.append(f"the limit `{key}`: {error}")
     validators = limits.pop("validators")
@@ -222,7 +222,7 @@ def limits_of(stated: Mapping[str, str | int] | None = None) -> TargetLimits:
     return found
 
 
-def _parsed(key: str, value: str | int) -> int:
+def _parse_limit(key: str, value: str | int) -> int:
     if key in ("agents", "validators"):
         limit = spellings.count(value)
     else:

@@ -66,20 +66,20 @@ def _station_rows(customers: int) -> Iterator[ComparedValue]:
             gaps = rng.exponential(SERVICE_NS / (workers * utilisation), customers)
             services = np.maximum(rng.exponential(SERVICE_NS, customers), 1).astype(np.int64)
             arrivals = np.cumsum(gaps).astype(np.int64)
-            ends = _served(arrivals, services.tolist(), Cpu(workers).serve)
+            ends = _finish_times(arrivals, services.tolist(), Cpu(workers).serve)
             waits = (ends - arrivals - services) / SERVICE_NS
             expected = theory.wait_m_m_c(workers, utilisation)
-            yield _waited(f"M/M/{workers}", utilisation, expected, waits)
+            yield _compare_wait(f"M/M/{workers}", utilisation, expected, waits)
         service_ns = serialisation_ns(SIGNATURE_BYTES, LANE_BITS_PER_S)
         rng = Chance(SEED, 0).stream(f"validation/m_d_1/{place}")
         gaps = rng.exponential(service_ns / utilisation, customers)
         arrivals = np.cumsum(gaps).astype(np.int64)
-        ends = _sent(arrivals, SIGNATURE_BYTES)
+        ends = _departure_times(arrivals, SIGNATURE_BYTES)
         waits = (ends - arrivals - service_ns) / service_ns
-        yield _waited("M/D/1", utilisation, theory.wait_m_d_1(utilisation), waits)
+        yield _compare_wait("M/D/1", utilisation, theory.wait_m_d_1(utilisation), waits)
 
 
-def _sent(arrivals: I64, size_bytes: int) -> I64:
+def _departure_times(arrivals: I64, size_bytes: int) -> I64:
     """Send equal messages on one connection of a lane; return the time at which each has left."""
     env = Loop()
     lane = Lane(env.queue, LANE_BITS_PER_S)
@@ -97,13 +97,13 @@ def _sent(arrivals: I64, size_bytes: int) -> I64:
     return np.array(ends, np.int64)
 
 
-def _served(arrivals: I64, work: Sequence[int], serve: Callable[[int, int], int]) -> I64:
+def _finish_times(arrivals: I64, work: Sequence[int], serve: Callable[[int, int], int]) -> I64:
     """Serve customers one by one; return the time at which each is done."""
     ends = [serve(now, amount) for now, amount in zip(arrivals.tolist(), work, strict=True)]
     return np.array(ends, dtype=np.int64)
 
 
-def _waited(
+def _compare_wait(
     case: str, utilisation: float, expected: float, waits: NDArray[np.float64]
 ) -> ComparedValue:
     """Compare the mean wait, leaving out the first twentieth of the jobs as warm-up."""
@@ -295,10 +295,10 @@ ROWS = 40_000
 
 def registry() -> pl.DataFrame:
     """Compare the limits, the quorums and the placement of the registry with their closed forms."""
-    return frame([*_refused(), *_agreed(), *_hottest()])
+    return frame([*_refusal_rows(), *_quorum_rows(), *_hottest()])
 
 
-def _refused() -> Iterator[ComparedValue]:
+def _refusal_rows() -> Iterator[ComparedValue]:
     bucket = TokenBucket(rate_nhz=1_000 * 10**9, burst=1)
     for place, load in enumerate(LOADS):
         rng = Chance(SEED, 0).stream(f"validation/bucket/{place}")
@@ -312,7 +312,7 @@ def _refused() -> Iterator[ComparedValue]:
         )
 
 
-def _agreed() -> Iterator[ComparedValue]:
+def _quorum_rows() -> Iterator[ComparedValue]:
     unit_ns = 1_000_000
     for replicas in REPLICAS:
         rng = Chance(SEED, replicas).stream("validation/quorum")

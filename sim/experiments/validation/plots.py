@@ -36,7 +36,7 @@ def _caption(text: str, seed: int = SEED) -> str:
     return f"{text}; seed {seed}"
 
 
-def _found(axes: Axes, rows: pl.DataFrame, colour: str, label: str | None = None) -> None:
+def _draw_rows(axes: Axes, rows: pl.DataFrame, colour: str, label: str | None = None) -> None:
     bars = _REACH * rows["error"].to_numpy()
     x = rows["x"].to_numpy()
     found = rows["found"].to_numpy()
@@ -54,7 +54,7 @@ def _case(axes: Axes, rows: pl.DataFrame, colour: str, label: str, law: Law | No
         x = np.linspace(x.min(), x.max(), _STEPS)
         y = np.array([law(at) for at in x])
     axes.plot(x, y, color=colour, lw=0.9)
-    _found(axes, ordered, colour, label)
+    _draw_rows(axes, ordered, colour, label)
 
 
 def _cases(axes: Axes, data: pl.DataFrame, laws: Mapping[str, Law] | None = None) -> None:
@@ -154,7 +154,7 @@ def draw_shortfalls(data: pl.DataFrame) -> Figure:
     left.set(yscale="log", xlabel="probability that a validator is late")
     left.set(ylabel="P(more than 50 of 150 are late)", title="At once: exponential tilting")
     places = splitting["place"].to_numpy()
-    _found(right, splitting.with_columns(x="place"), COLOURS[1])
+    _draw_rows(right, splitting.with_columns(x="place"), COLOURS[1])
     right.plot(places, splitting["expected"].to_numpy(), "_", ms=16, color=COLOURS[6])
     right.set_xticks(places, splitting["case"].to_list())
     right.set(yscale="log", xlim=(-0.5, len(splitting) - 0.5), title="Over time: splitting")
@@ -172,10 +172,10 @@ def draw_delays(data: pl.DataFrame) -> Figure:
         expected = part["expected"].to_numpy()
         ends = [expected.min() * 0.8, expected.max() * 1.2]
         axes.plot(ends, ends, color=FAINT, lw=0.8)
-        _found(axes, part.filter(part="delays (ms)"), colour, "pair of regions")
+        _draw_rows(axes, part.filter(part="delays (ms)"), colour, "pair of regions")
         cut = part.filter(part="delays, cut")
         if cut.height:
-            _found(axes, cut, COLOURS[3], "tail truncated on purpose")
+            _draw_rows(axes, cut, COLOURS[3], "tail truncated on purpose")
         axes.set(xscale="log", yscale="log", xlabel=f"{name} in the table (ms, one way)")
         axes.set_title(f"{name} of the latency model")
         plain_numbers(axes.xaxis)

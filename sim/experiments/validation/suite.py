@@ -26,7 +26,7 @@ _TOPICS: dict[str, tuple[Callable[..., Figure], tuple[Callable[[], pl.DataFrame]
 """For each topic, its figure and the measurements that the figure takes."""
 
 
-def _checked(topic: str) -> str:
+def _check_topic(topic: str) -> str:
     if topic not in _TOPICS:
         raise ValueError(f"there is no topic {topic!r}; choose one of {', '.join(_TOPICS)}")
     return topic
@@ -45,7 +45,7 @@ def measure_validation(topics: Iterable[str] = tuple(_TOPICS)) -> pl.DataFrame:
     """
     return pl.concat(
         measure().with_columns(topic=pl.lit(topic), series=pl.lit(number))
-        for topic in [_checked(each) for each in topics]
+        for topic in [_check_topic(each) for each in topics]
         for number, measure in enumerate(_TOPICS[topic][1])
     )
 
@@ -62,7 +62,7 @@ def plot_validation(
     """
     if topic is None:
         return plots.draw_all(data, ax=ax)
-    rows = data.filter(topic=_checked(topic))
+    rows = data.filter(topic=_check_topic(topic))
     if ax is not None or rows.is_empty():
         problem = "it has several panels and takes no `ax`" if ax else "it was not measured"
         raise ValueError(f"cannot draw the topic {topic!r}: {problem}")

@@ -116,14 +116,14 @@ class Capacity(SearchResult, Answer):
             outcome = "the network fails" if self.has_failed else "the runs cannot tell"
             failure = f"At {amount_text(of, failed.amount)}, {outcome}{why}"
         if self.bottleneck is not None and self.confirmed:
-            relief = self._relief(self.reliefs[-1])
+            relief = self._describe_upgrade(self.reliefs[-1])
             cause = f"The bottleneck is the {self.bottleneck.located}. "
             if self.bottlenecks[1:]:
                 names = " and the ".join(load.located for load in self.bottlenecks)
                 cause = f"The {names} fill together, and are the joint bottleneck. "
             cause += relief[0].upper() + relief[1:] + self._lane_remark()
         elif self.bottleneck is not None:
-            busiest = self._described(self.bottleneck)
+            busiest = self._describe_load(self.bottleneck)
             cause = f"No bottleneck was confirmed. The busiest resource is the {busiest}"
             if limited_graph(self.scenario) is not None:
                 cause += f"; {OF_EDGES}, and are not doubled"
@@ -140,14 +140,14 @@ class Capacity(SearchResult, Answer):
         words += {"load": " the scenario's load", "bandwidth": " of bandwidth"}.get(of, "")
         if (headroom := self.headroom or 0) < 0:
             if self.exit_code == INCONCLUSIVE:
-                return f"{words}; whether it holds at {self._own_words} is undecided"
+                return f"{words}; whether it holds at {self._own_text} is undecided"
             link = "so" if self.has_failed else "and"
-            return f"{words}, {link} it does not hold at {self._own_words}"
+            return f"{words}, {link} it does not hold at {self._own_text}"
         words += f", which is a headroom of {headroom * 100:.0f} %"
-        return words if of == "load" else f"{words} over {self._own_words}"
+        return words if of == "load" else f"{words} over {self._own_text}"
 
     @property
-    def _own_words(self) -> str:
+    def _own_text(self) -> str:
         of = self.plan.of
         return "the scenario's " + ("own load" if of == "load" else amount_text(of, self.own))
 
@@ -168,7 +168,7 @@ class Capacity(SearchResult, Answer):
             f"At {amount_text(of, edge.failed)}, {missed}"
         )
 
-    def _described(self, load: ClassLoad) -> str:
+    def _describe_load(self, load: ClassLoad) -> str:
         """Describe a resource. With a spike, its mean alone would make it look idle."""
         if not spikes.spikes_of(self.scenario):
             return load.description
@@ -210,7 +210,7 @@ class Capacity(SearchResult, Answer):
         tried = turned(self.scenario, self.plan.of, self.at_limit.amount)
         return lane_remark(self.bottleneck, self.at_limit.loads, tried)
 
-    def _unlimited(self) -> Iterator[tuple[str, str]]:
+    def _uncapped_link_lines(self) -> Iterator[tuple[str, str]]:
         """Yield what the link between the clouds must carry at the limit, if it is unlimited."""
         if (trial := self.at_limit) is not None:
             rate = max((run.between_clouds_bits_per_s or 0 for run in trial.runs), default=0)
@@ -230,13 +230,13 @@ class Capacity(SearchResult, Answer):
         if self.headroom is not None:
             more = "" if self.has_failed else "at least "
             share = f"{self.headroom * 100:+.0f} %"
-            facts.append(("headroom", f"{more}{share}, compared with {self._own_words}"))
+            facts.append(("headroom", f"{more}{share}, compared with {self._own_text}"))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.peaks)))
         if (failed := self.trial(edge.failed)) is not None:
             label = "fails by" if self.has_failed else "undecided"
             facts.append((label, in_words("; ".join(failed.missed[:MOST_MISSED]))))
-        facts += [*self._bottleneck_facts(), *self._unlimited()]
+        facts += [*self._bottleneck_facts(), *self._uncapped_link_lines()]
         if sizing.edge_fleet(self.scenario):
             facts.append(("note", sizing.EDGES_ASSUMED))
         if latencies := "; ".join(self._latencies()):
@@ -369,12 +369,12 @@ class Capacity(SearchResult, Answer):
         if self.bottleneck is None:
             return
         if self.confirmed:
-            yield "bottleneck", "; together with ".join(map(self._described, self.bottlenecks))
-            yield "confirmed", self._relief(self.reliefs[-1])
+            yield "bottleneck", "; together with ".join(map(self._describe_load, self.bottlenecks))
+            yield "confirmed", self._describe_upgrade(self.reliefs[-1])
         elif not self.has_failed:
             why = "no trial failed" if self.bracket.failed is None else "the limit is undecided"
             yield "bottleneck", f"unknown, because {why}"
-            yield "busiest", self._described(self.bottleneck)
+            yield "busiest", self._describe_load(self.bottleneck)
         else:
             yield "bottleneck", "none confirmed: no resource that was doubled moved the capacity"
         for each in self.reliefs:
@@ -382,14 +382,14 @@ class Capacity(SearchResult, Answer):
             if not each.moved and not each.others and each.load not in self.bottlenecks:
                 label = "not tried" if each.bracket.why else "ruled out"
                 label = "undecided" if self._is_undecided(each) else label
-                yield label, f"{self._described(each.load)}; {self._relief(each)}"
+                yield label, f"{self._describe_load(each.load)}; {self._describe_upgrade(each)}"
 
     def _is_undecided(self, relieved: Relieved) -> bool:
         """Return whether the trial with a doubled resource has neither held nor failed."""
         trial = self.trial(self.bracket.failed, relieved.relief.setting)
         return trial is not None and trial.is_undecided
 
-    def _relief(self, relieved: Relieved) -> str:
+    def _describe_upgrade(self, relieved: Relieved) -> str:
         """Describe how doubling one resource moved the capacity limit."""
         relief = relieved.relief
         old = self.bracket

@@ -14,7 +14,7 @@ from typing import Protocol, TypeVar
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import Relief, relief
 
-MOST_RELIEFS = 3
+MOST_UPGRADES = 3
 """A search doubles at most this many resources in turn to confirm a bottleneck."""
 _MOST_TOGETHER = 5
 """A gateway's four stages and one part of its machine may all be sized for the same load."""
@@ -33,7 +33,7 @@ class Suspect(Protocol):
     def node(self) -> int: ...
 
 
-class ReliefOutcome(Protocol):
+class UpgradeOutcome(Protocol):
     """The result of a run with one resource doubled."""
 
     @property
@@ -42,7 +42,7 @@ class ReliefOutcome(Protocol):
 
 
 S = TypeVar("S", bound=Suspect)
-T = TypeVar("T", bound=ReliefOutcome)
+T = TypeVar("T", bound=UpgradeOutcome)
 
 
 def relieve_in_turn(
@@ -62,15 +62,15 @@ def relieve_in_turn(
             by_setting.setdefault(doubled.setting, suspect)
     distinct = list(by_setting.values())
     busy = [suspect for suspect in distinct if used(suspect) >= _MAY_BIND][:_MOST_TOGETHER]
-    alone = [(suspect,) for suspect in distinct[:MOST_RELIEFS]]
+    alone = [(suspect,) for suspect in distinct[:MOST_UPGRADES]]
     together = [tuple(busy[:count]) for count in range(2, len(busy) + 1)]
     for group in (*alone, *together):
-        yield (outcome := attempt(group, joint_relief(overloaded, group)))
+        yield (outcome := attempt(group, joint_upgrade(overloaded, group)))
         if outcome.moved:
             return
 
 
-def joint_relief(scenario: Scenario, suspects: Sequence[Suspect]) -> Relief:
+def joint_upgrade(scenario: Scenario, suspects: Sequence[Suspect]) -> Relief:
     """Double one or more resources, each of which has a setting that can."""
     parts = []
     for suspect in suspects:

@@ -51,9 +51,9 @@ class GuessingSearch:
 
     def run(self) -> Bracket:
         """Return the bracket that the search finds."""
-        return self.search(self._tried, predict=self._predicted)
+        return self.search(self._try_amount, predict=self._predict_limit)
 
-    def _tried(self, amount: int) -> bool:
+    def _try_amount(self, amount: int) -> bool:
         self.expect(self._guesses())
         try:
             self._outcomes[amount] = has_held = self.holds(amount)
@@ -62,7 +62,7 @@ class GuessingSearch:
             raise
         return has_held
 
-    def _predicted(self, amount: int) -> float | None:
+    def _predict_limit(self, amount: int) -> float | None:
         self._limits[amount] = self.predict(amount) if self.predict else None
         return self._limits[amount]
 
@@ -73,12 +73,12 @@ class GuessingSearch:
         while courses:
             negated, _, guessed = heappop(courses)
             try:
-                yield self._replayed(guessed)
+                yield self._replay_search(guessed)
             except _Unknown as unknown:
                 if unknown.amount is None:
                     continue
                 yield unknown.amount
-                to_hold = self._chance_to_hold(unknown.amount)
+                to_hold = self._probability_to_hold(unknown.amount)
                 for has_held, chance in ((True, to_hold), (False, 1 - to_hold)):
                     if -negated * chance >= _WORTH_A_WORKER:
                         course = guessed | {unknown.amount: has_held}
@@ -87,13 +87,13 @@ class GuessingSearch:
     def _last_limit(self) -> float | None:
         return next(reversed(self._limits.values()), None)
 
-    def _chance_to_hold(self, amount: int) -> float:
+    def _probability_to_hold(self, amount: int) -> float:
         limit = self._last_limit()
         if limit is None or False in self._outcomes.values():
             return 0.5
         return _AS_PREDICTED if amount <= limit else 1 - _AS_PREDICTED
 
-    def _replayed(self, guessed: dict[int, bool]) -> Bracket:
+    def _replay_search(self, guessed: dict[int, bool]) -> Bracket:
         def holds(amount: int) -> bool:
             outcome = self._outcomes.get(amount, guessed.get(amount))
             if outcome is None:

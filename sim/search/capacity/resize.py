@@ -52,7 +52,7 @@ def resized(scenario: Scenario, count: int) -> Scenario:
         numbers[number] = homes[rank % len(homes)] if homes else number * count // old.count
     candidates = range(old.count, len(validator_regions(scenario)))
     numbers |= {number: number - old.count + count for number in candidates}
-    renumbered: Scenario = _renumbered(made, Scenario, numbers)
+    renumbered: Scenario = _renumber(made, Scenario, numbers)
     return renumbered
 
 
@@ -68,12 +68,12 @@ def _spread(placement: Placement, count: int) -> Placement:
     return replace(placement, amounts=tuple(counts))
 
 
-def _renumbered(value: Any, annotation: Any, numbers: Mapping[int, int]) -> Any:
+def _renumber(value: Any, annotation: Any, numbers: Mapping[int, int]) -> Any:
     """Return settings with each validator's number replaced; unchanged parts are not copied."""
     if isinstance(value, int) and marker_of(annotation, Count) is _IDENTITY:
         return numbers.get(value, value)
     if isinstance(value, tuple) and value:
-        items = [_renumbered(each, item_of(annotation, i), numbers) for i, each in enumerate(value)]
+        items = [_renumber(each, item_of(annotation, i), numbers) for i, each in enumerate(value)]
         if items == list(value):
             return value
         # Two validators of a list may have become one.
@@ -85,6 +85,6 @@ def _renumbered(value: Any, annotation: Any, numbers: Mapping[int, int]) -> Any:
     changed = {}
     for item in fields(value):
         old = getattr(value, item.name)
-        if (new := _renumbered(old, members.get(yaml_key(item.name)), numbers)) != old:
+        if (new := _renumber(old, members.get(yaml_key(item.name)), numbers)) != old:
             changed[item.name] = new
     return replace(value, **changed) if changed else value

@@ -330,7 +330,7 @@ def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief
         "shared core": "validators.process.cores",
     }
     field = "clouds.tunnels.bandwidth_bits_per_s" if lane == tunnels.LANE else fields.get(station)
-    if field is None or (doubled := _doubled(scenario, field.split("."))) is None:
+    if field is None or (doubled := _double_field(scenario, field.split("."))) is None:
         return None
     keys = [yaml_key(name) for name in field.split(".")]
     dimension = next((each for end, each in _DIMENSIONS.items() if field.endswith(end)), None)
@@ -339,11 +339,11 @@ def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief
     return Relief(".".join(keys), before, after, doubled)
 
 
-def _doubled(value: Any, path: list[str]) -> Any:
+def _double_field(value: Any, path: list[str]) -> Any:
     """Return settings with the number at a path of fields doubled; None if it is absent."""
     if value is None or not path:
         return value and 2 * value
-    inner = _doubled(getattr(value, path[0], None), path[1:])
+    inner = _double_field(getattr(value, path[0], None), path[1:])
     return inner and replace(value, **{path[0]: inner})
 
 
@@ -371,7 +371,7 @@ def _larger_budget(scenario: Scenario, node: int) -> Relief:
     share_ppm = attrgetter(field)(scenario)
     if 2 * share_ppm > PPM:
         return _wider_lane(scenario, "batches", node)
-    doubled = _doubled(scenario, field.split("."))
+    doubled = _double_field(scenario, field.split("."))
     setting = field.removesuffix("_ppm")
     return Relief(setting, SHARE.format(share_ppm), SHARE.format(2 * share_ppm), doubled)
 

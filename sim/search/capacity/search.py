@@ -43,7 +43,7 @@ from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.estimate import memory_shortage
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
-from sim.search.capacity.bottleneck import joint_relief, relieve_in_turn
+from sim.search.capacity.bottleneck import joint_upgrade, relieve_in_turn
 from sim.search.capacity.edge import Bracket, find_edge
 from sim.search.capacity.guesses import Guess, GuessingSearch
 from sim.search.capacity.recovery import Disturbance, RecoveryTrial, find_recovery, recovery_trial
@@ -53,10 +53,10 @@ from sim.search.capacity.store import open_capacity, write_capacity, write_reque
 from sim.search.capacity.trials import (
     Trial,
     has_settled,
-    judged,
-    overruled,
     predicted_limit,
     trial_of,
+    with_judgement,
+    with_verdict,
 )
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
@@ -153,8 +153,8 @@ def capacity(
         recover_from=recover_from or "",
     )
     with Work(workers, progress, budget) as work, suppress(OutOfTime):
-        return _measured(loaded, plan, out, work)
-    return work.unanswered(f"{title_of(loaded)}: {of}")
+        return _run_search(loaded, plan, out, work)
+    return work.finish_unanswered(f"{title_of(loaded)}: {of}")
 
 
 def measure_capacity(
@@ -167,10 +167,10 @@ def measure_capacity(
 ) -> Capacity:
     """Do what `capacity` does, for a request that is already checked."""
     with Work(workers, callbacks) as work:
-        return _measured(scenario, plan, out, work)
+        return _run_search(scenario, plan, out, work)
 
 
-def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: Work) -> Capacity:
+def _run_search(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: Work) -> Capacity:
     """Run the search that `plan` describes, and store it.
 
     All trials use the scenario's seed, so replicates with the same number share their random
@@ -204,10 +204,10 @@ def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: 
     # Many agents run in a thread of their own beside the validators, and so fill a second core.
     work.foresee(usual, cores_per_run=2 if any(map(is_large, usual)) else 1)
     bracket = search.edge(own)
-    reliefs = tuple(search.reliefs(bracket))
+    reliefs = tuple(search.try_upgrades(bracket))
     if grows(plan.of) and bracket.held is not None:
         search.add_points(bracket)
-    found = replace(search.found(bracket), reliefs=reliefs, peaks=tuple(peak_words(scenario)))
+    found = replace(search.result(bracket), reliefs=reliefs, peaks=tuple(peak_words(scenario)))
     if plan.recover_from and bracket.held is not None:
         recovery = find_recovery(
             bracket, search.attempt_recovery, plan.precision_ppm, search.expect_recoveries
@@ -227,7 +227,7 @@ class _CapacitySearch:
     work: Work
     trials: list[Trial] = field(default_factory=list)
 
-    def found(self, bracket: Bracket) -> Capacity:
+    def result(self, bracket: Bracket) -> Capacity:
         """Return the result of the trials so far."""
         return Capacity(self.work.path, self.scenario, self.plan, bracket, tuple(self.trials))
 
@@ -251,9 +251,14 @@ class _CapacitySearch:
     def usual_studies(self, own: int) -> list[Scenario]:
         """Return studies like those of a search whose prediction is right, to estimate its time."""
         amount = own * _USUAL_HEADROOM if grows(self.plan.of) else own
-        found = [self._asked(peak, own, (), self.plan.duration_ns)[0] for peak in self.peaks]
+        found = [
+            self._trial_scenario(peak, own, (), self.plan.duration_ns)[0] for peak in self.peaks
+        ]
         with suppress(Unworkable):
-            near = [self._asked(peak, amount, (), self.plan.duration_ns)[0] for peak in self.peaks]
+            near = [
+                self._trial_scenario(peak, amount, (), self.plan.duration_ns)[0]
+                for peak in self.peaks
+            ]
             short = self._short_study(self.peaks[0], amount, (), is_aside=True)
             found += [*near, *[short] * _SHORT_RUNS] if short else near * _FURTHER_TRIALS
             if self.plan.recover_from:
@@ -279,7 +284,7 @@ class _CapacitySearch:
         if busiest and resources.relief(failing, busiest.station, busiest.lane):
             short = self._short_study(self.peaks[0], bracket.failed, (), is_aside=False)
             yield from self._first_studies(bracket.failed, (busiest,), is_aside=short is not None)
-        if grows(self.plan.of) and len(self.found(bracket).unsaturated) < LEAST_POINTS:
+        if grows(self.plan.of) and len(self.result(bracket).unsaturated) < LEAST_POINTS:
             for amount in islice(self._points(bracket.held), 1):
                 yield from self._first_studies(amount, (), is_aside=True)
 
@@ -289,7 +294,7 @@ class _CapacitySearch:
         """Yield the first study of a trial at each busiest time, unless it cannot be run."""
         with suppress(Unworkable):
             for peak in self.peaks:
-                asked = self._asked(peak, amount, relieve, self.plan.duration_ns)[0]
+                asked = self._trial_scenario(peak, amount, relieve, self.plan.duration_ns)[0]
                 if memory_shortage(asked, machine_memory_bytes()) is None:
                     yield self._short_study(peak, amount, relieve, is_aside=is_aside) or asked
 
@@ -301,7 +306,7 @@ class _CapacitySearch:
         """
         plan = self.plan
         found = []
-        setting = self._asked(self.peaks[0], amount, relieve, plan.duration_ns)[1]
+        setting = self._trial_scenario(self.peaks[0], amount, relieve, plan.duration_ns)[1]
         for trial in self.trials:
             if (trial.amount, trial.setting) == (amount, setting):
                 return trial
@@ -332,8 +337,8 @@ class _CapacitySearch:
         beyond = "" if failed is None else f", {text(failed)} does not"
         self.work.so_far(f"{text(nearest.amount)} holds{beyond}")
 
-    def _disturbed(self, amount: int, is_calm: bool) -> Scenario:
-        usual = self._asked(self.peaks[0], amount, (), self.plan.duration_ns)[0]
+    def _recovery_scenario(self, amount: int, is_calm: bool) -> Scenario:
+        usual = self._trial_scenario(self.peaks[0], amount, (), self.plan.duration_ns)[0]
         asked = Disturbance.parse(self.plan.recover_from).applied(usual, is_calm=is_calm)
         if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
             raise Unworkable(shortage)
@@ -341,12 +346,12 @@ class _CapacitySearch:
 
     def expect_recoveries(self, trials: Iterable[tuple[int, bool]]) -> None:
         """Let spare workers begin what `attempt_recovery` will probably be asked for."""
-        self.work.expect(starmap(self._disturbed, trials), _TRIALS)
+        self.work.expect(starmap(self._recovery_scenario, trials), _TRIALS)
 
     def attempt_recovery(self, amount: int, is_calm: bool) -> RecoveryTrial:
         """Run an amount with the disturbance at the network's busiest time, or as long without."""
         disturbance = Disturbance.parse(self.plan.recover_from)
-        asked = self._disturbed(amount, is_calm)
+        asked = self._recovery_scenario(amount, is_calm)
         words = resources.amount_text(self.plan.of, amount)
         self.work.status(words if is_calm else f"{words} with {disturbance.words}")
         trial = recovery_trial(self.work.study(asked, _TRIALS), asked, amount)
@@ -357,7 +362,7 @@ class _CapacitySearch:
 
     def _run(self, peak: Scenario, amount: int, relieve: _Doubled, *, is_aside: bool) -> Trial:
         """Run the trial of an amount at one busiest time."""
-        asked, setting = self._asked(peak, amount, relieve, self.plan.duration_ns)
+        asked, setting = self._trial_scenario(peak, amount, relieve, self.plan.duration_ns)
         if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
             raise Unworkable(shortage)
         words = resources.amount_text(self.plan.of, amount)
@@ -366,16 +371,16 @@ class _CapacitySearch:
         short = self._short_study(peak, amount, relieve, is_aside=is_aside)
         if short and (decided := self._short(short, amount, setting, is_aside=is_aside)):
             return decided
-        trial, judgement, asked = self._settled(asked, amount, setting)
+        trial, judgement, asked = self._run_until_steady(asked, amount, setting)
         if trial.verdict not in ("met", NOT_TESTED):
             return trial
-        return self._decided(trial, judgement, asked, words)
+        return self._extend_trial(trial, judgement, asked, words)
 
     @property
     def _longest_ns(self) -> int:
         return max(_LONG_NS, 4 * self.plan.duration_ns)
 
-    def _settled(
+    def _run_until_steady(
         self, asked: Scenario, amount: int, setting: str
     ) -> tuple[Trial, LoadJudgement, Scenario]:
         """Run a trial, and repeat that of a closed loop for longer until its waits stop growing.
@@ -391,13 +396,13 @@ class _CapacitySearch:
             if asked.duration_ns >= self._longest_ns:
                 length = DURATION.format(asked.duration_ns)
                 reason = f"the closed loop has not settled after {length}"
-                return overruled(trial, "inconclusive", reason), judgement, asked
+                return with_verdict(trial, "inconclusive", reason), judgement, asked
             longer_ns = 2 * asked.duration_ns
             checks = resources.expectations(asked, 1.0, longer_ns).checks
             longer = replace(asked, duration_ns=longer_ns, expect=checks)
             asked = resources.checked(longer, DURATION.format(longer_ns))
 
-    def _asked(
+    def _trial_scenario(
         self, peak: Scenario, amount: int, relieve: _Doubled, duration_ns: int
     ) -> tuple[Scenario, str]:
         """Return the scenario of a trial, and the name of the setting that it doubles, if any."""
@@ -407,7 +412,7 @@ class _CapacitySearch:
         )
         if not relieve:
             return asked, ""
-        relief = joint_relief(asked, relieve)
+        relief = joint_upgrade(asked, relieve)
         return resources.checked(
             relief.scenario, f"{relief.setting} {relief.after}"
         ), relief.setting
@@ -448,7 +453,7 @@ class _CapacitySearch:
         if self._least_latency_s() > WARM_UP_SHARE * _SHORT_NS / SECOND_NS:
             return None
         try:
-            short, setting = self._asked(peak, amount, relieve, _SHORT_NS)
+            short, setting = self._trial_scenario(peak, amount, relieve, _SHORT_NS)
         except Unworkable:
             return None
         return short if is_aside or self._demand(amount, setting) > 1 else None
@@ -466,16 +471,16 @@ class _CapacitySearch:
         if trial.is_overloaded:
             return trial
         if judgement.state == "overloaded" and judgement.reason != "full":
-            return judged(replace(trial, missed=()), judgement)
+            return with_judgement(replace(trial, missed=()), judgement)
         full = next(filter(is_full, trial.loads), None)
         if full and is_busy_directory(full) and judgement.is_suspect:
             return None  # It may have less to do once the gateways' caches have filled.
         if full and demand > 1 + QUEUE_GROWTH:
             words = f"{GROWING}: the {full.resource} of {full.where} is never idle, as predicted"
-            return overruled(replace(trial, missed=(), reason="backlog"), "missed", words)
+            return with_verdict(replace(trial, missed=(), reason="backlog"), "missed", words)
         return trial if is_aside and trial.held and not full and not judgement.is_suspect else None
 
-    def _decided(
+    def _extend_trial(
         self, trial: Trial, judgement: LoadJudgement, asked: Scenario, words: str
     ) -> Trial:
         """Repeat a trial for longer while it is unclear whether its load is carried.
@@ -495,18 +500,18 @@ class _CapacitySearch:
             if any(map(is_busy_directory, trial.loads)):
                 longer, _ = trial_of(run, asked, trial.amount, trial.setting, self.work.path)
                 trial = replace(trial, loads=longer.loads)
-        return judged(trial, judgement)
+        return with_judgement(trial, judgement)
 
-    def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:
+    def try_upgrades(self, bracket: Bracket) -> Iterator[Relieved]:
         """Double the busiest resources, alone and then together, until the capacity limit moves."""
-        found = self.found(bracket)
+        found = self.result(bracket)
         if bracket.failed is None or not found.has_failed:
             return
         failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
-        attempt = partial(self._relieved, bracket)
+        attempt = partial(self._try_upgrade, bracket)
         yield from relieve_in_turn(failing, found.suspects, attempt, found.pressure)
 
-    def _relieved(self, bracket: Bracket, loads: _Doubled, relief: resources.Relief) -> Relieved:
+    def _try_upgrade(self, bracket: Bracket, loads: _Doubled, relief: resources.Relief) -> Relieved:
         """Try the amount that failed with some resources doubled, and search on if it holds now."""
         assert bracket.failed is not None
         # An overload that a short run has shown is tested again by a short run.
@@ -525,7 +530,7 @@ class _CapacitySearch:
         """Try smaller amounts until enough trials have passed to extrapolate from them."""
         assert bracket.held is not None
         for amount in self._points(bracket.held):
-            if len(self.found(bracket).unsaturated) >= LEAST_POINTS:
+            if len(self.result(bracket).unsaturated) >= LEAST_POINTS:
                 break
             with suppress(Unworkable):
                 self.attempt(amount, is_aside=True)

@@ -31,7 +31,7 @@ from sim.record.folder.store import write_frame, write_json, write_text
 from sim.scenario.loading.load import load_scenario
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
-from sim.search.capacity.bottleneck import joint_relief
+from sim.search.capacity.bottleneck import joint_upgrade
 from sim.search.capacity.edge import Bracket
 from sim.search.capacity.recovery import RecoveryBracket, RecoveryTrial, ServiceRates
 from sim.search.capacity.result import CapacityRequest, Forecast, Relieved
@@ -115,7 +115,7 @@ def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
     places = [(row["station"], row["lane"]), *map(tuple, row.get("others", ()))]
     load, *others = (suspects[place] for place in places)
     failing = resources.turned(found.scenario, found.plan.of, found.bracket.failed)
-    doubled = joint_relief(failing, [load, *others])
+    doubled = joint_upgrade(failing, [load, *others])
     relief = replace(doubled, setting=row["setting"], before=row["from"], after=row["to"])
     bracket = Bracket(row["held"], row["failed"], row.get("why", ""))
     return Relieved(relief, bracket, load, bracket.held != found.bracket.held, tuple(others))
@@ -182,8 +182,8 @@ def write_capacity(capacity: Capacity) -> None:
             "headroom": capacity.headroom,
             "bottleneck": None if capacity.bottleneck is None else asdict(capacity.bottleneck),
             "confirmed": capacity.confirmed,
-            "relief": capacity.relieved and _relief_row(capacity.relieved),
-            "reliefs": [_relief_row(each) for each in capacity.reliefs],
+            "relief": capacity.relieved and _upgrade_row(capacity.relieved),
+            "reliefs": [_upgrade_row(each) for each in capacity.reliefs],
             "peaks": list(capacity.peaks),
             "set_aside": list(capacity.set_aside),
             "odd": [trial.folder for trial in capacity.odd],
@@ -192,7 +192,7 @@ def write_capacity(capacity: Capacity) -> None:
     write_text(path / "DONE", f"{len(capacity.trials)} trials\n")
 
 
-def _relief_row(relieved: Relieved) -> dict[str, Any]:
+def _upgrade_row(relieved: Relieved) -> dict[str, Any]:
     relief = relieved.relief
     load = relieved.load
     doubled = {"setting": relief.setting, "from": relief.before, "to": relief.after}

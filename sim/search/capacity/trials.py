@@ -199,7 +199,7 @@ def trial_of(
         trial = replace(trial, verdict="met", missed=(), runs=met)
     pairs = zip(limits, warming, strict=True)
     judgement = worst_of([judge_load(own, checks=checks) for own, checks in pairs])
-    return (judged(trial, judgement) if judgement.reason == "machine" else trial), judgement
+    return (with_judgement(trial, judgement) if judgement.reason == "machine" else trial), judgement
 
 
 def _closed_loop_per_s(run: Run, scenario: Scenario, replicate: int) -> float | None:
@@ -267,15 +267,15 @@ def has_settled(run: Run, scenario: Scenario, trial: Trial) -> bool:
     return True
 
 
-def judged(trial: Trial, judgement: LoadJudgement) -> Trial:
+def with_judgement(trial: Trial, judgement: LoadJudgement) -> Trial:
     """Return the trial as missed if its load is not carried, or as not tested if unclear."""
     if judgement.state == "carried":
         return trial
     verdict = "missed" if judgement.state == "overloaded" else NOT_TESTED
-    return replace(overruled(trial, verdict, str(judgement)), reason=judgement.reason)
+    return replace(with_verdict(trial, verdict, str(judgement)), reason=judgement.reason)
 
 
-def overruled(trial: Trial, verdict: str, reason: str) -> Trial:
+def with_verdict(trial: Trial, verdict: str, reason: str) -> Trial:
     """Return the trial with another verdict, and the reason for it."""
     runs = tuple(replace(each, verdict=verdict) for each in trial.runs)
     missed = (reason, *trial.missed)

@@ -134,7 +134,7 @@ class CostSolver:
             return self._no_worse(values, self._least_squares(values, capacities, slopes))
         best: tuple[float, dict[str, int], list[Trace]] | None = None
         for _ in range(_ATTEMPTS):
-            costs = self._named(self._least_squares(values, capacities, slopes))
+            costs = self._by_name(self._least_squares(values, capacities, slopes))
             costs, traces = self._with_delay(costs, self._simulate(costs))
             ratios = self._knee_ratios(traces)
             # Costs that are shared by several sizes can correct only the error common to all.
@@ -154,18 +154,18 @@ class CostSolver:
         Latency rises faster than linearly near saturation, so a solution can go too far.
         """
 
-        def tried(values: F64) -> tuple[float, tuple[dict[str, int], list[Trace]]]:
-            found = self._with_delay(costs := self._named(values), self._simulate(costs))
+        def try_costs(values: F64) -> tuple[float, tuple[dict[str, int], list[Trace]]]:
+            found = self._with_delay(costs := self._by_name(values), self._simulate(costs))
             return float((self._errors(found[1]) ** 2).sum()), found
 
-        least, fallback = tried(start)
+        least, fallback = try_costs(start)
         for attempt in range(_ATTEMPTS):
-            error, found = tried(start + (solution - start) / 2**attempt)
+            error, found = try_costs(start + (solution - start) / 2**attempt)
             if error <= least + _NOISE:
                 return found
         return fallback
 
-    def _named(self, values: F64) -> dict[str, int]:
+    def _by_name(self, values: F64) -> dict[str, int]:
         rounded = [min(_LONGEST_NS, round(float(f"{each:.3g}"))) for each in values]
         return dict.fromkeys(self.names, 0) | dict(zip(self._cpu, rounded, strict=True))
 
@@ -247,12 +247,12 @@ class CostSolver:
         needed = len(self.names) - bool(self._kneed)
         if len(self._measured_ms()) < needed:
             raise Unworkable(f"these costs need at least {needed} measured points below the knee")
-        errors = self._errors(self._simulate(self._named(values), to_knee=False))
+        errors = self._errors(self._simulate(self._by_name(values), to_knee=False))
         left = np.zeros((len(errors), len(values)))
         for at, name in enumerate(self._cpu):
             if name != "receive":  # Receiving uses idle time, and delays nothing below the knee.
                 halved = np.where(np.arange(len(values)) == at, values / 2, values)
-                lower = self._errors(self._simulate(self._named(halved), to_knee=False))
+                lower = self._errors(self._simulate(self._by_name(halved), to_knee=False))
                 left[:, at] = (errors - lower) / (values[at] / 2)
         return left, left @ values - errors
 
@@ -284,7 +284,7 @@ class CostSolver:
         best_ms = -(self._errors(traces) / measured).sum() / (measured**-2).sum()
         delay_ms = float(f"{max(0.0, best_ms):.3g}")
         for trace in traces:
-            trace.points[:] = [_delayed(point, delay_ms) for point in trace.points]
+            trace.points[:] = [_add_delay(point, delay_ms) for point in trace.points]
         return costs | {"delay": round(delay_ms * 1e6)}, traces
 
 
@@ -294,7 +294,7 @@ def _knee_per_s(testbed: Testbed) -> float:
     return max([testbed.knee.committed, *(row.offered for row in testbed.rows)])
 
 
-def _delayed(point: CurvePoint, delay_ms: float) -> CurvePoint:
+def _add_delay(point: CurvePoint, delay_ms: float) -> CurvePoint:
     samples = (
         replace(each, latency_ms={name: ms + delay_ms for name, ms in each.latency_ms.items()})
         for each in point.samples

@@ -26,7 +26,7 @@ from sim.readers.table.files import folded
 from sim.record.folder.store import write_text
 from sim.scenario.model import Scenario
 from sim.search.capacity.bottleneck import ReliefTest, confirmed, tests_text
-from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, saturated
+from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, saturation_flags
 from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveRuns, Trace
 from sim.search.curve.samples import STATISTICS, WARM_UP_PARTS, Statistic, own_load, significant
@@ -111,7 +111,7 @@ def cautions(label: str, scenario: Scenario, points: Sequence[CurvePoint]) -> It
         yield f"{label}: transactions cost no CPU time, so the knee is too high. {advice}."
 
 
-def _unlimited(traces: Sequence[Trace]) -> list[str]:
+def _uncapped_notes(traces: Sequence[Trace]) -> list[str]:
     """Return a note on the most traffic between clouds at any knee, if nothing limits it."""
     knees = ((knee, each.scenario) for each in traces if (knee := knee_of(each.points)))
     rates = ((one.between_clouds_bits_per_s, made) for knee, made in knees for one in knee.samples)
@@ -175,7 +175,7 @@ class Curves(Answer):
         """
         rows: list[tuple[object, ...]] = []
         for label, points in self.points.items():
-            for point, behind in zip(points, saturated(points), strict=True):
+            for point, behind in zip(points, saturation_flags(points), strict=True):
                 mark = _mark(point) or Mark(0, nan, (nan, nan), (nan, nan))
                 all_ms = [(found := point.latency_ms(s)) and found.estimate for s in STATISTICS]
                 rates = (point.offered, mark.per_s, *mark.per_s_range)
@@ -217,7 +217,7 @@ class Curves(Answer):
         """Return the simulated points as formatted cells."""
         rows = []
         for label, points in self.points.items():
-            for point, behind in zip(points, saturated(points), strict=True):
+            for point, behind in zip(points, saturation_flags(points), strict=True):
                 knee = "knee" if point is knee_of(points) else ""
                 state = join(knee, "saturated" if behind else "", by=", ")
                 latency = point.latency_ms()
@@ -285,7 +285,7 @@ def _bottleneck_text(highest: CurvePoint, tests: Sequence[ReliefTest]) -> str:
     )
 
 
-def paired(
+def colour_indices(
     measured: Sequence[MeasuredCurve], curves: Mapping[str, Scenario]
 ) -> dict[MeasuredCurve, int]:
     """Return a colour index for each measured curve.
@@ -309,7 +309,7 @@ def paired(
                 alike.add((series, look))
                 if folded(series.system.rpartition(": ")[2]) in called[look]:
                     named.add((series, look))
-    pairs = _unrivalled(alike) | _unrivalled(named)
+    pairs = _unique_pairs(alike) | _unique_pairs(named)
     unused = count(len(curves))
     return {each: pairs[each] if each in pairs else next(unused) for each in measured}
 
@@ -320,7 +320,7 @@ def _names(label: str, scenario: Scenario) -> set[str]:
     return {folded(each) for each in (label, *label.split(", "), protocol)} - {""}
 
 
-def _unrivalled(pairs: set[tuple[MeasuredCurve, int]]) -> dict[MeasuredCurve, int]:
+def _unique_pairs(pairs: set[tuple[MeasuredCurve, int]]) -> dict[MeasuredCurve, int]:
     """Return the pairs of which neither part is in another pair."""
     uses = Counter(part for pair in pairs for part in pair)
     return {series: look for series, look in pairs if uses[series] == uses[look] == 1}
@@ -348,7 +348,7 @@ def make_curves(
         for each in traces
         if is_knee_coarse(each.points)
     ]
-    notes += _unlimited(traces)
+    notes += _uncapped_notes(traces)
     notes += dict.fromkeys(note for each in beside for note in (*each.account, *each.notes))
     notes += [
         f"{_name(each) or 'The table'} has the {STATISTICS[each.statistic]} latency, but the "

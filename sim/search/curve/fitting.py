@@ -35,7 +35,7 @@ from sim.search.curve.ranges import GROWING, LEVEL, Extremes, RivalCosts
 from sim.search.curve.runs import CurveRuns
 from sim.search.curve.samples import STATISTICS, own_load, significant
 from sim.search.curve.testbeds import TOLERANCE, Check, Crashed, Testbed, with_costs
-from sim.search.curve.window import WINDOW, fitted_window, windowed, with_window
+from sim.search.curve.window import WINDOW, fitted_window, limit_window, with_window
 from sim.settings.document import written
 from sim.settings.fields import to_plain
 
@@ -203,7 +203,7 @@ def _errors_text(checks: Sequence[Check]) -> str:
     return text
 
 
-def divided(
+def split_testbeds(
     scenario: Scenario, measured: Sequence[MeasuredCurve], sizes: Sequence[int], crashed: Crashed
 ) -> tuple[list[Testbed], list[Testbed]]:
     """Return the curves to fit to, and those to predict. Raises Unworkable."""
@@ -318,14 +318,14 @@ def make_fit(
         # The fewer the validators, the more each of their connections carries.
         seen = sorted(seen, key=lambda each: each.scenario.validators.count)
         window = fitted_window(seen[0], runs, count)
-        seen = [windowed(each, window) for each in seen]
+        seen = [limit_window(each, window) for each in seen]
         scenario = with_window(scenario, window)
     found, traces = CostSolver(names, seen, runs, count, seen[0] if window else None).solve()
     fitting = len(runs.asked)
     # The places of crashed validators among the leaders, and so the latency, vary by seed.
     crashing = replicates or max(count, REPLICATES)
     predicted = [
-        windowed(each, window).trace(found, crashing if each.series.crashed else count)
+        limit_window(each, window).trace(found, crashing if each.series.crashed else count)
         for each in unseen
     ]
     runs.complete(predicted)

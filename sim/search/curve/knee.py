@@ -114,21 +114,21 @@ class CurvePoint:
         return max(self.samples, key=lambda each: each.utilisation)
 
 
-def saturated(points: Sequence[CurvePoint]) -> list[bool]:
+def saturation_flags(points: Sequence[CurvePoint]) -> list[bool]:
     """Return for each point, in order of load, whether more load could not be served.
 
     The judge of the load says so where a resource is used up. Where it sees none, a load that it
     does not call carried may lack a validator instead, so the throughput must have levelled off.
     """
     found = []
-    for point, has_levelled in zip(points, _levelled_off(points), strict=True):
+    for point, has_levelled in zip(points, _plateau_flags(points), strict=True):
         may_be_full = point.judgement != "carried" or point.samples[0].is_closed_loop
         is_used_up = all(each.is_saturated for each in point.samples)
         found.append(is_used_up or (may_be_full and has_levelled))
     return found
 
 
-def _levelled_off(points: Sequence[CurvePoint]) -> list[bool]:
+def _plateau_flags(points: Sequence[CurvePoint]) -> list[bool]:
     """Return for each point whether its throughput no longer follows the load.
 
     The clients of a crashed validator are unserved at any load, so the share of the load that a
@@ -167,7 +167,7 @@ def next_loads(points: Sequence[CurvePoint], wanted: int) -> list[float]:
 
     if not peak:
         return fresh([loads[0] / 100], 2)
-    behind = _levelled_off(points)
+    behind = _plateau_flags(points)
     # The load per committed transaction is above 1 if some clients are never served.
     served = max(point.served for point in points)
     full = peak / served
@@ -205,7 +205,7 @@ def _is_vague(points: Sequence[CurvePoint]) -> bool:
     """Return whether no point lies just below the highest throughput."""
     peak = max(point.committed for point in points)
     kept = (
-        point for point, behind in zip(points, _levelled_off(points), strict=True) if not behind
+        point for point, behind in zip(points, _plateau_flags(points), strict=True) if not behind
     )
     return all(point.committed < 0.93 * peak for point in kept)
 

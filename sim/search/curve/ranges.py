@@ -16,7 +16,7 @@ from sim.search.curve.knee import knee_of
 from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveRuns, Trace
 from sim.search.curve.testbeds import Testbed, with_costs
-from sim.search.curve.window import WINDOW, windowed
+from sim.search.curve.window import WINDOW, limit_window
 
 GROWING = ("receive", WINDOW)
 """The costs with which the knee grows in proportion to the number of validators."""
@@ -84,11 +84,11 @@ class Extremes:
         costs = {each: 0 if each in others else ns for each, ns in self.fitted_ns.items()}
         window = None if WINDOW in others else self.window_bytes
         if name != WINDOW:
-            seen = _for_knee(windowed(self.rivals.seen, window))
+            seen = _for_knee(limit_window(self.rivals.seen, window))
             seen = replace(seen, scenario=with_costs(seen.scenario, costs))
             costs |= CostSolver([name], [seen], self.runs, self.replicates).solve()[0]
         traces = [
-            _for_knee(windowed(testbed, window)).trace(costs, fitted.replicates)
+            _for_knee(limit_window(testbed, window)).trace(costs, fitted.replicates)
             for testbed, fitted in kneed
         ]
         for trace in traces:

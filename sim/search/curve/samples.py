@@ -120,10 +120,10 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
     probe = Probe(scenario, replicate)
     violated = [each.monitor for each in probe.run().end()]
 
-    def settled(table: str) -> pl.LazyFrame:
+    def steady_rows(table: str) -> pl.LazyFrame:
         return probe.tables(table).filter(pl.col("second").is_between(first, seconds - 1))
 
-    traffic = settled("traffic").filter(lane="agents", kind="transaction").collect()
+    traffic = steady_rows("traffic").filter(lane="agents", kind="transaction").collect()
     rates = [
         _rate(traffic.filter(outcome=each), first, seconds) for each in ("offered", "delivered")
     ]
@@ -134,7 +134,7 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
     load = judge_load(limits, checks=scenario.expect)
     reasons = {each.reason for each in (*load.findings, *load.doubts)}
     is_behind = load.resource is not None and load.reason in ("backlog", "queue")
-    latencies = _latencies_ms(settled)
+    latencies = _latencies_ms(steady_rows)
     return Sample(
         offered=rates[0],
         # A part at which nothing waits, such as a disk, can still only do all that it has.

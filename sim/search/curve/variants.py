@@ -18,7 +18,7 @@ from sim.search.text import flow
 MOST_CURVES = 3 * len(COLOURS)
 
 
-def labelled(
+def scenarios_by_label(
     scenarios: Sequence[Scenario], axes: Mapping[str, Sequence[Any]], labels: Sequence[str] = ()
 ) -> dict[str, Scenario]:
     """Return the scenario of each curve by its label.
@@ -32,7 +32,7 @@ def labelled(
     curves = [
         (name, [*point.settings, *settings], scenario)
         for name, point in points
-        for settings, scenario in _varied(point.scenario, axes)
+        for settings, scenario in _variants(point.scenario, axes)
     ]
     values = [value for _, settings, _ in curves for _, value in settings]
     shown = dict(zip(values, class_names(values), strict=True))
@@ -47,7 +47,7 @@ def labelled(
     return dict(zip(labels or found, found.values(), strict=True))
 
 
-def _varied(
+def _variants(
     scenario: Scenario, axes: Mapping[str, Sequence[Any]]
 ) -> Iterator[tuple[list[tuple[str, str]], Scenario]]:
     """Yield the scenario with each combination of values, and those values as text."""

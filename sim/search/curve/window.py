@@ -29,7 +29,7 @@ def with_window(scenario: Scenario, size_bytes: int) -> Scenario:
     return from_values(to_plain(scenario), {"clients.batches.tcp.max_window": f"{size_bytes} B"})
 
 
-def windowed(testbed: Testbed, size_bytes: int | None) -> Testbed:
+def limit_window(testbed: Testbed, size_bytes: int | None) -> Testbed:
     """Return a testbed with this largest window, or unchanged if there is none."""
     if size_bytes is None:
         return testbed
@@ -54,7 +54,7 @@ def fitted_window(testbed: Testbed, runs: CurveRuns, replicates: int) -> int:
     errors: dict[int, float] = {}
     for _ in range(_ATTEMPTS):
         rounded = max(SEGMENT_BYTES, round(float(f"{size:.3g}")))
-        limited = replace(windowed(testbed, rounded), rows=(peak,))
+        limited = replace(limit_window(testbed, rounded), rows=(peak,))
         runs.complete([trace := limited.trace({}, replicates, to_knee=False)])
         ratio = max(trace.points[0].committed, 1) / peak.committed
         errors[rounded] = abs(ratio - 1)

@@ -176,17 +176,17 @@ class BranchCoverage:
             for node in list(definitions(tree, {*keys.values()})):
                 prober.probe_body(node)
             codes = {key_of(each): each for each in _codes(ast.fix_missing_locations(tree), path)}
-            self._probed |= {each: self._connected(codes[key]) for each, key in keys.items()}
+            self._probed |= {each: self._connect_probes(codes[key]) for each, key in keys.items()}
 
-    def _connected(self, code: CodeType) -> CodeType:
+    def _connect_probes(self, code: CodeType) -> CodeType:
         """Return some code, and the code within it, with the placeholder replaced."""
 
-        def replaced(value: Any) -> Any:
+        def substitute(value: Any) -> Any:
             if isinstance(value, CodeType):
-                return self._connected(value)
+                return self._connect_probes(value)
             return self._reached if type(value) is str and value == _PLACEHOLDER else value
 
-        return code.replace(co_consts=tuple(map(replaced, code.co_consts)))
+        return code.replace(co_consts=tuple(map(substitute, code.co_consts)))
 
 
 class _Prober(ast.NodeTransformer):

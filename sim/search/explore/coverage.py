@@ -34,10 +34,10 @@ class RuleCoverage:
 
     def __init__(self, rules: Rules | None) -> None:
         self._waiting = dict(_sites(type(rules))) if rules is not None else {}
-        self.total = len(self.unfired)
+        self.total = len(self.unfired_sites)
 
     @property
-    def unfired(self) -> tuple[RuleSite, ...]:
+    def unfired_sites(self) -> tuple[RuleSite, ...]:
         return tuple(sorted(dict.fromkeys(self._waiting.values())))
 
     def watch(self, cores: Iterable[Any]) -> None:

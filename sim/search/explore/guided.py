@@ -80,7 +80,7 @@ class TimedSearch:
         start = 1 if is_early else rng.randint(1, self.network.last_fault)
         return self._play(Start(start, opening(rng, self.network)), rng.choice((1, 2, 2, 3, 4, 7)))
 
-    def guided(self) -> tuple[ScheduleExecution, str]:
+    def run_guided(self) -> tuple[ScheduleExecution, str]:
         """Go on from a state that an earlier schedule has reached, preferring tense ones."""
         if not self._buckets:
             return self.afresh()
@@ -109,7 +109,7 @@ class TimedSearch:
             if history.round > start.round and history.opened and not adversary.is_over:
                 self._note(execution, history)
             # Most attempts fail, and it is better to try again than to watch the network recover.
-            if not is_thorough and _settled(execution, self.network) > start.settled:
+            if not is_thorough and _settled_height(execution, self.network) > start.settled:
                 execution.abandon()
                 return iter(())
             return adversary.steps()
@@ -137,7 +137,7 @@ class TimedSearch:
         recent = [each for each in history.certified[-4:] if each.block not in execution.chain[:-1]]
         public = sum(len(each.holders) > self.network.tolerated + 1 for each in recent)
         cost = (5 + history.round + len(execution.schedule)) * (1 + public)
-        settled = _settled(execution, self.network) if len(stage) > 1 else NO_GOAL
+        settled = _settled_height(execution, self.network) if len(stage) > 1 else NO_GOAL
         if known is None or cost <= known.cost:
             self._starts[state] = Start(history.round, tuple(execution.schedule), settled, cost)
 
@@ -159,7 +159,7 @@ def _tension(stage: Stage) -> float:
     return weight
 
 
-def _settled(execution: ScheduleExecution, network: SmallNetwork) -> int:
+def _settled_height(execution: ScheduleExecution, network: SmallNetwork) -> int:
     """Return the height that more than f honest validators have committed, which ends a rivalry."""
     lengths = sorted(len(node.chain) for node in execution.nodes.values() if not node.liar)
     return lengths[-1 - min(network.tolerated, len(lengths) - 1)]
@@ -176,7 +176,7 @@ def _summary(
     if not network.chained:
         recent = [*history.blocks.values()][-2 * history.size :]
         return (1 + bool(lags[-1]),), (lags, liars, *[len(block.others) for block in recent])
-    height = _settled(execution, network)
+    height = _settled_height(execution, network)
     settled = execution.chain[:height]
     final = execution.chain[height:]
     runs: list[list[Support]] = []

@@ -24,7 +24,7 @@ from sim.search.explore.programs.search import explore_program
 from sim.search.explore.programs.trials import FEWEST_VALIDATORS
 from sim.search.explore.result import Explored
 from sim.search.explore.rounds.network import SmallNetwork
-from sim.search.explore.rounds.script_rules import listed
+from sim.search.explore.rounds.script_rules import ids_text
 from sim.search.explore.rounds.shapes import (
     MAIN,
     MINOR,
@@ -36,7 +36,7 @@ from sim.search.explore.rounds.shapes import (
     sizes_of,
     unused_keys,
 )
-from sim.search.explore.rounds.stakes import lopsided
+from sim.search.explore.rounds.stakes import lopsided_stakes
 from sim.search.explore.search import can_copy
 from sim.search.explore.workers import (
     EXHAUSTIVE,
@@ -136,11 +136,11 @@ def explore(
             minutes = None if request.is_finite else work.budget_s / 60
             asked |= {"shorten": shorten, "minutes": minutes}
             folder = work.begin("explore", Path(out, name), scenario, **asked)
-        result = _searched(request, work, workers, folder, shorten)
-        return result if out is None else _stored(result, work, out)
+        result = _run_search(request, work, workers, folder, shorten)
+        return result if out is None else _store_result(result, work, out)
 
 
-def _stored(result: Explored, work: Work, out: str | os.PathLike[str]) -> Explored:
+def _store_result(result: Explored, work: Work, out: str | os.PathLike[str]) -> Explored:
     if result.counterexample is not None:
         result.save(out)
     can_go_on = result.counterexample is None and not result.request.is_finite
@@ -148,7 +148,7 @@ def _stored(result: Explored, work: Work, out: str | os.PathLike[str]) -> Explor
     return work.finish(result, figure="explore", is_complete=is_complete, can_go_on=can_go_on)
 
 
-def _searched(
+def _run_search(
     request: ExploreRequest, work: Work, workers: Workers, folder: Path | None, shorten: bool
 ) -> Explored:
     with graceful() as stop:
@@ -228,7 +228,7 @@ def _request(
             shares[NetworkShape(sizes[0], has_long_timers=True)] = 2 * MINOR
         # The main protocol caps weights, which makes them all but equal in so small a network.
         if network.has_rules:
-            shares[NetworkShape(sizes[0], lopsided(sizes[0], model.resilience))] = MINOR
+            shares[NetworkShape(sizes[0], lopsided_stakes(sizes[0], model.resilience))] = MINOR
             shares[NetworkShape(sizes[0], has_batches=True)] = 2 * MINOR
         # A subclass may add rules for a fixed set, so an inherited declaration is not enough.
         if vars(type(network.rules)).get("reconfigurable"):
@@ -293,7 +293,7 @@ class _PortfolioSearch:
         worker.covered.complete = deepest.complete
         worker.covered.last_level_s = deepest.last_level_s
         again = f", after {self._earlier_s:,.1f} s of earlier searches" if earlier else ""
-        self._work.say(f"searching networks of {listed(request.sizes)} validators{again}")
+        self._work.say(f"searching networks of {ids_text(request.sizes)} validators{again}")
         self._covered.append(worker.covered)
         is_shared = request.strategies != (EXHAUSTIVE,)
         count = pool_of(workers).count if is_shared else 0

@@ -99,7 +99,7 @@ class ProtocolCode:
 
     def _of_function(self, function: FunctionType) -> list[Any]:
         code = function.__code__
-        parts = [*_enclosed(function), *vars(function).values()]
+        parts = [*_closure_values(function), *vars(function).values()]
         is_generated = code.co_qualname.startswith(_OF_DATACLASSES)
         if is_generated or not self._is_followed(function.__globals__):
             return parts
@@ -108,7 +108,7 @@ class ProtocolCode:
         names = {name for each in codes for name in each.co_names}
         self._names |= names
         named = [function.__globals__.get(name) for name in sorted(names)]
-        named += self._imported(function, codes)
+        named += self._imported_modules(function, codes)
         if not names.isdisjoint(["super", *(each.__name__ for each in self._classes)]):
             named += [v for each in self._classes for k, v in vars(each).items() if k in names]
         if "getattr" in names:  # It may compute the name of any function of a module.
@@ -119,7 +119,9 @@ class ProtocolCode:
         defaults = [function.__defaults__, function.__kwdefaults__]
         return [*parts, *named, *defaults]
 
-    def _imported(self, function: FunctionType, codes: list[CodeType]) -> Iterator[ModuleType]:
+    def _imported_modules(
+        self, function: FunctionType, codes: list[CodeType]
+    ) -> Iterator[ModuleType]:
         """Yield the modules that a function imports in its body."""
         # Only some versions of mypy know this attribute, which functions have had since 3.10.
         load = cast(Any, function).__builtins__["__import__"]
@@ -164,7 +166,7 @@ def _contents(value: Any) -> list[Any]:
     return []
 
 
-def _enclosed(function: FunctionType) -> Iterator[Any]:
+def _closure_values(function: FunctionType) -> Iterator[Any]:
     for cell in function.__closure__ or ():
         try:
             yield cell.cell_contents

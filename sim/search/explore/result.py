@@ -24,7 +24,7 @@ from sim.search.explore.branches import LINE, NEVER_TRUE, CodeGap
 from sim.search.explore.counterexample.counterexample import Counterexample, SavedCounterexample
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import fault_count
-from sim.search.explore.rounds.script_rules import listed
+from sim.search.explore.rounds.script_rules import ids_text
 from sim.search.explore.rounds.stakes import Weights, ratio_text
 from sim.search.explore.search import can_copy, fault_kinds
 from sim.search.explore.workers import (
@@ -224,7 +224,9 @@ class Explored(Answer):
 
     def coverage(self) -> list[str]:
         """Return lines that say what the search has covered, and what it has not."""
-        lines = [f"  {_NAMES[each]:<21} {self._covered(each)}" for each in self.request.strategies]
+        lines = [
+            f"  {_NAMES[each]:<21} {self._coverage_text(each)}" for each in self.request.strategies
+        ]
         lines += self._rivals()
         if attacked := sum(each.ongoing_attacks for each in self.lanes):
             lines.append(
@@ -245,9 +247,9 @@ class Explored(Answer):
                 f"{NO_PROOF}. Those faults are timed by the protocol's events, and often include "
                 "false view changes. To look for them, give a budget and no other option."
             )
-        lines += [self._exhausted(), self._delays(), *self._leaders()]
+        lines += [self._exhaustive_text(), self._delays(), *self._leaders()]
         lines += self._branches() if self.schedules else ()
-        lines += [*self._rules(), *self._unwatched(), self._stakes()]
+        lines += [*self._rules(), *self._unwatched_lines(), self._stakes()]
         changed = "never changed"
         if reconfigured := sum(each.reconfigured for each in self.lanes):
             changed = f"changed in {plural(reconfigured, 'schedule')}"
@@ -307,11 +309,11 @@ class Explored(Answer):
         if livelocks := sum((each.rotation_livelocks for each in self.lanes), Counter[int]()):
             yield (
                 "Warning: with leaders in strict rotation, a Byzantine validator among "
-                f"{listed(sorted(livelocks))} kept the healed network from committing in "
+                f"{ids_text(sorted(livelocks))} kept the healed network from committing in "
                 f"{plural(livelocks.total(), 'schedule')}."
             )
 
-    def _covered(self, strategy: str) -> str:
+    def _coverage_text(self, strategy: str) -> str:
         counts = {
             size: count
             for size in sorted({size for each in self.lanes for _, size in each.schedules})
@@ -328,18 +330,18 @@ class Explored(Answer):
             return "nothing: it had no time"
         if strategy == EXHAUSTIVE and not complete:
             some = f"{plural(total, 'schedule')}, but not all of those with one fault"
-            return f"{listed(counts)} validators: {some}"
+            return f"{ids_text(counts)} validators: {some}"
         if strategy == EXHAUSTIVE:
             views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
             faults = f"up to {plural(complete, 'fault')} in {views}"
             work = f"{plural(self.values()['states'], 'state')}, {total:,} schedules completed"
-            return f"{listed(counts)} validators: all schedules of {faults} ({work})"
+            return f"{ids_text(counts)} validators: all schedules of {faults} ({work})"
         mean = sum(each.faults[strategy] for each in self.lanes) / total
-        text = f"{listed(counts)} validators: {plural(total, 'schedule')} of {mean:.0f} faults"
+        text = f"{ids_text(counts)} validators: {plural(total, 'schedule')} of {mean:.0f} faults"
         states = plural(sum(each.states for each in self.lanes), "state")
         return f"{text} on average" + (f", from {states}" if strategy == GUIDED else "")
 
-    def _exhausted(self) -> str:
+    def _exhaustive_text(self) -> str:
         """Return a sentence on the number of faults up to which all schedules were tried."""
         if self.complete < 1 and not (self.request.is_finite and self.is_complete):
             return "The search was not exhaustive, even for schedules of one fault."
@@ -376,7 +378,7 @@ class Explored(Answer):
             elif each.what == NEVER_TRUE:  # It was never false either.
                 yield f"  {whole}"
 
-    def _unwatched(self) -> Iterator[str]:
+    def _unwatched_lines(self) -> Iterator[str]:
         if self.unwatched:
             yield "The search could not watch this code, or what only this code calls:"
             yield from (f"  {each}" for each in self.unwatched)

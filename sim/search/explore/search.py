@@ -35,7 +35,7 @@ from sim.search.explore.rounds.watched import CONFLICT, Chain
 Post: TypeAlias = tuple[int, ...]
 """For each peer, the number of the bundle of messages to or from it, or 0 if there are none."""
 Move: TypeAlias = tuple[str, tuple[int, ...]]
-_IN_WORDS = {
+_FAULT_TEXTS = {
     "restart": "restarts",
     "early": "early timers",
     "down": "crashes",
@@ -114,7 +114,7 @@ def fault_kinds(network: SmallNetwork) -> list[str]:
     """Return the kinds of fault that the exhaustive search tries in a network, in words."""
     passing, lasting = moves(0, network)
     kinds = dict.fromkeys(kind for kind, _ in (*passing, *lasting))
-    return ["partitions"] * bool(partitions(network)) + [_IN_WORDS[kind] for kind in kinds]
+    return ["partitions"] * bool(partitions(network)) + [_FAULT_TEXTS[kind] for kind in kinds]
 
 
 def can_copy(network: SmallNetwork, *, symmetry: bool = True) -> bool:
@@ -174,12 +174,12 @@ class Explorer:
         start = tuple(map(self._local, network.nodes()))
         layer: _Layer = {(start, (self._silence,) * network.size, self._whole, (), NO_GOAL): ()}
         for found.round in range(1, network.last_fault + 1):
-            layer = self._next(layer, partial(self._struck, faults))
+            layer = self._next(layer, partial(self._successors, faults))
         layer = {state: schedule for state, schedule in layer.items() if len(schedule) == faults}
         found.to_heal += len(layer)
         while self._symmetry and not network.monitors and found.round + 1 < network.healed:
             found.round += 1
-            layer = self._next(layer, self._held)
+            layer = self._next(layer, self._fault_free_successor)
             found.healed = found.to_heal - len(layer)
         # From here on few states coincide, so comparing them costs more than running each to its
         # end.
@@ -216,7 +216,7 @@ class Explorer:
         locals_, envelopes, _, chain, goal = state
         copy = self._snapshots.copy
         nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
-        post = {me: self._opened(envelopes[me]) for me in nodes}
+        post = {me: self._unpack_post(envelopes[me]) for me in nodes}
         broke, _ = self.network.go_on(schedule, self.found.round, nodes, post, chain, goal=goal)
         if isinstance(self._snapshots, SymmetricSnapshots):
             for node in nodes.values():
@@ -245,14 +245,17 @@ class Explorer:
 
     # -- one round ------------------------------------------------------------------------------
 
-    def _struck(
+    def _successors(
         self, faults: int, state: _State, schedule: Schedule
     ) -> Iterator[tuple[_State, Schedule]]:
         """Yield the network's possible next states, with at most `faults` faults in all."""
         (nodes, post, links, chain, goal) = state
         left = faults - len(schedule)
         if not left:
-            yield self._joined(map(self._play, nodes, post), links, chain, goal, schedule), schedule
+            yield (
+                self._join_results(map(self._play, nodes, post), links, chain, goal, schedule),
+                schedule,
+            )
             return
         ways: list[tuple[tuple[Any, ...], Schedule]] = [((), ())]
         for me in range(len(nodes)):
@@ -266,10 +269,10 @@ class Explorer:
         for results, steps in ways:
             if not self._is_tolerated([local for local, _ in results]):
                 continue
-            uncut = self._joined(results, links, chain, goal, so_far := schedule + steps)
+            uncut = self._join_results(results, links, chain, goal, so_far := schedule + steps)
             yield uncut, so_far
             for cut, others in self._cuts if len(steps) < left else ():
-                after = self._joined(results, others, chain, goal, so_far)
+                after = self._join_results(results, others, chain, goal, so_far)
                 if after[1] != uncut[1] or not self._postpone:
                     yield after, (*so_far, Step(self.found.round, *cut))
 
@@ -278,16 +281,18 @@ class Explorer:
         faulty = sum(bool(each.lies) for each in nodes)
         return faulty - min(self._crashes, nodes.count(_DOWN)) <= self.network.tolerated
 
-    def _held(self, state: _State, schedule: Schedule) -> list[tuple[_State, Schedule]]:
+    def _fault_free_successor(
+        self, state: _State, schedule: Schedule
+    ) -> list[tuple[_State, Schedule]]:
         """Return the network's next state without new faults, unless it has committed enough."""
         (nodes, post, links, chain, goal) = state
         number = self.found.round
         if number == self.network.last_fault + 1 == self.network.heal_of(schedule):
             goal = len(chain) + 2
-        after = self._joined(map(self._play, nodes, post), links, chain, goal, schedule)
+        after = self._join_results(map(self._play, nodes, post), links, chain, goal, schedule)
         return [(after, schedule)] if len(after[3]) < goal else []
 
-    def _joined(
+    def _join_results(
         self, results: Any, links: Links, chain: Chain, goal: int, schedule: Schedule
     ) -> _State:
         """Combine the validators' results of one round into a state, and check that state."""
@@ -338,18 +343,18 @@ class Explorer:
             self.found.played += 1
             node = self._snapshots.copy(local.snapshot)
             actions = [action] if action else []
-            sent = self._bundled(node.act(number, self._opened(envelopes), actions))
+            sent = self._pack_post(node.act(number, self._unpack_post(envelopes), actions))
             known = (self._local(node), sent)
         self._played[local, envelopes, action] = known
         return known
 
-    def _opened(self, envelopes: Post) -> list[Envelope]:
+    def _unpack_post(self, envelopes: Post) -> list[Envelope]:
         values = self._snapshots.values
         return [
             (by, values[n]) for by, bundle in enumerate(envelopes) for n in self._bundles[bundle]
         ]
 
-    def _bundled(self, sent: list[Envelope]) -> Post:
+    def _pack_post(self, sent: list[Envelope]) -> Post:
         if not sent:
             return self._silence
         by_receiver: list[list[int]] = [[] for _ in self._silence]

@@ -197,7 +197,7 @@ class WorkerCoverage:
     @classmethod
     def of(cls, plain: Mapping[str, Any]) -> WorkerCoverage:
         """Rebuild a worker's progress from the JSON values that `plain` returned."""
-        values = {name: _frozen(value) for name, value in plain.items()}
+        values = {name: _from_json(value) for name, value in plain.items()}
         values.update({name: Counter(dict(values.get(name, ()))) for name in _COUNTERS})
         covered = cls(**values)
         covered.unfired = tuple(RuleSite(*site) for site in covered.unfired)
@@ -208,12 +208,12 @@ class WorkerCoverage:
         return covered
 
 
-def _frozen(value: Any) -> Any:
+def _from_json(value: Any) -> Any:
     """Return a JSON value with tuples for its lists, and with the parts of script rules."""
     if isinstance(value, dict):
         kind = ScriptRule if "does" in value else Numbers
-        return kind(**{name: _frozen(each) for name, each in value.items()})
-    return tuple(map(_frozen, value)) if isinstance(value, list | tuple) else value
+        return kind(**{name: _from_json(each) for name, each in value.items()})
+    return tuple(map(_from_json, value)) if isinstance(value, list | tuple) else value
 
 
 def _step(number: int, kind: str, nodes: tuple[int, ...], detail: Any) -> Step:
@@ -287,7 +287,7 @@ class Worker:
 
     def note_coverage(self) -> None:
         """Bring the rules, statements and branches in `covered` up to date."""
-        self.covered.unfired = self.coverage.unfired
+        self.covered.unfired = self.coverage.unfired_sites
         self.covered.gaps = self.branches.gaps
         self.covered.why_no_gaps = self.branches.why_unknown
 
@@ -306,7 +306,7 @@ class Worker:
             self.coverage.watch([node.core for node in execution.nodes.values()])
             broke = network.outcome(execution) or breach(network, drawn)
         else:
-            execution, broke = search.guided() if strategy == GUIDED else search.afresh()
+            execution, broke = search.run_guided() if strategy == GUIDED else search.afresh()
         schedule = tuple(sorted(execution.schedule, key=lambda step: step.round))
         if shape.changes:
             self.covered.reconfigured += len(execution.chain) >= shape.changes[0][0] - 1

@@ -37,7 +37,7 @@ from sim.plots.simple import bars
 from sim.record.machine import cpu_time_ns
 from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.generate import draw
-from sim.search.fuzz.shrink import Failure, reduced, save
+from sim.search.fuzz.shrink import Failure, save, shrink_failure
 from sim.search.probe import BrokenInvariant, probe
 from sim.search.protocols import ProtocolLike, parts_of, scenario_of, short_name
 from sim.study.progress import Pace, time_left
@@ -285,7 +285,7 @@ class _Campaign:
             self.ended_later.remove(self.ended_in_order)
             self.ended_in_order += 1
 
-    def done(self, task: Task, result: Result) -> None:
+    def on_result(self, task: Task, result: Result) -> None:
         if isinstance(result, Failure):
             self.found[result.monitor] = result
         elif isinstance(task, FuzzTask):
@@ -303,7 +303,7 @@ class _Campaign:
         ended = self.ended_in_order, sorted(self.ended_later)
         self.file.write({"counts": counts, "ended_scenarios": ended, "failures": failures})
 
-    def failed(self, task: Task, reason: str) -> None:
+    def on_failure(self, task: Task, reason: str) -> None:
         what = (
             f"shrinking {task.monitor}"
             if isinstance(task, Failure)
@@ -371,7 +371,7 @@ def get_ready() -> None:
 def work(task: Task) -> Result:
     """Carry out a worker's task: run a batch, or shrink a failure."""
     if isinstance(task, Failure):
-        return reduced(task)
+        return shrink_failure(task)
     began = cpu_time_ns()
     tally = FuzzCounts()
     failures = list[Failure]()

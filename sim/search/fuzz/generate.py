@@ -105,14 +105,14 @@ def draw(seed: int, number: int) -> Settings:
     options = draw_options(seed, number)
     while True:
         rng = Rng(Chance(seed, number).stream(f"fuzz/scenario/{attempt}"))
-        drawn = _drawn(rng, seed, number, options)
+        drawn = _draw_scenario(rng, seed, number, options)
         add_rule_attack(drawn, seed, number)
         if validate(drawn)[0] is not None:
             return drawn
         attempt += 1
 
 
-def _drawn(rng: Rng, seed: int, number: int, options: Sequence[str]) -> Settings:
+def _draw_scenario(rng: Rng, seed: int, number: int, options: Sequence[str]) -> Settings:
     """Draw a scenario. It may be invalid, for example if two attacks conflict in one validator."""
     on = [name for name in FEATURES if rng.chance(RARE.get(name, 50))]
     over = rng.chance(OVER_BUDGET_PERCENT)

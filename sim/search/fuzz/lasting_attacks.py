@@ -34,13 +34,13 @@ def draw_lasting(seed: int, number: int, *, of_rules: bool = False) -> Settings:
     attempt = 0
     while True:
         rng = Rng(Chance(seed, number).stream(f"fuzz/lasting/{attempt}"))
-        drawn = _drawn(rng, seed, number, of_rules=of_rules)
+        drawn = _draw_scenario(rng, seed, number, of_rules=of_rules)
         if validate(drawn)[0] is not None:
             return drawn
         attempt += 1
 
 
-def _drawn(rng: Rng, seed: int, number: int, *, of_rules: bool) -> Settings:
+def _draw_scenario(rng: Rng, seed: int, number: int, *, of_rules: bool) -> Settings:
     """Draw a scenario. It may be invalid, for example if two attacks conflict in one validator."""
     count = rng.pick(generate.SIZES)
     everyone = list(range(count))

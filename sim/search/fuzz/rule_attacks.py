@@ -34,7 +34,7 @@ def add_rule_attack(drawn: Settings, seed: int, number: int) -> None:
     everyone = list(range(drawn["validators"]["count"]))
     members = rng.some(everyone, 1, (len(everyone) - 1) // 3)
     others = [who for who in everyone if who not in members]
-    drawn["adversaries"] = [draw_rule_attack(rng, members, others, heal_ms, _carried(drawn))]
+    drawn["adversaries"] = [draw_rule_attack(rng, members, others, heal_ms, _traffic_kinds(drawn))]
 
 
 def draw_rule_attack(
@@ -63,7 +63,7 @@ def draw_rule_attack(
     }
 
 
-def _carried(drawn: Settings) -> list[str]:
+def _traffic_kinds(drawn: Settings) -> list[str]:
     """Return the kinds of traffic that a scenario has besides the protocol's messages."""
     carried = [kinds.BATCH] if "agents" in drawn else []
     if drawn["consensus"].get("dissemination", {"kind": "star"})["kind"] != "star":

@@ -183,7 +183,7 @@ def shrink(
             work.status(f"shrinking: {runs} of at most {MOST_PROBES} runs")
             return work.is_late
 
-        small = reduced(failure, is_late)
+        small = shrink_failure(failure, is_late)
         is_complete = not work.is_late
         cpu_s = time.process_time() - began_s
     return Shrunk(
@@ -205,7 +205,7 @@ def failure_of(scenario: Scenario, monitor: str | None = None) -> Failure:
     return Failure(0, monitor or found.monitors[0], found.breaches, without_defaults(plain))
 
 
-def reduced(failure: Failure, stop: Callable[[int], bool] = lambda runs: False) -> Failure:
+def shrink_failure(failure: Failure, stop: Callable[[int], bool] = lambda runs: False) -> Failure:
     """Shrink a scenario while its monitor still fails, or until `stop` returns True.
 
     The order of the runs is fixed, so those whose `outcomes` the failure has are not repeated.

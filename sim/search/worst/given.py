@@ -19,7 +19,7 @@ from sim.protocol.units import PPM
 from sim.scenario.geography import peers_of
 from sim.scenario.model import Scenario, validate
 from sim.search.worst.halting import halting_gap_ns
-from sim.search.worst.networks import left_out, stated
+from sim.search.worst.networks import omitted_parts, stated
 from sim.search.worst.slowdowns.networks import tolerated_ppm
 from sim.search.worst.strategy import Strategy
 from sim.search.worst.trial import AttackOutcome, Job
@@ -117,9 +117,9 @@ class GivenAttacks:
 
     def _as_stated(self, scenario: Scenario, goal: str) -> GivenAttack:
         how = "This is the scenario's own attack."
-        if sections := [key for key in left_out(scenario) if key not in _EVENTS]:
+        if sections := [key for key in omitted_parts(scenario) if key not in _EVENTS]:
             how += f" It runs with the scenario's {' and '.join(sections)}."
-        found = self._judged(how, self._job(scenario, goal), _plain(scenario))
+        found = self._judge_attack(how, self._job(scenario, goal), _plain(scenario))
         return replace(found, conditions=_conditions(scenario))
 
     def _job(self, scenario: Scenario, goal: str) -> Job:
@@ -157,9 +157,9 @@ class GivenAttacks:
         attack = {"kind": "silent", "nodes": {"ids": [] if cut is None else list(cut.members)}}
         if cut is not None and cut.members and (attacked := full.under([attack], calm.seed)):
             how = "The attackers fall silent, which leaves no part of the graph of peers a quorum."
-            self._cut = self._judged(how, strategy.job(full, attacked), attacked.plain)
+            self._cut = self._judge_attack(how, strategy.job(full, attacked), attacked.plain)
 
-    def _judged(self, how: str, job: Job, plain: dict[str, Any]) -> GivenAttack:
+    def _judge_attack(self, how: str, job: Job, plain: dict[str, Any]) -> GivenAttack:
         (outcome,) = self._strategy.runs.outcomes([job])
         if outcome.proof and outcome.ended_ns < job.until_ns:
             # What the scenario has scheduled for later is no error in the shorter one.

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from sim.answers.errors import Unworkable
 from sim.protocol.units import PPM
-from sim.search.worst.networks import CalmNetwork
+from sim.search.worst.networks import BaselineNetwork
 from sim.search.worst.prices.attacks import GOALS, Goal
 from sim.search.worst.prices.bisection import AttackRunFailed, Bisection, KnownTrial
 from sim.search.worst.strategy import CURVE, STAKES_PPM, Strategy
@@ -52,15 +52,15 @@ class KnownAttacks:
             return self._most_damaging
         return self.cheapest_on(self._strategy.full)
 
-    def on(self, network: CalmNetwork) -> list[KnownTrial]:
+    def on(self, network: BaselineNetwork) -> list[KnownTrial]:
         """Return the trials on one of the two networks."""
         return [each for each in self.trials if each.bisection.network is network]
 
-    def cheapest_on(self, network: CalmNetwork) -> KnownTrial | None:
+    def cheapest_on(self, network: BaselineNetwork) -> KnownTrial | None:
         successes = (each for each in self.on(network) if each.reached)
         return min(successes, key=lambda each: each.offer.stake, default=None)
 
-    def like(self, trial: KnownTrial, network: CalmNetwork) -> list[KnownTrial]:
+    def like(self, trial: KnownTrial, network: BaselineNetwork) -> list[KnownTrial]:
         """Return the trials of the same attack on a network, one for each stake, by stake."""
         same = (each for each in self.on(network) if _kind(each) == _kind(trial))
         by_stake = {each.offer.stake: each for each in same}
@@ -110,7 +110,7 @@ class KnownAttacks:
                 offer = bisection.offer(min(_MOST_STAKE, best.offer.stake * factor))
                 bisection.test(best.attack, offer)
 
-    def _bisections(self, network: CalmNetwork) -> Iterator[Bisection]:
+    def _bisections(self, network: BaselineNetwork) -> Iterator[Bisection]:
         """Yield one for each goal and way in: with new identities, and by buying validators."""
         strategy = self._strategy
         request = strategy.request
@@ -118,7 +118,7 @@ class KnownAttacks:
             for is_open in (True, False) if "seats" in request.powers else (True,):
                 yield Bisection(network, goal, strategy.runs, request.seeds, is_open, self._keep)
 
-    def _price(self, network: CalmNetwork) -> None:
+    def _price(self, network: BaselineNetwork) -> None:
         for bisection in self._bisections(network):
             best = self.cheapest_on(network)
             with self._noting_obstacles():

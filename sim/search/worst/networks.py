@@ -46,14 +46,14 @@ _NOTABLE_STAKE = 0.0005
 
 
 @dataclass(frozen=True, slots=True)
-class CalmNetwork:
+class BaselineNetwork:
     """Validators without load, faults or attacks. `plain` has only what differs from defaults."""
 
     plain: dict[str, Any]
     calm: Scenario
 
     @classmethod
-    def of(cls, plain: dict[str, Any]) -> CalmNetwork:
+    def of(cls, plain: dict[str, Any]) -> BaselineNetwork:
         calm, findings = validate({**plain, "duration": _LONGEST})
         if calm is None:
             raise Unworkable(f"the validators cannot run alone: {findings_text(findings)}")
@@ -101,7 +101,7 @@ class CalmNetwork:
         fewest += plan["second/by"] not in ("nobody", "all")
         return min(most, max(fewest, int(most * plan["size/split"])))
 
-    def attacked(
+    def under_attack(
         self, space: AttackSpace, plan: Plan, stake_ppm: int, seed: int
     ) -> AttackedNetwork | None:
         """Return the network under a plan, or None if the plan is impossible with this stake."""
@@ -178,7 +178,7 @@ def findings_text(findings: Iterable[Finding]) -> str:
     return "; ".join(f"{'.'.join(map(str, path))}: {text}" for path, text in findings)
 
 
-def full_network(scenario: Scenario, *, is_forked: bool = False) -> CalmNetwork:
+def full_network(scenario: Scenario, *, is_forked: bool = False) -> BaselineNetwork:
     """Return the validators of a scenario, with its links, protocol and ledger.
 
     Other protocols than the main one get light clients if they would idle, or if the network
@@ -194,7 +194,7 @@ def full_network(scenario: Scenario, *, is_forked: bool = False) -> CalmNetwork:
         plain.get(section, {}).pop(key, None)
     if may_idle(scenario.protocol) or (is_forked and scenario.protocol.kind != "creto"):
         plain["clients"] = to_plain(LIGHT_CLIENTS)
-    return CalmNetwork.of({key: value for key, value in plain.items() if value != {}})
+    return BaselineNetwork.of({key: value for key, value in plain.items() if value != {}})
 
 
 def with_load_of(scenario: Scenario, plain: dict[str, Any]) -> dict[str, Any]:
@@ -211,19 +211,19 @@ def declared_fault_model(scenario: Scenario) -> FaultModel:
     return FaultModel.declared(*rules_of(scenario.protocol), scenario.consensus.timer_base_ns)
 
 
-def left_out(scenario: Scenario) -> list[str]:
+def omitted_parts(scenario: Scenario) -> list[str]:
     """Return the parts of a scenario that the search does not simulate."""
     found = [key for key in _LEFT_OUT if getattr(scenario, key)]
     return found + (["network.rules"] if scenario.network.rules else [])
 
 
-def loses_graph(full: CalmNetwork, small: CalmNetwork) -> bool:
+def loses_graph(full: BaselineNetwork, small: BaselineNetwork) -> bool:
     """Return whether the small network lacks the graph of peers that the full one has."""
     has_graph = peer_source(full.calm.consensus.dissemination) is not None
     return has_graph and peer_source(small.calm.consensus.dissemination) is None
 
 
-def small_network(full: CalmNetwork, count: int) -> CalmNetwork:
+def small_network(full: BaselineNetwork, count: int) -> BaselineNetwork:
     """Return a copy with at most `count` validators and short epochs, or `full` if it is such."""
     calm = full.calm
     plain = {key: dict(v) if isinstance(v, dict) else v for key, v in full.plain.items()}
@@ -234,7 +234,7 @@ def small_network(full: CalmNetwork, count: int) -> CalmNetwork:
     least = calm.ledger.min_stake if full.is_main else 1
     members = sorted(stake for stake in genesis_stakes(calm.validators) if stake >= least)
     if len(members) <= count:
-        return CalmNetwork.of(plain) if full.epoch_blocks > shortest else full
+        return BaselineNetwork.of(plain) if full.epoch_blocks > shortest else full
     consensus.pop("dissemination", None)
     bounds = [rank * len(members) // count for rank in range(count + 1)]
     means = [sum(members[a:b]) // (b - a) for a, b in pairwise(bounds)]
@@ -254,7 +254,7 @@ def small_network(full: CalmNetwork, count: int) -> CalmNetwork:
         plain["weights"] |= _scaled_scores(calm.weights, len(members) / count)
     if calm.ledger.max_seats is not None:
         plain["ledger"]["max_seats"] = max(4, round(calm.ledger.max_seats * count / len(members)))
-    return CalmNetwork.of({**plain, "validators": validators})
+    return BaselineNetwork.of({**plain, "validators": validators})
 
 
 def _scaled_scores(weights: Weights, factor: float) -> dict[str, str]:

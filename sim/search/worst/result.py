@@ -67,14 +67,14 @@ class Attempt:
     """Whether a search for `deny` judged the runs by a halt, and not by the requests served."""
 
     @classmethod
-    def given(cls, found: GivenAttack) -> Attempt:
+    def of_given(cls, found: GivenAttack) -> Attempt:
         cost = Share(found.stake_ppm / PPM), found.identities, found.validators
         attacks = found.plain["adversaries"]
         attempt = cls(*cost, attacks, (found.outcome,), how=found.how, is_seated=found.is_seated)
         return replace(attempt, conditions=found.conditions)
 
     @classmethod
-    def known(cls, trial: KnownTrial) -> Attempt:
+    def of_known(cls, trial: KnownTrial) -> Attempt:
         offer = trial.offer
         cost = Share(trial.stake), offer.identities, trial.bisection.network.count
         attacks = trial.attacked[0].plain["adversaries"]
@@ -98,7 +98,7 @@ class Attempt:
         return cls(*cost, attacks, (outcome,) * found.seeds, how=found.sentences(), is_seated=True)
 
     @classmethod
-    def unstaked(cls, found: UnstakedAttack) -> Attempt:
+    def of_unstaked(cls, found: UnstakedAttack) -> Attempt:
         scenario = found.attacked.scenario
         attacks = found.attacked.plain["adversaries"][:1]
         count = scenario.validators.count
@@ -116,7 +116,7 @@ class Attempt:
         plan = tested.plan
         network = tested.network
         stake_ppm = tested.stake_ppm
-        attacked = network.attacked(strategy.space, plan, stake_ppm, strategy.seeds(network)[0])
+        attacked = network.under_attack(strategy.space, plan, stake_ppm, strategy.seeds(network)[0])
         assert attacked is not None
         groups = groups_of(attacked.scenario.adversaries)
         identities = sum(group.identities for group in groups)

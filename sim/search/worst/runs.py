@@ -42,7 +42,7 @@ class AttackRuns(JobJournal[Job, AttackOutcome]):
         )
 
     @property
-    def used(self) -> list[AttackOutcome]:
+    def used_outcomes(self) -> list[AttackOutcome]:
         """The outcomes that this search has asked for."""
         return [self.results[key] for key in self.asked if key in self.results]
 
@@ -51,18 +51,18 @@ class AttackRuns(JobJournal[Job, AttackOutcome]):
 
         A goal that is also reached without the attack is an error, and not the attacker's success.
         """
-        keys = self._finished(jobs)
+        keys = self._finish_jobs(jobs)
         for key, job in zip(keys, jobs, strict=True):
             # `slow` is measured against a calm run, and `hide` on a directory that never fails.
             if self.results[key].reached and job.goal not in ("slow", "hide"):
-                (control,) = self._finished([_without_attack(job)])
+                (control,) = self._finish_jobs([_without_attack(job)])
                 if self.results[control].reached:
                     # The faults of a scenario may reach the goal, though its calm network does not.
                     error = "" if job.until_ns else _NO_PRICE.format(job.goal)
                     self.results[key] = AttackOutcome(error=error)
         return [self.results[key] for key in keys]
 
-    def _finished(self, jobs: Sequence[Job]) -> list[str]:
+    def _finish_jobs(self, jobs: Sequence[Job]) -> list[str]:
         """Run the jobs whose outcomes are not stored yet, and return the key of each job."""
         keys = [
             digest_of(j.scenario.digest, j.goal, j.blocks, j.victim, j.calm_ns, j.until_ns)

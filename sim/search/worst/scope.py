@@ -13,7 +13,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.search.worst.known import goals_of
 from sim.search.worst.listed import LISTED
-from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR, left_out, suspends_leaders
+from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR, omitted_parts, suspends_leaders
 from sim.search.worst.result import Attempt, attackers_text, share_text
 from sim.search.worst.steps import SearchSteps
 from sim.search.worst.strategy import Strategy, epochs_followed
@@ -57,7 +57,7 @@ def _known_lines(steps: SearchSteps) -> Lines:
     aim = "halted the chain" if steps.request.goal == "deny" else "reached the goal"
     cheapest = known.cheapest_on(strategy.full) or known.cheapest_on(strategy.small)
     if cheapest is not None:
-        attempt = Attempt.known(cheapest)
+        attempt = Attempt.of_known(cheapest)
         told.insert(0, f"The best one {aim} with {attempt.means} on {attempt.network}.")
     elif known.trials:
         most = share_text(max(each.offer.stake for each in known.trials))
@@ -172,7 +172,7 @@ def _plans_text(strategy: Strategy) -> str:
     """Return which of the shipped attacks were tried, and what that took."""
     space = strategy.space
     small = strategy.small
-    used = strategy.runs.used
+    used = strategy.runs.used_outcomes
     moves = Counter(t.plan[role] for t in strategy.tried for role in {"main", "second"} & {*t.plan})
     kinds = ", ".join(f"{kind} ({moves[kind]})" for kind in space.moves if moves[kind])
     blocks = epochs_followed(small) * small.epoch_blocks
@@ -219,7 +219,7 @@ def _plan_lines(steps: SearchSteps) -> Lines:
         "validator."
     )
     lines = [("tried", tried), *_trials_lines(steps), ("not tried", untried)]
-    if parts := ", ".join(left_out(steps.scenario)):
+    if parts := ", ".join(omitted_parts(steps.scenario)):
         text = f"The known attacks and those under `tried` ran without the scenario's {parts}."
         lines.append(("left out", text))
     if not strategy.small.is_main:

@@ -34,7 +34,7 @@ def screen(strategy: Strategy) -> None:
         scores: list[float] = []
         for first in range(0, len(moves), BATCH):
             strategy.status(f"tried {first} of {len(moves)} single attacks")
-            plans = [strategy.completed({**size, **move}) for move in moves[first:][:BATCH]]
+            plans = [strategy.complete_plan({**size, **move}) for move in moves[first:][:BATCH]]
             scores += strategy.try_plans(plans, stake_ppm)
         if strategy.records:
             return
@@ -82,7 +82,7 @@ def _heaviest_size(strategy: Strategy, stake_ppm: int) -> dict[str, Any] | None:
     jobs = []
     for split, place in product(SPLITS, places):
         size = {"size/split": split, "size/place": place}
-        if attacked := network.attacked(idle, {**size, **alone("silent", 0)}, stake_ppm, seed):
+        if attacked := network.under_attack(idle, {**size, **alone("silent", 0)}, stake_ppm, seed):
             blocks = (1 + network.epochs_to_join) * length + 1
             sizes.append(size)
             jobs.append(

@@ -24,7 +24,7 @@ from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
 from sim.search.text import scenario_text
 from sim.search.worst.found import FoundAttack
-from sim.search.worst.networks import CalmNetwork, full_network, small_network
+from sim.search.worst.networks import BaselineNetwork, full_network, small_network
 from sim.search.worst.request import SEEDS, SMALL, TRIALS, WorstRequest
 from sim.search.worst.result import Attempt, Worst
 from sim.search.worst.scope import scope_of
@@ -96,7 +96,7 @@ def worst(
     problems = list[Problem]()
     stake_ppm = _stake_ppm(stake, problems)
     grant = [grant] if isinstance(grant, str) else list(grant)
-    granted = _granted([*grant, *_inherent_powers(loaded, goal)], problems)
+    granted = _parse_grants([*grant, *_inherent_powers(loaded, goal)], problems)
     rules = (trials or TRIALS) if rules is None else rules
     request = WorstRequest(
         goal=goal, stake_ppm=stake_ppm, seed=seed, trials=trials, seeds=seeds, small=small,
@@ -120,7 +120,7 @@ def _inherent_powers(loaded: Scenario, goal: str) -> list[str]:
     return ["seats"] if loaded.protocol.kind != "creto" or goal == "deny" else []
 
 
-def _networks(loaded: Scenario, request: WorstRequest) -> tuple[CalmNetwork, CalmNetwork]:
+def _networks(loaded: Scenario, request: WorstRequest) -> tuple[BaselineNetwork, BaselineNetwork]:
     """Return the small and the full network. A graph of peers may be the weakness, so it stays."""
     full = full_network(loaded, is_forked=request.goal == "fork")
     has_graph = peer_source(loaded.consensus.dissemination) is not None
@@ -142,16 +142,19 @@ def _misfits(loaded: Scenario, request: WorstRequest, *, has_means: bool) -> lis
 
 
 def _searched(
-    loaded: Scenario, request: WorstRequest, networks: tuple[CalmNetwork, CalmNetwork], work: Work
+    loaded: Scenario,
+    request: WorstRequest,
+    networks: tuple[BaselineNetwork, BaselineNetwork],
+    work: Work,
 ) -> Worst:
     steps = SearchSteps(loaded, request, networks, work)
     if stored := len(steps.runs.results):
         work.say(f"reusing {plural(stored, 'run')} of earlier searches, from {steps.runs.file}")
     is_complete = steps.run()
-    return _stored(steps, work, is_complete=is_complete)
+    return _store_answer(steps, work, is_complete=is_complete)
 
 
-def _granted(grants: Sequence[str], problems: list[Problem]) -> dict[str, Any]:
+def _parse_grants(grants: Sequence[str], problems: list[Problem]) -> dict[str, Any]:
     """Return the fields of a request that hold the powers, from words such as `dht=20`."""
     names = set()
     amounts = {}
@@ -179,7 +182,7 @@ def _stake_ppm(stake: str | Share | None, problems: list[Problem]) -> int | None
         return None
 
 
-def _stored(steps: SearchSteps, work: Work, *, is_complete: bool) -> Worst:
+def _store_answer(steps: SearchSteps, work: Work, *, is_complete: bool) -> Worst:
     """Return the answer of a search, and write its files."""
     answer = steps.answer()
     file = work.path / "attack.yaml"
@@ -196,7 +199,7 @@ def _stored(steps: SearchSteps, work: Work, *, is_complete: bool) -> Worst:
         candidate=_candidate(steps),
         curve=curve,
         refuted=refuted,
-        tried=_tried(steps),
+        tried=_attempts(steps),
         history=tuple(steps.history),
         scope=scope_of(steps),
         errors=_errors(steps),
@@ -204,14 +207,14 @@ def _stored(steps: SearchSteps, work: Work, *, is_complete: bool) -> Worst:
         shortfall=work.shortfall(),
         path=work.path,
         scenario_file=file if file.exists() else None,
-        slowdowns=tuple(each.saved(work.path / f"rules-{n}.yaml") for n, each in numbered),
+        slowdowns=tuple(each.save_scenario(work.path / f"rules-{n}.yaml") for n, each in numbered),
         rules_tried=steps.rules.tried,
     )
     write_text(work.path / "answer.txt", f"{found!r}\n")
     return work.finish(found, figure="damage", is_complete=is_complete)
 
 
-def _tried(steps: SearchSteps) -> tuple[Attempt, ...]:
+def _attempts(steps: SearchSteps) -> tuple[Attempt, ...]:
     """Return the attacks of all steps. A run that failed is reported as an error only."""
     first = [*map(steps.attempt, steps.known.tried), *map(steps.attempt, steps.given.tried)]
     first += steps.unstaked_attempts()
@@ -237,7 +240,7 @@ def _unconfirmed_points(steps: SearchSteps) -> tuple[tuple[Attempt, ...], tuple[
 
 def _errors(steps: SearchSteps) -> tuple[str, ...]:
     loaded = (outcome for each in steps.loaded for outcome in each.attempt.outcomes)
-    errors = [each.error for each in (*steps.runs.used, *loaded) if each.error]
+    errors = [each.error for each in (*steps.runs.used_outcomes, *loaded) if each.error]
     errors += [f"{text}, under {rules}" for text, rules in steps.rules.runs.errors.items()]
     return tuple(f"some runs failed: {text}" for text in dict.fromkeys(errors))[:_MOST_ERRORS]
 

@@ -22,7 +22,7 @@ from sim.scenario.model import Scenario
 from sim.search.worst.found import FoundAttack, under_load
 from sim.search.worst.given import GivenAttack, GivenAttacks
 from sim.search.worst.known import KnownAttacks
-from sim.search.worst.networks import CalmNetwork
+from sim.search.worst.networks import BaselineNetwork
 from sim.search.worst.plans import space_of
 from sim.search.worst.prices.bisection import KnownTrial
 from sim.search.worst.request import RULE_GOALS, WorstRequest
@@ -47,7 +47,7 @@ class SearchSteps:
         self,
         scenario: Scenario,
         request: WorstRequest,
-        networks: tuple[CalmNetwork, CalmNetwork],
+        networks: tuple[BaselineNetwork, BaselineNetwork],
         work: Work,
     ) -> None:
         self.scenario = scenario
@@ -153,14 +153,14 @@ class SearchSteps:
     def _draw_known_curve(self) -> None:
         answer = self.answer()
         best = self.known.best
-        if answer is not None and best is not None and answer.attempt == Attempt.known(best):
+        if answer is not None and best is not None and answer.attempt == Attempt.of_known(best):
             self.known.draw_curve()
 
     def _load_halts(self) -> None:
         """Run each step's halt with the load, if it is cheaper than every denial so far."""
         if self.request.goal != "deny":
             return
-        halts = (each for each in self._found() if each.attempt.aims_at_halt)
+        halts = (each for each in self._best_attacks() if each.attempt.aims_at_halt)
         for halt in sorted(halts, key=lambda each: each.attempt.stake):
             answer = self.answer()
             is_cheaper = answer is None or halt.attempt.stake < answer.attempt.stake
@@ -178,12 +178,12 @@ class SearchSteps:
             case TestedAttack():
                 attempt = Attempt.of(tried, self.strategy)
             case KnownTrial():
-                attempt = Attempt.known(tried)
+                attempt = Attempt.of_known(tried)
             case GivenAttack():
-                attempt = Attempt.given(tried)
+                attempt = Attempt.of_given(tried)
                 is_unloaded = tried.judged_as == "halt"
             case UnstakedAttack():
-                attempt = Attempt.unstaked(tried)
+                attempt = Attempt.of_unstaked(tried)
                 is_unloaded = tried.denial is None
         return replace(attempt, aims_at_halt=is_unloaded and self.request.goal == "deny")
 
@@ -202,7 +202,7 @@ class SearchSteps:
             cost = attempt.stake if self.request.stake_ppm is None else -attempt.mean("damage")
             return not attempt.reached, cost
 
-        counting = [each for each in self._found() if not each.attempt.aims_at_halt]
+        counting = [each for each in self._best_attacks() if not each.attempt.aims_at_halt]
         return min([*counting, *self._denials()], key=rank, default=None)
 
     def _denials(self) -> Iterator[FoundAttack]:
@@ -217,7 +217,7 @@ class SearchSteps:
             elif has_transactions(self.scenario) and not loaded.attempt.has_failed:
                 yield halt
 
-    def _found(self) -> list[FoundAttack]:
+    def _best_attacks(self) -> list[FoundAttack]:
         """Return the best attack of each step. Of equal ones, the first becomes the answer."""
         request = self.request
         found = [*self._without_stake(), *self._by_plans(), *self._by_known_attacks()]
@@ -254,7 +254,9 @@ class SearchSteps:
             return []
         network = best.network
         seeds = strategy.seeds(network)
-        attacked = (network.attacked(strategy.space, best.plan, best.stake_ppm, s) for s in seeds)
+        attacked = (
+            network.under_attack(strategy.space, best.plan, best.stake_ppm, s) for s in seeds
+        )
         plains = tuple(each.plain for each in attacked if each is not None)
         curve = tuple(self.attempt(each) for each in strategy.curve if each.plan == best.plan)
         refuted = tuple(self.attempt(each) for each in strategy.refuted if each.plan == best.plan)

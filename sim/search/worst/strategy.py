@@ -27,7 +27,7 @@ from sim.extras import missing_library
 from sim.protocol.units import PPM
 from sim.search.worst.floods import FLOODERS, flood_plans, flood_stake_ppm
 from sim.search.worst.listed import LISTED
-from sim.search.worst.networks import AttackedNetwork, CalmNetwork
+from sim.search.worst.networks import AttackedNetwork, BaselineNetwork
 from sim.search.worst.plans import AttackSpace, Plan, simpler
 from sim.search.worst.request import WorstRequest
 from sim.search.worst.runs import AttackRuns
@@ -57,7 +57,7 @@ class TestedAttack:
     """A plan with one stake on one network, and its outcome under each seed that was run."""
 
     plan: Plan
-    network: CalmNetwork
+    network: BaselineNetwork
     stake_ppm: int
     outcomes: tuple[AttackOutcome, ...]
 
@@ -75,7 +75,7 @@ def _rung(stake_ppm: int) -> int:
     return bisect_left(STAKES_PPM, stake_ppm)
 
 
-def epochs_followed(network: CalmNetwork) -> int:
+def epochs_followed(network: BaselineNetwork) -> int:
     """Return for how many epochs an attack is followed: long enough for the design to react."""
     calm = network.calm
     if not network.is_main:
@@ -109,7 +109,7 @@ class Strategy:
         self,
         request: WorstRequest,
         space: AttackSpace,
-        networks: tuple[CalmNetwork, CalmNetwork],
+        networks: tuple[BaselineNetwork, BaselineNetwork],
         runs: AttackRuns,
         say: Callable[[TestedAttack], None],
         status: Callable[[str], None],
@@ -159,18 +159,18 @@ class Strategy:
         if tested.outcomes and (known is None or known.stake_ppm < tested.stake_ppm):
             self._tried[repr(tested.plan)] = tested
 
-    def seeds(self, network: CalmNetwork) -> list[int]:
+    def seeds(self, network: BaselineNetwork) -> list[int]:
         first = self.full.calm.seed + (0 if network is self.full else _SMALL_SEEDS)
         return [(first + number) % 2**63 for number in range(self.request.seeds)]
 
-    def _job(self, network: CalmNetwork, plan: Plan, stake_ppm: int, seed: int) -> Job | None:
-        attacked = network.attacked(self.space, plan, stake_ppm, seed)
+    def _job(self, network: BaselineNetwork, plan: Plan, stake_ppm: int, seed: int) -> Job | None:
+        attacked = network.under_attack(self.space, plan, stake_ppm, seed)
         if attacked is None:
             return None
         is_patient = plan == LISTED and self.request.goal != "slow"
         return replace(self.job(network, attacked), until_ns=self.listed_until_ns * is_patient)
 
-    def job(self, network: CalmNetwork, attacked: AttackedNetwork) -> Job:
+    def job(self, network: BaselineNetwork, attacked: AttackedNetwork) -> Job:
         """Return the run of an attack on a network. For `slow`, the calm network is run first."""
         length = network.epoch_blocks
         calm = replace(network.calm, seed=attacked.scenario.seed)
@@ -187,7 +187,7 @@ class Strategy:
         )
 
     def test(
-        self, network: CalmNetwork, plan: Plan, stake_ppm: int, *, every: bool = False
+        self, network: BaselineNetwork, plan: Plan, stake_ppm: int, *, every: bool = False
     ) -> TestedAttack:
         """Run a plan under each seed in turn: until one fails, or with `every` under all."""
         found: list[AttackOutcome] = []
@@ -277,7 +277,9 @@ class Strategy:
             best = self._best_plan()
             if best is None or self.target() is None:
                 return
-            plans = (self.completed({**best, **change}) for change in self.space.neighbours(best))
+            plans = (
+                self.complete_plan({**best, **change}) for change in self.space.neighbours(best)
+            )
             fresh = [plan for plan in plans if repr(plan) not in asked][:BATCH]
             asked.update(map(repr, fresh))
             self.try_plans(fresh)
@@ -338,7 +340,9 @@ class Strategy:
         if best is None:
             return None
         part = self.random.choice(("size", "main", "second", "second", "second"))
-        return self.completed({name: v for name, v in best.items() if not name.startswith(part)})
+        return self.complete_plan(
+            {name: v for name, v in best.items() if not name.startswith(part)}
+        )
 
     def _ask(self, plan: Plan | None) -> tuple[Any, Plan]:
         """Return a trial of the optimiser with its plan: the given one, or else its own choice."""
@@ -347,7 +351,7 @@ class Strategy:
         trial = self._study.ask()
         return trial, self.space.draw(lambda name, all_: trial.suggest_categorical(name, [*all_]))
 
-    def completed(self, choices: Plan) -> dict[str, Any]:
+    def complete_plan(self, choices: Plan) -> dict[str, Any]:
         """Return the plan with some given choices, and random ones for the rest."""
 
         def choose(name: str, options: Sequence[Any]) -> Any:
@@ -387,7 +391,7 @@ class Strategy:
         `lowest` is a rung of `STAKES_PPM` at which the plan is known to fail. A failure may be an
         unlucky draw of leaders, so the search goes on if the plan succeeds further below.
         """
-        reached = self._bisected(reached, step, precision, lowest)
+        reached = self._bisect_stake(reached, step, precision, lowest)
         high = _rung(reached.stake_ppm)
         for rung in (high - below for below in _SECOND_CHANCES if below <= high):
             tested = self.test(reached.network, reached.plan, STAKES_PPM[rung])
@@ -396,7 +400,7 @@ class Strategy:
                 return self._cheapest(tested, step, precision)
         return reached
 
-    def _bisected(
+    def _bisect_stake(
         self, reached: TestedAttack, step: int, precision: int, lowest: int
     ) -> TestedAttack:
         high = _rung(reached.stake_ppm)
@@ -434,7 +438,7 @@ class Strategy:
             best = self.confirmed
             if is_priced and best is not None and best.stake_ppm <= record.stake_ppm:
                 return
-            record = self._simplified(record)
+            record = self._simplify_plan(record)
             if not self.curve:
                 self._draw_curve(record)
             if is_priced and self.small is not self.full:
@@ -465,10 +469,10 @@ class Strategy:
         rungs = [_rung(each) for each in failed if each < best.stake_ppm]
         self._cheapest(best, _BETTER, _BETTER, max(rungs, default=-1))
 
-    def _simplified(self, record: TestedAttack) -> TestedAttack:
+    def _simplify_plan(self, record: TestedAttack) -> TestedAttack:
         """Return a record without the parts of its plan that it does as well without."""
         for change in simpler(record.plan):
-            plan = self.completed({**record.plan, **change})
+            plan = self.complete_plan({**record.plan, **change})
             every = self.request.stake_ppm is not None
             tested = self.test(self.small, plan, record.stake_ppm, every=every)
             if tested.reached if not every else tested.outcomes and tested.damage >= record.damage:

@@ -327,7 +327,7 @@ def run_job(job: Job) -> AttackOutcome | None:
     """Run a job, and return its outcome; None if its deadline passed first."""
     began_s = time.process_time()
     try:
-        outcome = {"hide": _hidden, "deny": _denied}.get(job.goal, _outcome)(job)
+        outcome = {"hide": _run_lookups, "deny": _run_denial}.get(job.goal, _outcome)(job)
     except OutOfTime:
         return None
     return replace(outcome, cpu_s=time.process_time() - began_s)
@@ -343,7 +343,7 @@ def _metrics(job: Job) -> Mapping[str, int | None]:
     return Probe(job.scenario).run(check_time).metrics
 
 
-def _denied(job: Job) -> AttackOutcome:
+def _run_denial(job: Job) -> AttackOutcome:
     """The damage is the share of honest requests that is late or lost, of the kind worst hit."""
     metrics = _metrics(job)
     names = [f"{kind}_served_in_time" for kind in _SERVICES]
@@ -364,7 +364,7 @@ def _denied(job: Job) -> AttackOutcome:
     )
 
 
-def _hidden(job: Job) -> AttackOutcome:
+def _run_lookups(job: Job) -> AttackOutcome:
     """Run lookups for one agent to their end. The damage is the share of them that fail."""
     found_ppm = _metrics(job)["lookup_success_ppm"]
     outcome = AttackOutcome(ended_ns=job.scenario.duration_ns)

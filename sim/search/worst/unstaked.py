@@ -20,7 +20,7 @@ from sim.search.worst.denial import Denial, denials
 from sim.search.worst.floods import stakeless_attacks
 from sim.search.worst.networks import (
     AttackedNetwork,
-    CalmNetwork,
+    BaselineNetwork,
     findings_text,
     stated,
     with_load_of,
@@ -92,7 +92,10 @@ class PowerSearch:
             self._strategy.status("trying corruption alone")
             small = self._strategy.small
             full = self._strategy.full
-            if self._corrupted(small).reached and (found := self._corrupted(full)).reached:
+            if (
+                self._try_corruption(small).reached
+                and (found := self._try_corruption(full)).reached
+            ):
                 self.confirmed = found
 
     def search_peers(self) -> None:
@@ -128,7 +131,7 @@ class PowerSearch:
                 self._say(found)
         return found
 
-    def _corrupted(self, network: CalmNetwork) -> UnstakedAttack:
+    def _try_corruption(self, network: BaselineNetwork) -> UnstakedAttack:
         strategy = self._strategy
         runs = []
         for seed in strategy.seeds(network):
@@ -143,12 +146,12 @@ class PowerSearch:
         # An attack by validators is left out if some seed deals nobody a stake that is so small.
         for by_seed in zip(*(denials(self._scenario, seed) for seed in seeds), strict=False):
             self._strategy.status(f"tried {len(self.tried)} attacks on the agents' service")
-            found = self._run(list(map(self._denied, by_seed, seeds)), 0, by_seed[0])
+            found = self._run(list(map(self._denial_run, by_seed, seeds)), 0, by_seed[0])
             if found.reached:
                 self.confirmed = found
                 return
 
-    def _denied(self, denial: Denial, seed: int) -> tuple[AttackedNetwork, Job]:
+    def _denial_run(self, denial: Denial, seed: int) -> tuple[AttackedNetwork, Job]:
         """Return the run of the scenario's validators and agents under an attack."""
         plain = with_load_of(self._scenario, self._strategy.full.plain)
         plain |= {"duration": DURATION.format(DEADLINES * self._scenario.deadline_ns), "seed": seed}

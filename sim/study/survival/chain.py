@@ -32,9 +32,9 @@ from sim.study.survival.outcomes import (
     LossSurvival,
 )
 
-STANDBY_PATIENCE_NS = 3 * 3_600 * SECOND_NS
+STANDBY_TIMEOUT_NS = 3 * 3_600 * SECOND_NS
 """How long a run waits for a standby site: longer than operators take to decide."""
-_PATIENCE_TIMERS = 200
+_STALL_TIMERS = 200
 """A quorum that commits nothing for this many of the longest view timers has stalled."""
 _BLOCKS = 5
 """The chain goes on once it has committed this many blocks that were proposed after the loss."""
@@ -103,9 +103,9 @@ class _SurvivalWatch:
         """The first time that an unlucky epoch would have halted the chain."""
         self._stop: LossSurvival | None = None
         """The stop that a standby site has ended."""
-        world.chain_rows.first_commits.append(self._committed)
+        world.chain_rows.first_commits.append(self._on_commit)
 
-    def _committed(self, block: Block, now_ns: int) -> None:
+    def _on_commit(self, block: Block, now_ns: int) -> None:
         self._blocks += self._world.chain_rows.proposed_ns(block.id) >= self._since_ns
 
     def has_outcome(self) -> bool:
@@ -124,29 +124,29 @@ class _SurvivalWatch:
         if self._state is None or is_new or self._state.signing_ppm < self._state.quorum_ppm:
             self._state = standing(world)
         if self._state.halted_since_ns is not None:
-            return self._stopped(HALTS)
+            return self._stop_outcome(HALTS)
         if self._stop is None and self._is_promoted:
-            self._stop = self._stopped(RECOVERS)
+            self._stop = self._stop_outcome(RECOVERS)
             self._since_ns = world.now_ns
             self._blocks = 0
         waited_ns = world.now_ns - max(self._since_ns, world.chain_rows.last_commit_ns)
-        patience_ns = _PATIENCE_TIMERS * world.scenario.consensus.longest_timer_ns
+        patience_ns = _STALL_TIMERS * world.scenario.consensus.longest_timer_ns
         if self._left_ppm < self._state.quorum_ppm and self._stop is None:
             if world.standby is not None:
-                return self._stopped(HALTS) if waited_ns > STANDBY_PATIENCE_NS else None
-            return self._stopped(HALTS) if waited_ns > patience_ns else None
+                return self._stop_outcome(HALTS) if waited_ns > STANDBY_TIMEOUT_NS else None
+            return self._stop_outcome(HALTS) if waited_ns > patience_ns else None
         if waited_ns > patience_ns:
-            return self._stopped(STALLS)
+            return self._stop_outcome(STALLS)
         if self._blocks < _BLOCKS:
             return None
-        return self._stop or self._settled()
+        return self._stop or self._steady_outcome()
 
-    def _settled(self) -> LossSurvival | None:
+    def _steady_outcome(self) -> LossSurvival | None:
         """Return the outcome for a chain that commits, or None while its quorum may still rise."""
         scenario = self._world.scenario
         top = highest_level(scenario, len(self._loss.validators))
         if self._world.ledger is None or self._left_ppm >= quorum_weight(PPM, top):
-            return self._risk or self._found(GOES_ON)
+            return self._risk or self._outcome(GOES_ON)
         whole_epochs = self._epoch - self._first_epoch - (self._at_ns > 0)
         if self._epoch == self._first_epoch:
             return None
@@ -154,9 +154,9 @@ class _SurvivalWatch:
         quorum_ppm = quorum_weight(PPM, min(top, level))
         if self._left_ppm >= quorum_ppm:
             is_steady = whole_epochs >= quorum_parameters(scenario).window_epochs
-            return (self._risk or self._found(GOES_ON)) if is_steady else None
+            return (self._risk or self._outcome(GOES_ON)) if is_steady else None
         if self._risk is None:
-            found = self._found(MAY_HALT)
+            found = self._outcome(MAY_HALT)
             self._risk = replace(found, basis=BY_ARITHMETIC, quorum_ppm=quorum_ppm, has_risen=True)
         return self._risk if whole_epochs >= _MOST_EPOCHS else None
 
@@ -195,16 +195,16 @@ class _SurvivalWatch:
         lost = sum(weights.weights[node.id] for node in self._world.nodes if not node.up)
         return min(self._state.signing_ppm, (weights.total - lost) * PPM // weights.total)
 
-    def _found(self, chain: str) -> LossSurvival:
+    def _outcome(self, chain: str) -> LossSurvival:
         assert self._state is not None
         quorum_ppm = self._state.quorum_ppm
         return LossSurvival(
             down=chain, basis=BY_RUN, left_ppm=self._left_ppm, quorum_ppm=quorum_ppm
         )
 
-    def _stopped(self, chain: str) -> LossSurvival:
+    def _stop_outcome(self, chain: str) -> LossSurvival:
         world = self._world
-        found = self._found(chain)
+        found = self._outcome(chain)
         first = world.resolved.first
         has_risen = world.chain_rows.epochs()[-1].level > first.level
         was_enough = found.left_ppm * first.weights.total >= first.quorum * PPM

@@ -36,7 +36,7 @@ _AGAIN_NS = (LONG_S + 45) * SECOND_NS
 """This leaves a long period after a failover and the expiry of the agents' caches."""
 _AGENTS_NS = 300 * SECOND_NS
 """Agents are followed for this long after they have noticed the loss."""
-_WORDS: dict[LoadState, str] = {
+_STATE_TEXTS: dict[LoadState, str] = {
     "carried": CARRIED,
     "overloaded": FALLS_BEHIND,
     "unclear": UNSETTLED,
@@ -69,7 +69,7 @@ class LoadTrials:
         """Add to what the chain does the agents' recovery and, if it goes on, the load's state."""
         first, *later = self._peaks
         goes_on = found.chain == GOES_ON
-        down = self._decided(first, loss, cut_off=False, is_judged=goes_on)
+        down = self._run_until_decided(first, loss, cut_off=False, is_judged=goes_on)
         found = _with_agents(found, down)
         if not goes_on:
             return found
@@ -78,7 +78,7 @@ class LoadTrials:
         # A failover that has outlasted its long run would do so again.
         is_wanted = also_cut_off and first.agents is not None and not found.is_extrapolated
         if is_wanted and self._budget.affords(first, 0):
-            apart = self._decided(first, loss, cut_off=True)
+            apart = self._run_until_decided(first, loss, cut_off=True)
             if_cut_off = apart.judgement
             judgements.append(if_cut_off)
             back_ns = apart.agents.back_ns()
@@ -89,14 +89,14 @@ class LoadTrials:
             if not self._budget.affords(peak, 0):
                 why = "not every busiest time was tested"
                 return replace(found, load=UNSETTLED, load_reason=why)
-            judgements.append(self._decided(peak, loss, cut_off=False).judgement)
+            judgements.append(self._run_until_decided(peak, loss, cut_off=False).judgement)
         worst = worst_of(judgements)
         why = "" if worst.state == "carried" else in_words(str(worst))
         if why and worst is if_cut_off:
             why += ", if it is cut off and not down"
-        return replace(found, load=_WORDS[worst.state], load_reason=why)
+        return replace(found, load=_STATE_TEXTS[worst.state], load_reason=why)
 
-    def _decided(
+    def _run_until_decided(
         self, scenario: Scenario, loss: Loss, *, cut_off: bool, is_judged: bool = True
     ) -> _LossRun:
         """Run a loss, and again for longer if that may change the judgement or the service."""

@@ -64,7 +64,7 @@ def places(scenario: Scenario) -> list[Loss]:
     return [Loss(name, frozenset(members), scope) for (scope, name), members in found.items()]
 
 
-def undisturbed(scenario: Scenario) -> Scenario:
+def without_events(scenario: Scenario) -> Scenario:
     """Return the scenario's network and load, without its own events and expectations."""
     return replace(
         scenario,

@@ -20,7 +20,7 @@ from sim.scenario.model import Scenario
 from sim.study.survival.budget import Budget
 from sim.study.survival.chain import follow_chain, highest_level, time_within_epoch_ns
 from sim.study.survival.load import LoadTrials
-from sim.study.survival.losses import Loss, undisturbed, unloaded
+from sim.study.survival.losses import Loss, unloaded, without_events
 from sim.study.survival.outcomes import (
     BY_ARITHMETIC,
     BY_HEAVIER,
@@ -46,7 +46,7 @@ class Trials:
     """
 
     def __init__(self, scenario: Scenario) -> None:
-        self._loaded = undisturbed(scenario)
+        self._loaded = without_events(scenario)
         self._scenario = unloaded(self._loaded)
         first = resolve(self._scenario, Chance(scenario.seed, 0)).first
         self.weights = first.weights.weights
@@ -105,7 +105,7 @@ class Trials:
         found: dict[Loss, LossSurvival] = {}
         for loss in sorted(losses, key=lambda each: -self._weight(each)):
             heavier = list(found.values())
-            answer = self._inferred(loss, heavier) or self.survives(loss, with_load=False)
+            answer = self._infer_survival(loss, heavier) or self.survives(loss, with_load=False)
             # Otherwise the load needs only the heaviest loss through which the chain goes on.
             is_tested = any(each.load for each in heavier)
             is_needed = loss in needed or (answer.chain == GOES_ON and not is_tested)
@@ -118,13 +118,13 @@ class Trials:
         """Return the heaviest loss through which the chain does not go on, without any load."""
         heavier = list[LossSurvival]()
         for loss in sorted(losses, key=lambda each: -self._weight(each)):
-            found = self._inferred(loss, heavier) or self.survives(loss, with_load=False)
+            found = self._infer_survival(loss, heavier) or self.survives(loss, with_load=False)
             if found.chain != GOES_ON:
                 return loss, found
             heavier.append(found)
         return None
 
-    def _inferred(self, loss: Loss, heavier: Sequence[LossSurvival]) -> LossSurvival | None:
+    def _infer_survival(self, loss: Loss, heavier: Sequence[LossSurvival]) -> LossSurvival | None:
         """Return the answer for a loss that needs no run after the heavier ones, or None."""
         scenario = self._scenario
         expected = self.expected(loss)

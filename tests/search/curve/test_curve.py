@@ -17,11 +17,11 @@ from sim.analysis.utilisation import ClassLoad
 from sim.cli.main import app
 from sim.scenario.model import Scenario
 from sim.search.curve import runs
-from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, next_loads, saturated
+from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, next_loads, saturation_flags
 from sim.search.curve.measured import read_points
 from sim.search.curve.samples import Sample
 from sim.search.curve.testbeds import Testbed as Bed
-from sim.search.curve.variants import labelled
+from sim.search.curve.variants import scenarios_by_label
 from sim.search.curve.window import with_window
 
 NET: dict[str, Any] = {
@@ -61,7 +61,7 @@ def test_the_loads_go_from_idle_to_past_saturation(start: float, served: float) 
     assert knee is not None
     assert knee.committed == pytest.approx(50_000, rel=0.07)
     assert points[0].committed < 0.15 * 50_000
-    assert saturated(points)[-1]
+    assert saturation_flags(points)[-1]
     assert 5 <= len(points) <= 8
 
 
@@ -323,7 +323,10 @@ def test_two_resources_that_run_out_together_are_both_named(tmp_path: Path) -> N
 def test_a_point_that_fills_a_resource_is_saturated() -> None:
     full = ClassLoad("uplink", "batches", 10**6, 10**6, 10**6, 0, "here")
     samples = queue(500, 1_000), replace(queue(1_030, 1_000), suspects=(full,), is_saturated=True)
-    assert saturated([CurvePoint(each.offered, (each,)) for each in samples]) == [False, True]
+    assert saturation_flags([CurvePoint(each.offered, (each,)) for each in samples]) == [
+        False,
+        True,
+    ]
 
 
 @pytest.mark.integration
@@ -442,7 +445,7 @@ def test_curves_take_the_given_labels(tmp_path: Path) -> None:
 def test_another_kind_keeps_the_stated_keys_and_not_the_old_defaults() -> None:
     spread = {"dissemination": {"kind": "mesh", "fanout": 3}}
     scenario, key = sim.load_scenario(NET | {"consensus": spread}), "consensus.dissemination.kind"
-    gossip = labelled([scenario], {key: ["mesh", "gossip"]})["gossip"]
+    gossip = scenarios_by_label([scenario], {key: ["mesh", "gossip"]})["gossip"]
     assert gossip.consensus == scenario.set({key: "gossip"}).consensus
     assert (gossip.consensus.dissemination.kind, gossip.consensus.dissemination.fanout) == (
         "gossip",

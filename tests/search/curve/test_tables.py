@@ -9,7 +9,7 @@ import pytest
 
 import sim
 from sim.plots.curve import plot_curves
-from sim.search.curve.curves import measured_line, paired
+from sim.search.curve.curves import colour_indices, measured_line
 from sim.search.curve.measured import read_points
 
 
@@ -50,7 +50,7 @@ def test_measured_points_take_the_colour_of_the_protocol_that_they_name() -> Non
     names = ["Simplex", "Jolteon", "HotStuff", "HotStuff"]
     table = {"system": names, "n": [4, 4, 4, 7], "tps": [9] * 4, "latency_ms": [200] * 4}
     measured = read_points(pl.DataFrame(table))
-    assert list(paired(measured, curves).values()) == [1, 2, 0, 3]
+    assert list(colour_indices(measured, curves).values()) == [1, 2, 0, 3]
 
 
 @pytest.mark.parametrize(("overloaded_ms", "scale"), [(900, "linear"), (2_400, "log")])

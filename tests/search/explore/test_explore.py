@@ -227,7 +227,7 @@ def test_monitors_find_what_ends_in_no_conflict(plant, monitor, monkeypatch, tmp
 def test_monitors_see_the_schedule_that_is_reported():
     small, commits = SmallNetwork({"kind": "creto"}, 4, 3, monitors=True), []
     schedule = (Step(2, "down", (1,)),)
-    for plain in (small.scenario(schedule), small.monitored(schedule)):
+    for plain in (small.scenario(schedule), small.monitored_scenario(schedule)):
         world = build(validate(plain)[0], 0, rows := Commits())
         world.start()
         world.advance(30 * small.round_ns)
@@ -254,9 +254,9 @@ def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
 def test_faults_strike_at_the_end_of_an_epoch(monkeypatch):
     small = SmallNetwork({"kind": "creto"}, 4, 4, monitors=True, epoch_blocks=3)
     assert not small.play((Step(11, "down", (3,)),))[0], "the quorum stays within reach"
-    too_late = small.monitored((Step(8, "two_faced", (3, 2)),))
+    too_late = small.monitored_scenario((Step(8, "two_faced", (3, 2)),))
     assert not probe(too_late).breaches, "votes of an epoch that has ended convict nobody"
-    punished_an_epoch_later = small.monitored((Step(6, "two_faced", (2, 1)),))
+    punished_an_epoch_later = small.monitored_scenario((Step(6, "two_faced", (2, 1)),))
     assert not probe(punished_an_epoch_later).breaches
     forgetful_penalty(monkeypatch)
     assert probe(punished_an_epoch_later).monitors == ("penalty",)

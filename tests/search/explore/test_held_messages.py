@@ -99,7 +99,7 @@ def test_a_livelock_counts_after_enough_views_and_its_scenario_repeats_it(monkey
     liar = (small.first_leader,)
     schedule = (Step(1, BYZANTINE, liar), Step(1, STABLE), Step(1, ONGOING, liar, early))
     broke, rounds = small.play(schedule)
-    assert (broke, 30 <= rounds < small.patience()) == ("livelock", True)
+    assert (broke, 30 <= rounds < small.timeout_rounds()) == ("livelock", True)
     assert probe(small.scenario(schedule)).monitors == ("liveness",)
 
 

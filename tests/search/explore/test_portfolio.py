@@ -53,7 +53,7 @@ def drawn(small, number):
     """Yield schedules of the event-timed and the guided strategy, each with its violation."""
     search = TimedSearch(small, Random(1), RuleCoverage(None))
     for turn in range(number):
-        execution, broke = search.guided() if turn % 2 else search.afresh()
+        execution, broke = search.run_guided() if turn % 2 else search.afresh()
         yield tuple(sorted(execution.schedule, key=lambda step: step.round)), broke
 
 

@@ -13,7 +13,7 @@ from sim.protocol.rules import FaultModel, Rules
 from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.portfolio import _request
 from sim.search.explore.rounds.shapes import NetworkShape
-from sim.search.explore.rounds.stakes import lopsided, may_be_faulty
+from sim.search.explore.rounds.stakes import lopsided_stakes, may_be_faulty
 from sim.search.explore.workers import ExploreRequest, Worker, WorkerCoverage
 from sim.search.protocols import parts_of
 
@@ -46,13 +46,13 @@ def test_lopsided_stakes_allow_more_faulty_validators_than_equal_ones(resilience
     for size in range(max(4, resilience + 1), 14):
         by_heads, model = (size - 1) // resilience, FaultModel(resilience)
         assert may_be_faulty([1] * size, model) == (by_heads, list(range(size)))
-        assert may_be_faulty(lopsided(size, resilience), model)[0] > by_heads
+        assert may_be_faulty(lopsided_stakes(size, resilience), model)[0] > by_heads
 
 
 @pytest.mark.integration
 def test_a_quorum_of_heads_forks_only_with_unequal_stakes_and_the_engine_agrees(tmp_path):
     assert searched(HEADS, (), 30)[1].finding is None
-    request, covered = searched(HEADS, (lopsided(4, 3),), 300)
+    request, covered = searched(HEADS, (lopsided_stakes(4, 3),), 300)
     finding = covered.finding
     assert (finding.broke, finding.weights) == ("conflict", (3, 3, 1, 1))
     assert WorkerCoverage.of(covered.plain()) == covered
@@ -63,7 +63,7 @@ def test_a_quorum_of_heads_forks_only_with_unequal_stakes_and_the_engine_agrees(
 @pytest.mark.integration
 @pytest.mark.parametrize("stakes", [(3, 3, 1, 1), (10, 1, 1, 1)])
 def test_a_correct_protocol_raises_no_alarm(stakes):
-    covered = searched("simplex", (lopsided(4, 3), stakes), 50)[1]
+    covered = searched("simplex", (lopsided_stakes(4, 3), stakes), 50)[1]
     assert covered.finding is None
     assert covered.weighted[stakes] > 5
 
@@ -112,7 +112,7 @@ def test_a_heavy_validator_is_byzantine_too(tmp_path):
 @pytest.mark.integration
 def test_a_leader_that_waits_for_heads_stalls_when_light_validators_crash():
     waits = HEADS.replace("QuorumOfHeads", "WaitsForHeads")
-    assert searched(waits, (lopsided(4, 3),), 200)[1].finding.broke == "standstill"
+    assert searched(waits, (lopsided_stakes(4, 3),), 200)[1].finding.broke == "standstill"
 
 
 @pytest.mark.integration

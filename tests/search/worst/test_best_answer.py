@@ -37,7 +37,7 @@ def out_of_time(strategy, *_):
 
 
 @pytest.mark.usefixtures("without_known_attacks")
-@pytest.mark.parametrize("stopped", [None, "_simplified", "_bisected"])
+@pytest.mark.parametrize("stopped", [None, "_simplify_plan", "_bisect_stake"])
 def test_the_answer_is_the_cheapest_success_at_full_size(stopped, tmp_path, monkeypatch):
     if stopped:
         monkeypatch.setattr(Strategy, stopped, out_of_time)

@@ -15,7 +15,7 @@ from sim.engine.probe import Probe
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.search.worst.denial import denials
 from sim.search.worst.listed import ListedAttacks
-from sim.search.worst.networks import CalmNetwork, full_network, small_network
+from sim.search.worst.networks import BaselineNetwork, full_network, small_network
 from sim.search.worst.plans import EVERYBODY, VICTIM, AttackSpace, alone, space_of
 from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.request import WorstRequest
@@ -56,7 +56,7 @@ def search(scenario: Any, out: Path, goal: str = "halt", **more: Any) -> sim.Wor
     return sim.worst(scenario, goal, **quiet | more)
 
 
-def space_for(network: CalmNetwork, goal: str, *powers: str) -> AttackSpace:
+def space_for(network: BaselineNetwork, goal: str, *powers: str) -> AttackSpace:
     request = WorstRequest(
         goal=goal, stake_ppm=None, powers=powers, seed=1, trials=1, seeds=1, small=12
     )
@@ -102,7 +102,7 @@ def test_a_run_ends_at_its_goal_and_gives_a_scenario_that_proves_it(
     plan = {**ALONE, "main": kind, f"main/{kind}": variant}
     calm = run_job(Job(scenario=network.calm, goal="calm", blocks=18, epoch_blocks=6))
     for stake_ppm in filter(None, (enough_ppm, too_little_ppm)):
-        attacked = network.attacked(space_for(network, goal, "partition"), plan, stake_ppm, 1)
+        attacked = network.under_attack(space_for(network, goal, "partition"), plan, stake_ppm, 1)
         limits = {"blocks": 18, "epoch_blocks": 6, "calm_ns": calm.ended_ns}
         found = run_job(
             Job(scenario=attacked.scenario, goal=goal, victim=attacked.victim, **limits)
@@ -136,7 +136,7 @@ def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -
     for kind, variants in space.moves.items():
         for number in range(len(variants)):
             plan = {**ALONE, **alone(kind, number), "second/corrupts": True}
-            assert network.attacked(space, plan, 100_000, 1) is not None, plan
+            assert network.under_attack(space, plan, 100_000, 1) is not None, plan
 
 
 @pytest.mark.integration

@@ -9,7 +9,7 @@ from sim.analysis.card import TextTable
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Certificate, Word
 from sim.search.explore.rounds.history import History
-from sim.search.explore.rounds.script_rules import listed
+from sim.search.explore.rounds.script_rules import ids_text
 from sim.search.explore.rounds.watched import WatchedNode
 
 _GAP = "\N{NO-BREAK SPACE}"
@@ -47,14 +47,14 @@ class BlockNames:
     def contents(self, value: Any) -> str:
         """Describe the value of a signed message in full, with the signers of what it quotes."""
         if isinstance(value, Word):
-            return self._quoted([value])
+            return self._describe_messages([value])
         if type(value) is tuple and all(isinstance(each, Word) for each in value):
-            return f"[{self._quoted(value)}]"
+            return f"[{self._describe_messages(value)}]"
         if type(value) is tuple:
             return f"[{', '.join(map(self.contents, value))}]"
         return "none" if value is None else self.text(value)
 
-    def _quoted(self, words: Iterable[Word]) -> str:
+    def _describe_messages(self, words: Iterable[Word]) -> str:
         """Describe signed messages, and those that differ only in their signer together."""
         signers: dict[tuple[str, str], list[int]] = {}
         for word in sorted(words, key=lambda each: each.by):
@@ -62,7 +62,9 @@ class BlockNames:
             said = "" if word.value == YES else f": {self.contents(word.value)}"
             statement = type(word).__name__, f"in view {word.view}{height}{said}"
             signers.setdefault(statement, []).append(word.by)
-        return "; ".join(f"{phase} by {listed(by)} {rest}" for (phase, rest), by in signers.items())
+        return "; ".join(
+            f"{phase} by {ids_text(by)} {rest}" for (phase, rest), by in signers.items()
+        )
 
     def text(self, value: Any) -> str:
         """Describe a value that a protocol's rules keep or compute."""
@@ -101,7 +103,7 @@ def block_tree(
     for indent, block in _branches(children, names.genesis, ""):
         final = [me for me, node in nodes.items() if block.id in (*node.chain, *node.rivals[:1])]
         asked = [me for me, node in nodes.items() if block.id in node.rivals[1:]]
-        facts = str(block.view), str(block.proposer), listed(final), listed(asked)
+        facts = str(block.view), str(block.proposer), ids_text(final), ids_text(asked)
         rows.append([indent + names(block.id), *facts])
     heads = ["block", "view", "proposer", "final at", "asked to commit it"]
     if not any(row[-1] for row in rows):

@@ -16,7 +16,7 @@ from sim.protocol.multi_signature import members
 from sim.protocol.words import YES, Ballot, BlockWord
 from sim.search.explore.counterexample.block_tree import BlockNames
 from sim.search.explore.rounds.history import History, Slot
-from sim.search.explore.rounds.script_rules import listed
+from sim.search.explore.rounds.script_rules import ids_text
 from sim.search.explore.rounds.watched import WatchedNode
 
 
@@ -72,9 +72,11 @@ class CertificateLog:
                 if number <= last:
                     by_round.setdefault(number, []).append(me)
             if by_round:
-                holders = "; ".join(f"{listed(who)} in round {at}" for at, who in by_round.items())
+                holders = "; ".join(
+                    f"{ids_text(who)} in round {at}" for at, who in by_round.items()
+                )
                 what = statement_text(held.slot, held.value, names)
-                rows.append([what, listed(members(held.signers)), holders])
+                rows.append([what, ids_text(members(held.signers)), holders])
         heads = ["certificate of", "signers", "obtained by"]
         which = "" if views is None else f" of views {views[0]} to {views[-1]}"
         title = f"All certificates{which}:"

@@ -47,7 +47,7 @@ from sim.search.explore.rounds.schedule import (
     Step,
     fault_count,
 )
-from sim.search.explore.rounds.script_rules import block_name, listed, rule_text, subject_text
+from sim.search.explore.rounds.script_rules import block_name, ids_text, rule_text, subject_text
 from sim.search.explore.rounds.watched import (
     CONFLICT,
     CONTRADICTION,
@@ -127,7 +127,7 @@ def fault_text(step: Step, schedule: Schedule, names: Mapping[str, str]) -> str:
         return f"{subject_text(step.detail)} gets through again"
     if step.kind == SLOW:
         receivers, rounds = step.detail
-        ends = f"from {listed(step.nodes)} to {listed(receivers)}"
+        ends = f"from {ids_text(step.nodes)} to {ids_text(receivers)}"
         return f"from now on, messages {ends} take {1 + rounds} rounds"
     if step.kind == WITHHOLDS:
         return f"{step.nodes[0]} gives nobody the batch with its transaction {step.detail}"
@@ -137,7 +137,7 @@ def fault_text(step: Step, schedule: Schedule, names: Mapping[str, str]) -> str:
     cuts = [each for each in schedule[: schedule.index(step) + 1] if each.kind in CUTS]
     replaces = step in cuts[1:] and "heal" not in (step.kind, cuts[-2].kind)
     text = _FAULTS[step.kind].format(
-        *step.nodes, all=listed(step.nodes), rest=listed(step.nodes[1:])
+        *step.nodes, all=ids_text(step.nodes), rest=ids_text(step.nodes[1:])
     )
     return f"the partition heals, but {text}" if replaces else text
 
@@ -146,7 +146,7 @@ def _batches_text(refs: Sequence[PayloadRef]) -> str:
     numbers: dict[int, list[int]] = {}
     for ref in refs:
         numbers.setdefault(ref.gateway, []).append(ref.first)
-    each = (f"{listed(own)} of gateway {gateway}" for gateway, own in numbers.items())
+    each = (f"{ids_text(own)} of gateway {gateway}" for gateway, own in numbers.items())
     return f"the transactions {'; '.join(each)}"
 
 
@@ -191,7 +191,7 @@ class Counterexample:
         self._certificates = CertificateLog(is_chain=network.chained)
         self.broke = network.outcome(execution)
         last = execution.number
-        self.breaches = () if self.broke else probe(network.monitored(schedule)).breaches
+        self.breaches = () if self.broke else probe(network.monitored_scenario(schedule)).breaches
         if self.breaches:
             self.broke = BREACH
             last = min(last, 1 + self.breaches[0].time_ns // network.round_ns)
@@ -219,13 +219,15 @@ class Counterexample:
         for me, watch in self._restarts.items():
             for loss in watch.lost:
                 losses.setdefault(loss, []).append(me)
-        lines += [(at, False, f"{listed(who)}: {text}") for (at, text), who in losses.items()]
+        lines += [(at, False, f"{ids_text(who)}: {text}") for (at, text), who in losses.items()]
         # The drawings of a DAG show its blocks better than a list of messages does.
         is_drawn = not self.network.chained and self.broke == CONFLICT
         for at, acts in () if is_drawn else self._acts.items():
-            lines += [(at, False, f"{listed(who)}: {act}") for act, who in acts]
+            lines += [(at, False, f"{ids_text(who)}: {act}") for act, who in acts]
         lines += self._unsent_signatures()
-        lines += [(at, False, f"{listed(who)}: {act}") for (at, act), who in self._commits.items()]
+        lines += [
+            (at, False, f"{ids_text(who)}: {act}") for (at, act), who in self._commits.items()
+        ]
         return sorted((x for x in lines if x[0] <= self.last), key=lambda line: line[0])
 
     def _unsent_signatures(self) -> list[tuple[int, bool, str]]:
@@ -362,7 +364,7 @@ class Counterexample:
                 has_parent = self.network.chained and block.parent != self._name.genesis
                 label = f"{name} on {self._name(block.parent)}" if has_parent else name
                 self._proposed.setdefault((number, me), []).append(label)
-        acts = [self._words(message) for message in messages]
+        acts = [self._message_text(message) for message in messages]
         proposals = [act for act in dict.fromkeys(acts) if act.startswith("Proposal")]
         if omitted := set(proposals[_PROPOSALS_SHOWN:]):
             acts = [f"{len(omitted)} more proposals" if act in omitted else act for act in acts]
@@ -380,7 +382,7 @@ class Counterexample:
     def _held_back(self, number: int, me: int) -> list[Any]:
         """Note and return the messages of a validator that rules have delayed in this round."""
         messages = []
-        for released, (to, message) in self._execution.delayed(me):
+        for released, (to, message) in self._execution.delayed_messages(me):
             _, view, _ = slot_of(message) or (None, None, None)
             key = DelayedMessage(kind_of(type(message)), view, me, to, released)
             if self._delayed.setdefault(key, number) == number:
@@ -416,7 +418,7 @@ class Counterexample:
             self._commits.setdefault((number, act), []).append(me)
             self._final.setdefault((number, me), []).append(labels[act])
 
-    def _words(self, message: Any) -> str:
+    def _message_text(self, message: Any) -> str:
         """Describe a message. Requests and their responses give an empty text."""
         phase = type(message).__name__.removesuffix("Message")
         if block := proposed_block(message):
@@ -483,7 +485,7 @@ class Counterexample:
 
     def save(self, path: Path) -> None:
         """Write a scenario that reproduces the counterexample and records all its messages."""
-        scenario = self.network.monitored if self.breaches else self.network.scenario
+        scenario = self.network.monitored_scenario if self.breaches else self.network.scenario
         plain = seen_from(path.parent, scenario(self._plainest()))
         time = self.network.time
         del plain["name"]

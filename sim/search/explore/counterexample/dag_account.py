@@ -54,7 +54,7 @@ class _Recorder:
         self.anchors = list[Block]()
         self._leaders: Callable[[int], list[int]] = getattr(rules, "leaders_of", lambda _: [])
         self._commit = rules.commit
-        rules.commit = self._committed
+        rules.commit = self._record_commit
         step = "decide" if isinstance(rules, DagRules) else "upon"
         for name, method in inspect.getmembers(type(rules), inspect.isfunction):
             if name == step:
@@ -66,7 +66,7 @@ class _Recorder:
         """Return the places of the leaders of a view, in their order."""
         return [(view, leader) for leader in self._leaders(view)]
 
-    def _committed(self, block_id: bytes | None) -> bool:
+    def _record_commit(self, block_id: bytes | None) -> bool:
         final = self._rules.final
         is_final = self._commit(block_id)
         if self._rules.final is not final:
@@ -81,7 +81,7 @@ class _Recorder:
             self._depth = 0
             store = self.node.core.blocks
             decision.anchors = len(self.anchors)
-            decision.blocks = _delivered(store)
+            decision.blocks = _delivered_blocks(store)
 
         return call
 
@@ -111,7 +111,7 @@ def _place(block: Block) -> Place:
     return block.view, block.proposer
 
 
-def _delivered(store: Any) -> list[Block]:
+def _delivered_blocks(store: Any) -> list[Block]:
     if not hasattr(store, "round"):
         return [each.block for each in store.held.values()]
     return [block for view in range(1, store.top + 3) for block in store.round(view).blocks]

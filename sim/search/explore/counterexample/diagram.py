@@ -67,7 +67,7 @@ def diagram(
     label: dict[str, Any] = {"textcoords": "offset points", "fontsize": 7, "zorder": 8}
     label["bbox"] = {"fc": "white", "ec": "none", "alpha": 0.8, "pad": 0.3}
     for labels, rise in ((final, 7), (proposed, -12)):
-        for (at, node), names in _merged(labels, last).items():
+        for (at, node), names in _merge_labels(labels, last).items():
             text = ", ".join(names) if len(names) <= _LABELS else f"{len(names)} blocks"
             place = (at * network.round_ns / 1e6, node)
             axis.annotate(text, place, (0, rise), ha="center", **label)
@@ -101,7 +101,7 @@ def _from_their_making(shown: Scene, delayed: Mapping[DelayedMessage, int], roun
     return replace(shown, happenings=tuple(events), messages=messages)
 
 
-def _merged(labels: Labels, last: int) -> Labels:
+def _merge_labels(labels: Labels, last: int) -> Labels:
     """Return the labels up to round `last`, and join those of a validator that would overlap."""
     merged = dict[tuple[int, int], list[str]]()
     before = dict[int, int]()

@@ -26,11 +26,11 @@ class RestartWatch:
         self.remember()
         restart = core.rules.restart
 
-        def restarted() -> None:
+        def on_restart() -> None:
             restart()  # The runtime calls this last, before the rules apply again.
             self.lost += [(now(), text) for text in _losses(core, names, *self._before)]
 
-        core.rules.restart = restarted
+        core.rules.restart = on_restart
 
     def remember(self) -> None:
         """Keep the state from which a restart in a later round begins."""
@@ -41,15 +41,15 @@ class RestartWatch:
 def _state(core: Any) -> dict[str, Any]:
     """Return the attributes of a validator's rules, with copies of the containers among them."""
     kept = vars(core.rules).items()
-    return {name: _copied(v) for name, v in kept if name != "now_ns" and not callable(v)}
+    return {name: _copy_nested(v) for name, v in kept if name != "now_ns" and not callable(v)}
 
 
-def _copied(value: Any) -> Any:
+def _copy_nested(value: Any) -> Any:
     """Copy nested containers, but not the messages and blocks in them."""
     if isinstance(value, dict):
-        return {key: _copied(each) for key, each in value.items()}
+        return {key: _copy_nested(each) for key, each in value.items()}
     if isinstance(value, list):
-        return [_copied(each) for each in value]
+        return [_copy_nested(each) for each in value]
     return set(value) if isinstance(value, set) else value
 
 

@@ -37,7 +37,7 @@ def breach(network: SmallNetwork, schedule: Schedule) -> str:
     """Rerun a fault schedule with monitors, if enabled; return BREACH if one fails, or ""."""
     if not network.monitors:
         return ""
-    run = probe(network.monitored(schedule))
+    run = probe(network.monitored_scenario(schedule))
     assert not run.refused, run.refused
     gc.collect(0)
     return BREACH if run.breaches else ""
@@ -92,7 +92,7 @@ def shortened(
             pass
     # The attempts were hasty, so check the result in full, and go back if it was too short.
     while len(found) > 1:
-        for each in (_moved(found[-1], _first_rounds(network, found[-1])), found[-1]):
+        for each in (_move_rules(found[-1], _first_rounds(network, found[-1])), found[-1]):
             if _shows(network, each, broke):
                 return each
         del found[max(1, len(found) * 2 // 3) :]
@@ -106,10 +106,10 @@ def _shows(network: SmallNetwork, schedule: Schedule, broke: str) -> bool:
 
 def from_the_start(schedule: Schedule) -> Schedule:
     """Return a schedule in which the rules about certain views apply from the first round on."""
-    return _moved(schedule, lambda rule: 1)
+    return _move_rules(schedule, lambda rule: 1)
 
 
-def _moved(schedule: Schedule, round_of: Callable[[ScriptRule], int]) -> Schedule:
+def _move_rules(schedule: Schedule, round_of: Callable[[ScriptRule], int]) -> Schedule:
     """Return a schedule in which the rules about certain views begin in other rounds."""
     steps = [
         step._replace(round=round_of(step.detail))
@@ -172,7 +172,7 @@ def _is_allowed(network: SmallNetwork, schedule: Schedule) -> bool:
     liars = set(liars_of(schedule))
     rules = [step.detail for step in schedule if step.kind == RULE]
 
-    def allowed(step: Step) -> bool:
+    def is_step_allowed(step: Step) -> bool:
         if step.kind == RULE:
             rule = step.detail
             most = network.most_delay
@@ -183,4 +183,4 @@ def _is_allowed(network: SmallNetwork, schedule: Schedule) -> bool:
             return step.detail in rules
         return step.kind not in (ONGOING, SCRIPTED, WITHHOLDS) or step.nodes[0] in liars
 
-    return all(map(allowed, schedule))
+    return all(map(is_step_allowed, schedule))

@@ -30,7 +30,7 @@ def needs_rotation(network: SmallNetwork, schedule: Schedule) -> bool:
         return False
     honest = cycle(me for me in rotation if me not in faulty)
     order = rotation * (1 + _turns_until_healed(network, schedule) // network.size)
-    for _ in range(network.patience(attacked=True) // needed):
+    for _ in range(network.timeout_rounds(attacked=True) // needed):
         order += [*faulty, *islice(honest, needed)]
     other = network.led_by(order)
     return not other.outcome(other.execution(schedule))

@@ -16,7 +16,7 @@ from sim.protocol.words import BlockWord, Word
 from sim.search.explore.held.plan import HeldUntil, HoldPlan, Moment, Treatment
 from sim.search.explore.held.rival import RivalLeader
 from sim.search.explore.near_misses.attempt import Turns, by_message, has_timer_due
-from sim.search.explore.near_misses.mail import HELD, HeldMail, Parcel
+from sim.search.explore.near_misses.mail import HELD, HeldMail, PendingMessage
 from sim.search.explore.near_misses.signed import SignedSoFar, Statement
 from sim.search.explore.near_misses.signer import Forged
 from sim.search.explore.rounds.history import PROPOSAL, REPORT, VOTE, role_of
@@ -38,7 +38,7 @@ _ORDER_OF_RELEASE = (PROPOSAL, VOTE, REPORT)
 
 
 class _Hold(NamedTuple):
-    parcel: Parcel
+    parcel: PendingMessage
     role: str
     until: HeldUntil
 
@@ -126,7 +126,7 @@ class HeldAttempt:
             if has_timer_due(node, number):
                 self._timed_out[me] = _place_of(node)
             try:
-                effects = node.watched(number, own, actions)
+                effects = node.run_round(number, own, actions)
             except AuthorError:
                 # An attacker that confuses its own code has found nothing.
                 self._is_hopeless = True
@@ -150,17 +150,19 @@ class HeldAttempt:
             role = self._role(word)
             for to in receivers:
                 until = self._hold(word, role, to)
-                self._mail.post(self._parcel(word, statement, to, role, until))
+                self._mail.post(self._pending_message(word, statement, to, role, until))
             if self.signed.words[statement][word.by] is word:
                 self._quiet = 0
                 if not node.liar:
                     self._watch(word, role, receivers)
 
-    def _parcel(
+    def _pending_message(
         self, word: Word, statement: Statement, to: int, role: str, until: HeldUntil
-    ) -> Parcel:
+    ) -> PendingMessage:
         """Return a message for one receiver, and note what it waits for."""
-        parcel = Parcel(word, statement, to, self._round, 0 if until is HeldUntil.NOW else HELD)
+        parcel = PendingMessage(
+            word, statement, to, self._round, 0 if until is HeldUntil.NOW else HELD
+        )
         if until not in (HeldUntil.NOW, HeldUntil.NEVER):
             self._holds.append(_Hold(parcel, role, until))
         return parcel
@@ -273,7 +275,7 @@ class HeldAttempt:
         reached = [to for to in receivers if to not in (word.by, self._plan.witness)]
         if isinstance(word, BlockWord) and self.signed.words[statement][word.by] is not word:
             reached = []  # It is the true proposal again, which was made only to number its block.
-        parcels = [self._parcel(word, statement, to, REPORT, until) for to in reached]
+        parcels = [self._pending_message(word, statement, to, REPORT, until) for to in reached]
         self._mail.post_forged(self._round, forged, parcels)
 
     # Between two rounds

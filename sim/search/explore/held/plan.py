@@ -83,7 +83,7 @@ class HoldPlan(NamedTuple):
 
 # These weights are heuristics: they decide which schedules are tried, and not how one is judged.
 
-_CALM = Treatment()
+_FAULT_FREE = Treatment()
 _NO_PROPOSAL = Treatment(proposals=HeldUntil.NEVER)
 _TREATMENTS = {
     # The validators vote, time out, and then learn of the certificate.
@@ -97,7 +97,7 @@ _TREATMENTS = {
     # They get the proposal in a later view.
     Treatment(HeldUntil.LEFT, HeldUntil.NOW, HeldUntil.NOW): 1,
     _NO_PROPOSAL: 1,
-    _CALM: 1,
+    _FAULT_FREE: 1,
 }
 _ONLY_TO_WITNESS = {
     HeldUntil.NOW: Treatment(HeldUntil.NOW, HeldUntil.NEVER, HeldUntil.NOW),
@@ -147,12 +147,12 @@ class Planner:
 
     def draw(self) -> HoldPlan:
         """Return a new plan."""
-        has_witness = self._chance(_WITH_WITNESS)
+        has_witness = self._flip(_WITH_WITNESS)
         blocks = self._pick(_BLOCKS_BEFORE_WITNESS if has_witness else _BLOCKS_BEFORE_RIVAL)
         view, height = self._places[min(blocks, len(self._places) - 1)]
-        has_rival = self._chance(_WITH_RIVAL[has_witness])
+        has_rival = self._flip(_WITH_RIVAL[has_witness])
         treatments = self._treatments(has_witness=has_witness, has_rival=has_rival)
-        plan = HoldPlan(view, height, treatments, self._spared())
+        plan = HoldPlan(view, height, treatments, self._draw_spared())
         if has_rival:
             plan = plan._replace(rival=self._rival(plan, has_witness=has_witness))
         return self._with_witness(plan) if has_witness else plan
@@ -161,8 +161,8 @@ class Planner:
         """Return a plan that differs from another in one respect."""
         rng = self._rng
         has_witness = plan.witness is not None
-        if plan.rival is not None and self._chance(_ONLY_OTHER_LIES):
-            is_plausible = self._chance(_PLAUSIBLE[has_witness]) and not plan.rival.is_plausible
+        if plan.rival is not None and self._flip(_ONLY_OTHER_LIES):
+            is_plausible = self._flip(_PLAUSIBLE[has_witness]) and not plan.rival.is_plausible
             lies = plan.rival._replace(is_plausible=is_plausible, seed=rng.getrandbits(32))
             return plan._replace(rival=lies)
         change = rng.choice(("view", "view", "rival", "witness" if has_witness else "view"))
@@ -183,45 +183,45 @@ class Planner:
         views = self._pick(_VIEWS_WITH_WITNESS if has_witness else _VIEWS_WITHOUT_WITNESS)
         usual = self._pick(_TREATMENTS)
         last = self._pick(_TREATMENTS)
-        if has_witness and not has_rival and self._chance(_ALL_ONLY_TO_WITNESS):
+        if has_witness and not has_rival and self._flip(_ALL_ONLY_TO_WITNESS):
             usual = self._only_to_witness(None)
         if has_witness:
             last = self._only_to_witness(usual if has_rival else None)
         earlier = [usual] * (views - 1)
-        if not has_witness and self._chance(_WITH_RECOVERY):
-            earlier = [_NO_PROPOSAL, _CALM, _CALM][: views - 1]
-            last = _CALM
-        role = self._pick(_RESTARTS) if self._chance(_WITH_RESTARTS[self._network.forgets]) else ""
+        if not has_witness and self._flip(_WITH_RECOVERY):
+            earlier = [_NO_PROPOSAL, _FAULT_FREE, _FAULT_FREE][: views - 1]
+            last = _FAULT_FREE
+        role = self._pick(_RESTARTS) if self._flip(_WITH_RESTARTS[self._network.forgets]) else ""
         return tuple(self._restarting(each, role) for each in (*earlier, last))
 
     def _only_to_witness(self, earlier: Treatment | None) -> Treatment:
         alike = earlier and _ONLY_TO_WITNESS.get(earlier.proposals)
-        if alike and self._chance(_LAST_LIKE_EARLIER):
+        if alike and self._flip(_LAST_LIKE_EARLIER):
             return alike
         return self._rng.choice(list(_ONLY_TO_WITNESS.values()))
 
     def _restarting(self, treatment: Treatment, role: str) -> Treatment:
-        if role and treatment.votes is not HeldUntil.NEVER and self._chance(_WAITS_FOR_RESTART):
+        if role and treatment.votes is not HeldUntil.NEVER and self._flip(_WAITS_FOR_RESTART):
             treatment = treatment._replace(votes=HeldUntil.RESTARTED)
         return treatment._replace(restart_after=role)
 
-    def _spared(self) -> tuple[str, ...]:
+    def _draw_spared(self) -> tuple[str, ...]:
         """Draw the first phases of votes, so that only the certificate of a later one is late."""
-        if len(self._vote_phases) < 2 or not self._chance(_WITH_SPARED_VOTES):
+        if len(self._vote_phases) < 2 or not self._flip(_WITH_SPARED_VOTES):
             return ()
         return tuple(self._vote_phases[: self._rng.randrange(1, len(self._vote_phases))])
 
     def _rival(self, plan: HoldPlan, *, has_witness: bool) -> Rival | None:
         """Draw a rival block, unless the fault model does not let its proposer be Byzantine."""
         network = self._network
-        view = plan.last_view + self._chance(_RIVAL_AFTER_THE_ATTACK)
+        view = plan.last_view + self._flip(_RIVAL_AFTER_THE_ATTACK)
         liar = self.leader_of(view, plan.height)
         if not (network.model.byzantine and network.tolerated and liar in network.fallible):
             return None
         moment = self._rng.choice(list(Moment))
         if has_witness and view == plan.last_view:
             moment = Moment.AFTER_PROPOSAL  # The witness needs the true block.
-        is_plausible = self._chance(_PLAUSIBLE[has_witness])
+        is_plausible = self._flip(_PLAUSIBLE[has_witness])
         return Rival(liar, view, moment, is_plausible, self._rng.getrandbits(32))
 
     def _with_witness(self, plan: HoldPlan) -> HoldPlan:
@@ -235,11 +235,11 @@ class Planner:
         witness = rng.choice([me for me in (*likely, *honest) if me in honest])
         others = [me for me in honest if me not in (witness, last)]
         outsiders = [me for me in (following, following, *others) if me in others]
-        has_outsider = self._chance(_WITH_OUTSIDER[plan.rival is not None])
+        has_outsider = self._flip(_WITH_OUTSIDER[plan.rival is not None])
         outsider = rng.choice(outsiders) if outsiders and has_outsider else None
         return plan._replace(witness=witness, outsider=outsider)
 
-    def _chance(self, probability: float) -> bool:
+    def _flip(self, probability: float) -> bool:
         return self._rng.random() < probability
 
     def _pick(self, weights: Mapping[T, int]) -> T:

@@ -16,7 +16,7 @@ from sim.protocol.hosting.replica import REPAIR
 from sim.protocol.messages import BlocksRequest, BlocksResponse
 from sim.protocol.rules import AuthorError
 from sim.protocol.words import Word
-from sim.search.explore.near_misses.courier import Courier
+from sim.search.explore.near_misses.courier import MessageScheduler
 from sim.search.explore.near_misses.hindsight import ChainObserver, DagObserver, PossibleCommit
 from sim.search.explore.near_misses.liar import FreeLiar
 from sim.search.explore.near_misses.signed import SignedSoFar, Statement
@@ -86,7 +86,7 @@ class NearMissAttempt:
         """A copy of the liar that runs the protocol's code, and whose messages the liar may use."""
         if self.liars and (not network.chained or rng.random() < 0.35) and not splits_votes:
             self._adviser = network.node(self.liars[0])
-        self._courier = Courier(rng, self.signed, range(network.size))
+        self._courier = MessageScheduler(rng, self.signed, range(network.size))
         self._listener = network.node(self.liars[0]) if self.liars else None
         self._liar = None
         if self._listener is not None:
@@ -177,7 +177,7 @@ class NearMissAttempt:
             own = envelopes.get(me, []) + direct.get(me, [])
             if own or me in actions or not 1 < number < node.next_round():
                 self.work += 1
-                news += self._post(node, node.watched(number, own, actions.get(me, ())))
+                news += self._post(node, node.run_round(number, own, actions.get(me, ())))
                 both = longer(self.chain, node.chain)
                 if node.broke or both is None:
                     return node.broke or CONFLICT
@@ -429,7 +429,7 @@ class NearMissAttempt:
         steps.append(Step(self._courier.round + 1, STABLE))
         return tuple(sorted(steps, key=lambda step: step.round))
 
-    def healed(self, ending: Schedule) -> ScheduleExecution:
+    def continuation(self, ending: Schedule) -> ScheduleExecution:
         """Return the execution that goes on from here, with the faults of an `ending`."""
         number = self._courier.round + 1
         faults = (*self._faults, *ending)

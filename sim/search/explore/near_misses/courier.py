@@ -8,7 +8,7 @@ from random import Random
 from sim.protocol.types import BlockId
 from sim.protocol.words import BlockWord, Phase, Word
 from sim.search.explore.near_misses.hindsight import PossibleCommit
-from sim.search.explore.near_misses.mail import HELD, HeldMail, Parcel
+from sim.search.explore.near_misses.mail import HELD, HeldMail, PendingMessage
 from sim.search.explore.near_misses.signed import SignedSoFar, Statement
 from sim.search.explore.near_misses.signer import Forged
 
@@ -54,7 +54,7 @@ _REPORTS_FIRST = 0.7
 """The probability that such a release chooses among the newest reports, if there are any."""
 
 
-class Courier:
+class MessageScheduler:
     """The adversary's hold on the network. `receivers` are the validators that run the protocol.
 
     At first it disturbs messages at random. Once a block could be decided, it may hide that block:
@@ -124,14 +124,14 @@ class Courier:
 
     def carry(self, word: Word, statement: Statement, to: int) -> None:
         """Take an honest validator's message to one receiver."""
-        parcel = Parcel(word, statement, to, self.round, self._due(statement, to))
+        parcel = PendingMessage(word, statement, to, self.round, self._due(statement, to))
         self.mail.post(parcel, is_in_script=to not in self._signed.liars)
 
     def carry_forged(self, forged: Forged, to: Sequence[int], *, at_once: bool = False) -> None:
         """Take a liar's message to some validators: `at_once`, or else as others like it."""
         statement = self._signed.add(forged.word)
         parcels = [
-            Parcel(
+            PendingMessage(
                 forged.word, statement, me, self.round, 0 if at_once else self._due(statement, me)
             )
             for me in to

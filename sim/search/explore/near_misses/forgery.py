@@ -112,7 +112,7 @@ class Forgery:
         """Return about a quorum of signed messages, the first of which is the liar's own."""
         rng = self._rng
         flaw = rng.choice(_LIST_FLAWS)
-        heard = self._received(phases)
+        heard = self._received_messages(phases)
         # Protocols number the messages that end a view by that view, or by the next.
         recent = rng.sample([(height, max(0, view - 1)), (height, view)], 2)
         place = max(recent, key=lambda each: len(heard.get(each, ())))
@@ -146,7 +146,7 @@ class Forgery:
         value = () if quotes_messages(phase.holds) else self.value(phase.holds, view, height)
         return phase(view, height, value, me)
 
-    def _received(self, phases: tuple[Phase, ...]) -> dict[tuple[int, int], list[Word]]:
+    def _received_messages(self, phases: tuple[Phase, ...]) -> dict[tuple[int, int], list[Word]]:
         """Return the others' messages by height and view, last those about the hidden block."""
         found: dict[tuple[int, int], list[Word]] = {}
         for (phase, view, height), tally in self._core.heard.slots.items():

@@ -77,7 +77,7 @@ class ChainObserver:
         sender = (observer.core.me + 1) % observer.size
         observer.core.blocks.add(tuple(signed.chain_of(tip)), 0)
         with suppress(AuthorError):
-            observer.watched(1, [(sender, Again(tuple(evidence)))])
+            observer.run_round(1, [(sender, Again(tuple(evidence)))])
         return observer.chain
 
 
@@ -102,6 +102,6 @@ class DagObserver:
         if news:
             number = 2 if node.timers else 1
             with suppress(AuthorError):
-                node.watched(number, [((node.core.me + 1) % node.size, Again(tuple(news)))])
+                node.run_round(number, [((node.core.me + 1) % node.size, Again(tuple(news)))])
         if len(node.chain) > before:
             yield PossibleCommit(node.chain, node.chain[-1], frozenset(signed.blocks))

@@ -14,7 +14,7 @@ from typing import Any
 
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Ballot, BlockWord, Certificate, Phase, Word
-from sim.search.explore.near_misses.courier import Courier
+from sim.search.explore.near_misses.courier import MessageScheduler
 from sim.search.explore.near_misses.forgery import Forgery, carriers_of, child_of, quotes_messages
 from sim.search.explore.near_misses.hindsight import PossibleCommit
 from sim.search.explore.near_misses.signed import SignedSoFar, Statement
@@ -28,7 +28,12 @@ class FreeLiar:
     """Acts for the validator `core`, which only listens. `phases` are those of the protocol."""
 
     def __init__(
-        self, rng: Random, core: Any, phases: Sequence[Phase], signed: SignedSoFar, courier: Courier
+        self,
+        rng: Random,
+        core: Any,
+        phases: Sequence[Phase],
+        signed: SignedSoFar,
+        courier: MessageScheduler,
     ) -> None:
         self._rng = rng
         self._core = core
@@ -57,7 +62,7 @@ class FreeLiar:
         self._equivocates = rng.choice((0.3, 0.7, 1))
         self._replays = rng.choice((0, 0.2, 0.6))
 
-    def _chance(self, probability: float) -> bool:
+    def _flip(self, probability: float) -> bool:
         return self._rng.random() < probability
 
     def _some(self) -> list[int]:
@@ -79,7 +84,7 @@ class FreeLiar:
         """Return the blocks that it can name, mostly without those that it is hiding."""
         signed = self._signed
         known = [each for each in signed.blocks.values() if each.id in self._core.blocks.held]
-        if self._chance(0.9):
+        if self._flip(0.9):
             return [each for each in known if not signed.extends(each.id, self._courier.hidden)]
         return known
 
@@ -98,12 +103,12 @@ class FreeLiar:
             return
         tells = self._signed.extends(self._signed.subject(word), self._courier.hidden)
         denies = 0.8 if tells else 0.4
-        if word.value != YES and self._chance(self._contradicts if is_plain else denies):
-            favourite = self._recent(self._blocks()) if self._chance(0.5) else self._signed.genesis
+        if word.value != YES and self._flip(self._contradicts if is_plain else denies):
+            favourite = self._recent(self._blocks()) if self._flip(0.5) else self._signed.genesis
             value = self._forgery(favourite).value(word.holds, word.view, word.height)
             some = [me for me in self._some() if me in receivers] if is_plain else receivers
             self._send(word._replace(by=self._me, value=value, proof=()), some, at_once=True)
-        if self._chance(self._agrees):
+        if self._flip(self._agrees):
             copy = word._replace(by=self._me, proof=())
             if not self._send(copy, receivers):
                 self._unsigned.append((copy, receivers))
@@ -131,7 +136,7 @@ class FreeLiar:
         """Show old certificates for rivals of the hidden block, as if they were of a later view."""
         for statement, certificate in self._known.items():
             is_rival = self._signed.conflict(certificate.value, self._courier.hidden)
-            if is_rival and statement not in self._revived and self._chance(0.5):
+            if is_rival and statement not in self._revived and self._flip(0.5):
                 self._revived.add(statement)
                 self._send(self._vote_with(certificate), self._honest)
                 for view, height in list(self.led)[-2:]:
@@ -140,7 +145,7 @@ class FreeLiar:
     def _pass_on(self, certificate: Certificate) -> None:
         if certificate[1:3] in self.led:
             self._carry(certificate, certificate.view, certificate.height)
-        if self._chance(0.2 if self._courier.hidden is None else 0.8):
+        if self._flip(0.2 if self._courier.hidden is None else 0.8):
             self._send(self._vote_with(certificate), self._honest)
 
     def _vote_with(self, certificate: Certificate) -> Word:
@@ -149,7 +154,7 @@ class FreeLiar:
 
     def _carry(self, certificate: Certificate, view: int, height: int) -> None:
         for phase in self._carriers:
-            if self._chance(0.7):
+            if self._flip(0.7):
                 self._send(phase(view, height, certificate, self._me), self._honest)
 
     def show(self, commit: PossibleCommit, to: list[int]) -> None:
@@ -175,7 +180,7 @@ class FreeLiar:
             return
         self.led[word.view, word.height] = None
         rate = self._equivocates if self._core.chained else self._equivocates / 4
-        if word.value.view < word.view or not self._chance(rate):
+        if word.value.view < word.view or not self._flip(rate):
             self._send(word, receivers)
             return
         block = word.value
@@ -191,7 +196,7 @@ class FreeLiar:
     def _sides(self, count: int) -> list[list[int]]:
         """Divide the honest validators into one or two groups, and perhaps leave one out."""
         order = self._rng.sample(self._honest, len(self._honest))
-        if self._courier.hidden is None and self._chance(0.25):
+        if self._courier.hidden is None and self._flip(0.25):
             order.pop()
         cut = self._rng.randrange(1, len(order))
         return [order[:cut], order[cut:]] if count > 1 else [order]
@@ -207,22 +212,22 @@ class FreeLiar:
         """Propose one or two blocks on any parents, with whatever else a leader must send."""
         blocks = self._blocks()
         parents = [b for b in blocks if (b.height == height - 1 if height else b.view < view)]
-        if view + height > 2 and self._chance(0.25):
+        if view + height > 2 and self._flip(0.25):
             parents = self._secret_parent(blocks, view, height) or parents
         if not parents:
             return
         self.led[view, height] = None
         rate = self._equivocates if self._courier.hidden is None else 0.2
         older = [each for each in blocks if each.epoch == height and 0 < each.view < view]
-        for side in self._sides(1 + self._chance(rate)):
-            is_repeated = bool(older) and self._chance(0.3)
+        for side in self._sides(1 + self._flip(rate)):
+            is_repeated = bool(older) and self._flip(0.3)
             favourite = self._recent(older if is_repeated else parents)
             parent = favourite if favourite in parents else self._recent(parents)
             self._propose(
                 child_of(parent, view, height, self._me), favourite if is_repeated else None, side
             )
         for certificate in list(self._known.values())[-4:]:
-            if self._chance(self._replays):
+            if self._flip(self._replays):
                 self._carry(certificate, view, height)
 
     def _propose(self, new: Block, old: Block | None, to: list[int]) -> None:
@@ -263,6 +268,6 @@ class FreeLiar:
         proof: list[Any] = [each for each in known if each.value == block.id]
         proof += [each for each in known if each.value in (NIL, YES)][-2:]
         reports = [each.phase for each in self._signed.words if each.phase.holds is not Block]
-        if reports and self._chance(0.3):
+        if reports and self._flip(0.3):
             proof += forgery.quorum((self._rng.choice(reports[-3:]),), view, height)
         return tuple(proof)

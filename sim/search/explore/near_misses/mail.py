@@ -14,7 +14,7 @@ from sim.engine.validators.lockstep import Envelope
 from sim.protocol.words import BlockWord, Word
 from sim.scenario.sections.script import Numbers
 from sim.search.explore.near_misses.signed import Statement
-from sim.search.explore.near_misses.signer import Forged, slot_of_word
+from sim.search.explore.near_misses.signer import Forged, message_slot
 from sim.search.explore.rounds.history import Slot
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import delay, drop, send
@@ -24,7 +24,7 @@ HELD = 1 << 30
 
 
 @dataclass(slots=True)
-class Parcel:
+class PendingMessage:
     """One message on its way to one receiver."""
 
     word: Word
@@ -42,17 +42,17 @@ class HeldMail:
     """The signed messages of one schedule, on their way or delivered."""
 
     def __init__(self) -> None:
-        self.waiting: list[Parcel] = []
-        self._honest: dict[tuple[Slot, int, int], Parcel] = {}
-        self._forged: list[tuple[int, Forged, list[Parcel]]] = []
+        self.waiting: list[PendingMessage] = []
+        self._honest: dict[tuple[Slot, int, int], PendingMessage] = {}
+        self._forged: list[tuple[int, Forged, list[PendingMessage]]] = []
 
-    def post(self, parcel: Parcel, *, is_in_script: bool = True) -> None:
+    def post(self, parcel: PendingMessage, *, is_in_script: bool = True) -> None:
         """Take an honest validator's message, unless it repeats an earlier one."""
-        key = (slot_of_word(parcel.word), parcel.word.by, parcel.to)
+        key = (message_slot(parcel.word), parcel.word.by, parcel.to)
         if not is_in_script or self._honest.setdefault(key, parcel) is parcel:
             self.waiting.append(parcel)
 
-    def post_forged(self, number: int, forged: Forged, parcels: list[Parcel]) -> None:
+    def post_forged(self, number: int, forged: Forged, parcels: list[PendingMessage]) -> None:
         self._forged.append((number, forged, parcels))
         self.waiting += parcels
 
@@ -72,11 +72,11 @@ class HeldMail:
         self.waiting = later
         return envelopes
 
-    def set_due(self, step: int, is_meant: Callable[[Parcel], bool]) -> None:
+    def set_due(self, step: int, is_meant: Callable[[PendingMessage], bool]) -> None:
         for parcel in filter(is_meant, self.waiting):
             parcel.due = step
 
-    def release_some(self, rng: Random, parcels: list[Parcel], share: float) -> None:
+    def release_some(self, rng: Random, parcels: list[PendingMessage], share: float) -> None:
         """Release a share of the different messages among some parcels, and at least one."""
         messages = list(dict.fromkeys((each.statement, each.word.by) for each in parcels))
         chosen = rng.sample(messages, max(1, round(share * len(messages))))
@@ -118,5 +118,5 @@ def _sending(number: int, forged: Forged, to: list[int], lateness: int) -> Itera
     word = forged.word
     for quoted in forged.quoted:
         yield from _sending(number, quoted, [word.by], 0)
-    step = send(number, slot_of_word(word), word.by, to, forged.value, forged.proof)
+    step = send(number, message_slot(word), word.by, to, forged.value, forged.proof)
     yield step._replace(detail=replace(step.detail, rounds=lateness or None))

@@ -81,7 +81,7 @@ class NearMissSearch:
         if not broke and (splits or rng.random() < _HEALED):
             ending = self._crashes(attempt, rng)
             schedule += ending
-            healed = attempt.healed(ending)
+            healed = attempt.continuation(ending)
             broke = network.outcome(healed)
             work += healed.work
         if broke:

@@ -33,7 +33,7 @@ class Forged(NamedTuple):
     """The liar's own messages inside this one, which it must sign first."""
 
 
-def slot_of_word(word: Word | Certificate) -> Slot:
+def message_slot(word: Word | Certificate) -> Slot:
     phase = word.phase if isinstance(word, Certificate) else type(word)
     return Slot(phase.__name__, word.view, word.height)
 
@@ -79,9 +79,9 @@ class ScriptSigner:
                 if (own := self.sign(value._replace(proof=()))) is None:
                     raise _NamelessError
                 quoted.append(own)
-            return f"{type(value).__name__} of {place_name(slot_of_word(value), value.by)}"
+            return f"{type(value).__name__} of {place_name(message_slot(value), value.by)}"
         if isinstance(value, Certificate):
-            name = certificate_name(slot_of_word(value))
+            name = certificate_name(message_slot(value))
             has_subject = value.signers and value.value != YES
             return f"{name} for {self._name(value.value, quoted)}" if has_subject else name
         if isinstance(value, tuple):
@@ -106,4 +106,4 @@ class ScriptSigner:
         proposal = self._so_far.proposals.get(block)
         if proposal is None:
             raise _NamelessError
-        return f"block of {place_name(slot_of_word(proposal), proposal.by)}"
+        return f"block of {place_name(message_slot(proposal), proposal.by)}"

@@ -70,7 +70,7 @@ def told(plain: Settings) -> tuple[ProgramFinding | None, list[Line]]:
     lines += _messages(actions, found.height)
     commits = [each for each in actions if each.effect["do"] == "commit" and " " not in each.who]
     at_height = [each for each in commits if each.effect["height"] == found.height]
-    lines += _merged(at_height if found.height else commits[-1:])
+    lines += _merge_actions(at_height if found.height else commits[-1:])
     lines = [(time_ns, printable(text)) for time_ns, text in lines if time_ns <= found.time_ns]
     return found, sorted(lines, key=lambda line: line[0])
 
@@ -114,10 +114,10 @@ def _messages(actions: list[_Action], height: int) -> list[Line]:
     """Return when each validator first sent each label, at the height of a fork if there is one."""
     sent = [each for each in actions if each.effect["do"] in ("send", "broadcast")]
     concerned = [each for each in sent if not height or each.effect.get("height", 0) in (0, height)]
-    return _merged(concerned)[-_MOST_MESSAGES:]
+    return _merge_actions(concerned)[-_MOST_MESSAGES:]
 
 
-def _merged(actions: list[_Action]) -> list[Line]:
+def _merge_actions(actions: list[_Action]) -> list[Line]:
     """Return one line for the validators that did the same one after the other, without repeats."""
     firsts: dict[tuple[str, int, str], int] = {}
     for action in actions:

@@ -72,7 +72,7 @@ class Cuts:
         self._heal_ns = heal_ns
         self._now_ns = now_ns
 
-    def drawn(self, node: int, peer: int) -> Cut | None:
+    def draw_cut(self, node: int, peer: int) -> Cut | None:
         """Draw a cut, most often around `node` or the `peer` to which it has sent a message."""
         rng = self._rng
         everyone = self._everyone

@@ -32,7 +32,7 @@ class Depth(NamedTuple):
     time_ns: int = 0
     height: int = 0
 
-    def joined(self, other: Depth) -> Depth:
+    def union(self, other: Depth) -> Depth:
         """Return the depth of these runs and the others together."""
         return Depth(max(self.time_ns, other.time_ns), max(self.height, other.height))
 

@@ -69,7 +69,7 @@ class _Runs:
         # simulator, so the two together use about one core at most.
         return time.time() + (work.budget_s - work.spent_cpu_s) / self.workers
 
-    def done(self, task: Series, result: list[SeriesRun]) -> None:
+    def on_result(self, task: Series, result: list[SeriesRun]) -> None:
         for number, ran in zip(task.numbers, result, strict=False):
             self._count(number, ran)
         # After a finding, the same request starts again, to show whether the bug is still there.
@@ -92,9 +92,9 @@ class _Runs:
             self.counts.update({"cpu_ns": cpu_ns, STORMS: 1})
         else:
             self.counts.update(ran.counts)
-            self.depth = None if self.depth is None else self.depth.joined(ran.depth)
+            self.depth = None if self.depth is None else self.depth.union(ran.depth)
 
-    def failed(self, task: Series, reason: str) -> None:
+    def on_failure(self, task: Series, reason: str) -> None:
         self.errors.append(f"the runs from {task.numbers[0]} on: {reason}")
 
 
@@ -140,7 +140,7 @@ def explore_program(
             if runs.findings:
                 first = runs.findings[min(runs.findings)]
                 began_ns = cpu_time_ns()
-                result = _explained(result, first, work, lambda: stop.requested or not shorten)
+                result = _add_finding(result, first, work, lambda: stop.requested or not shorten)
                 result = replace(result, shrinking_cpu_s=(cpu_time_ns() - began_ns) / 1e9)
         result = replace(result, interrupted=stop.requested)
         work.cpu_s = result.cpu_s + result.shrinking_cpu_s
@@ -150,7 +150,7 @@ def explore_program(
         return work.finish(result, *files, figure="", is_complete=result.found is not None)
 
 
-def _explained(
+def _add_finding(
     result: ProgramExplored, ran: SeriesRun, work: Work, stop: Callable[[], bool]
 ) -> ProgramExplored:
     """Add a finding to a result: shrunk, and then repeated as `creto-sim run` would run it."""

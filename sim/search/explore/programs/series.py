@@ -65,7 +65,7 @@ def run_series(series: Series) -> list[SeriesRun]:
     results: list[SeriesRun] = []
     with KeptProcesses() as kept:
         for number in series.numbers:
-            results.append(_confirmed(series, number, kept))
+            results.append(_run_and_confirm(series, number, kept))
             if results[-1].ends_search or time.time() >= series.deadline_s:
                 break
     # The CPU time of a process is known only once it has ended.
@@ -73,7 +73,7 @@ def run_series(series: Series) -> list[SeriesRun]:
     return results
 
 
-def _confirmed(series: Series, number: int, kept: KeptProcesses) -> SeriesRun:
+def _run_and_confirm(series: Series, number: int, kept: KeptProcesses) -> SeriesRun:
     """Make a run, and repeat it in new processes if it goes wrong in one that was reset."""
     resets = kept.resets
     # The last run of a series is the one in which most state can have been left.

@@ -29,7 +29,7 @@ def shrunk(
     is_stall = found.monitor == "liveness"
     runs = 0
     broke_ns = found.time_ns
-    start = plain if is_stall else _ended(plain, broke_ns)
+    start = plain if is_stall else _end_after(plain, broke_ns)
 
     def fails(candidate: Settings) -> bool:
         nonlocal runs, broke_ns
@@ -45,10 +45,10 @@ def shrunk(
 
     with KeptProcesses() as kept:
         small = minimise(start, fails, stop=lambda: runs >= MOST_RUNS or stop(runs))
-    return small if is_stall else _ended(small, broke_ns)
+    return small if is_stall else _end_after(small, broke_ns)
 
 
-def _ended(plain: Settings, broke_ns: int) -> Settings:
+def _end_after(plain: Settings, broke_ns: int) -> Settings:
     """Return a scenario that ends soon after a violation, without the faults that follow it."""
     end_ms = (broke_ns // 10**8 + 2) * 100
 

@@ -20,7 +20,7 @@ from sim.search.explore.programs.trials import ProgramUnderTest
 _MS = 1_000_000
 _AT_ONCE_NS = 1_000
 """So soon after a reply, its messages have not left."""
-_PATIENCE_BEATS = 5
+_TIMEOUT_BEATS = 5
 """How long a tactic waits for a cue that it needs. An election may take several attempts."""
 _ENOUGH_COMMITS = 10
 """After so many commits, a fault concerns a past height, and more waiting only costs time."""
@@ -105,7 +105,7 @@ def _random_faults(run: LiveFaults) -> Script:
             cue = yield Wait(rng.whole(beat_ms // 4 + 1, 3 * beat_ms))
         if not run.in_force or rng.chance(85):
             peer = rng.pick(run.everyone) if cue.peer is None else cue.peer
-            run.cut(run.cuts.drawn(cue.node, peer) if rng.chance(mix.cut_percent) else None)
+            run.cut(run.cuts.draw_cut(cue.node, peer) if rng.chance(mix.cut_percent) else None)
         if rng.chance(mix.restart_percent):
             some = rng.some(run.everyone, 1, run.size)
             run.restart(rng.pick(([cue.node], [cue.node], some, run.everyone)))
@@ -195,7 +195,7 @@ def _returning_leader(run: LiveFaults) -> Script:
     run.isolate([*companions, successor])
     for place, voter in enumerate(voters[1:], 1):
         run.add(run.cuts.broken_links([voter], voters[:place]))
-    yield Wait(2 * _PATIENCE_BEATS * beat_ms, [LEAD], [leader])
+    yield Wait(2 * _TIMEOUT_BEATS * beat_ms, [LEAD], [leader])
     run.isolate(_minority(run, leader, voters))
 
 
@@ -249,7 +249,7 @@ def _step_of_few(
 
 def _patiently(run: LiveFaults, labels: list[str], isolated: list[int]) -> Wait:
     """Return the wait for a cue of a validator that is not cut off."""
-    return Wait(_PATIENCE_BEATS * run.tested.beat_ms, labels, run.others(isolated))
+    return Wait(_TIMEOUT_BEATS * run.tested.beat_ms, labels, run.others(isolated))
 
 
 def _minority(run: LiveFaults, node: int, candidates: list[int]) -> list[int]:

@@ -32,8 +32,8 @@ TWIN_ERROR = "error of a twin"
 """The same in a validator that runs as twins. It is faulty, so this breaks no promise."""
 FEWEST_VALIDATORS = 3
 MOST_VALIDATORS = 13
-_CALM_S = 60
-_CALM_BEATS = 20
+_FAULT_FREE_S = 60
+_FAULT_FREE_BEATS = 20
 _LEAST_DELAY_MS = 10
 """With shorter delays, a program that does not pace itself would commit too often to search it."""
 Watcher = Callable[[Replicate], Callable[[ProgramCore, Json, list[Json]], None]]
@@ -126,7 +126,7 @@ def under_test(scenario: Scenario, nodes: int | None) -> ProgramUnderTest:
     stated = {k: v for k, v in to_plain(program).items() if k in _NAMED or usual.get(k) != v}
     tested = ProgramUnderTest(stated, program.fault_model(), sizes, delay_ms, within_ms)
     with KeptProcesses() as kept:
-        tested = _measured(tested, sizes[0], _CALM_S * 1_000, kept)
+        tested = _measure_program(tested, sizes[0], _FAULT_FREE_S * 1_000, kept)
         tested = replace(tested, can_be_reset=bool(kept.by_channel))
     return _at_working_sizes(tested)
 
@@ -159,7 +159,7 @@ def _at_working_sizes(tested: ProgramUnderTest) -> ProgramUnderTest:
     left_out = {}
     for size in sorted({*tested.sizes} - {tested.sizes[0]}):
         try:
-            _measured(tested, size, _CALM_BEATS * tested.beat_ms, None)
+            _measure_program(tested, size, _FAULT_FREE_BEATS * tested.beat_ms, None)
         except NotRepeatable:
             raise
         except AuthorError as error:
@@ -178,7 +178,7 @@ def _usual(program: ProgramSettings) -> ProgramSettings:
 
 
 @dataclass(slots=True)
-class _CalmRun:
+class _FaultFreeRun:
     """What a program shows in a run without faults, up to its first commit."""
 
     commit_ns: int | None = None
@@ -204,14 +204,14 @@ class _CalmRun:
         return of_one[-1] if of_one else ""
 
 
-def _measured(
+def _measure_program(
     tested: ProgramUnderTest, size: int, within_ms: int, kept: KeptProcesses | None
 ) -> ProgramUnderTest:
     """Run `size` validators up to their first commit, and return the program with what they show.
 
     Its beat is the time until that commit, or the usual timer if that is longer.
     """
-    calm = _CalmRun()
+    calm = _FaultFreeRun()
     plain = tested.scenario(size, 1, "20 /s", within_ms)
     found = run_trial(plain, lambda _: calm.listen, lambda _: calm.commit_ns is not None, kept)
     if found is not None and found.monitor == ERROR:

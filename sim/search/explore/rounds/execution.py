@@ -112,7 +112,7 @@ class ScheduleExecution:
         for me, node in self.nodes.items():
             if me in post or me in actions or not 1 < number < node.next_round():
                 try:
-                    effects[me] = node.watched(number, post.get(me, []), actions.get(me, ()))
+                    effects[me] = node.run_round(number, post.get(me, []), actions.get(me, ()))
                 except AuthorError:
                     if not node.liar:
                         raise
@@ -140,7 +140,7 @@ class ScheduleExecution:
         """Return the blocks that script rules have made up, by their numbers in those rules."""
         return {n: block for each in self._directors for n, block in each.numbered_blocks.items()}
 
-    def delayed(self, me: int) -> list[tuple[int, Send]]:
+    def delayed_messages(self, me: int) -> list[tuple[int, Send]]:
         """Return the messages of a validator that rules hold back, with the rounds of release."""
         return self._directors[me].delayed if self._directors else []
 

@@ -97,12 +97,14 @@ class History:
                 kind = type(effect)
                 if (kind is Broadcast or kind is Send) and effect.message is not last:
                     last = effect.message
-                    self._sent(me, effect.to if kind is Send else None, last)
+                    self._on_send(me, effect.to if kind is Send else None, last)
                 elif kind is Certificate and len(effect.value) == _ID_BYTES:
-                    self._formed(Slot(effect.phase.__name__, *effect[1:3]), effect.value, effect)
+                    self._on_certificate(
+                        Slot(effect.phase.__name__, *effect[1:3]), effect.value, effect
+                    )
                 elif kind is Certified:
                     qc = effect.qc
-                    self._formed(Slot("Vote", qc.view, qc.epoch), qc.block, qc)
+                    self._on_certificate(Slot("Vote", qc.view, qc.epoch), qc.block, qc)
         for each in self.certified[-_WATCHED:]:
             if len(each.holders) < self.size:
                 lacking = [me for me in effects if me not in each.holders]
@@ -110,7 +112,7 @@ class History:
         if self.fresh:
             self.last_news = number
 
-    def _sent(self, me: int, to: int | None, message: Any) -> None:
+    def _on_send(self, me: int, to: int | None, message: Any) -> None:
         if isinstance(message, Word):
             slot = Slot(type(message).__name__, message.view, message.height)
             value = message.value
@@ -159,7 +161,7 @@ class History:
             known = self.support[slot, block] = Support(slot, block)
         return known
 
-    def _formed(self, slot: Slot, block: bytes, certificate: Any) -> None:
+    def _on_certificate(self, slot: Slot, block: bytes, certificate: Any) -> None:
         support = self._support(slot, block)
         if support.certificate is None:
             support.certificate = certificate

@@ -381,7 +381,9 @@ class SmallNetwork:
                 continue
             if self.is_excused(execution.schedule) or self._is_idle(execution):
                 break
-            limit = execution.patience or self.patience(attacked=execution.ongoing is not None)
+            limit = execution.patience or self.timeout_rounds(
+                attacked=execution.ongoing is not None
+            )
             if waited >= limit and waited >= limit * self.slack(execution.schedule):
                 return STANDSTILL if execution.ongoing is None else LIVELOCK
             if execution.ongoing is not None and self._has_spoilt_enough_views(execution):
@@ -410,7 +412,7 @@ class SmallNetwork:
         while all(len(node.ordered) < count for node in execution.nodes.values()):
             if broke := execution.play_round():
                 return broke
-            if execution.number > execution.healed + self.patience():
+            if execution.number > execution.healed + self.timeout_rounds():
                 return STARVATION
         return ""
 
@@ -422,7 +424,7 @@ class SmallNetwork:
             execution.error = str(error)
             return ERROR
 
-    def patience(self, *, attacked: bool = False) -> int:
+    def timeout_rounds(self, *, attacked: bool = False) -> int:
         """Return the number of rounds within which the healed network must commit two blocks."""
         return self._slowness * self.timer_rounds * (ONGOING_TIMERS if attacked else STILL_TIMERS)
 
@@ -480,7 +482,7 @@ class SmallNetwork:
             rules.append({"kind": "delay", "from": {"ids": list(range(self.size))}, **late})
         attacked = any(step.kind == ONGOING for step in schedule)
         stays = attacked or any(step.kind == "oldest_first" for step in schedule)
-        patience = self.patience(attacked=attacked) * self.slack(schedule)
+        patience = self.timeout_rounds(attacked=attacked) * self.slack(schedule)
         attack = self.execution(schedule) if attacked else None
         if attack is not None and self.outcome(attack) == LIVELOCK:
             patience = attack.number - healed  # The script of the attack ends there.
@@ -514,7 +516,7 @@ class SmallNetwork:
             "expect": [{"safety": "held"}, {"liveness": live}],
         }
 
-    def monitored(self, schedule: Schedule) -> dict[str, Any]:
+    def monitored_scenario(self, schedule: Schedule) -> dict[str, Any]:
         """Return a fault schedule as a scenario for all monitors, in which stake is unbonded."""
         plain = self.scenario(schedule)
         if self.protocol["kind"] == "creto":

@@ -119,7 +119,7 @@ def name_of(history: History, value: Any) -> Any:
 # Rules as sentences
 
 
-def listed(nodes: Iterable[int]) -> str:
+def ids_text(nodes: Iterable[int]) -> str:
     return ", ".join(map(str, nodes))
 
 
@@ -136,17 +136,17 @@ def subject_text(rule: ScriptRule) -> str:
     """Return which messages a rule of the search matches, without their senders and receivers."""
     if rule.phase == ("Missing",):
         return "every request for retransmission"
-    view = f" of view {listed(rule.view.listed)}" if rule.view else ""
+    view = f" of view {ids_text(rule.view.listed)}" if rule.view else ""
     has_height = rule.height and rule.height.listed != (0,)
-    height = f" at height {listed(rule.height.listed)}" if rule.height and has_height else ""
+    height = f" at height {ids_text(rule.height.listed)}" if rule.height and has_height else ""
     return f"{rule.phase[0] if rule.phase else 'every message'}{view}{height}"
 
 
 def rule_text(rule: ScriptRule, names: Mapping[str, str]) -> str:
     """Return a rule of the search as a sentence. `names` has short names for its contents."""
     subject = subject_text(rule)
-    by = listed(rule.source or ())
-    to = f" to {listed(rule.target)}" if rule.target else ""
+    by = ids_text(rule.source or ())
+    to = f" to {ids_text(rule.target)}" if rule.target else ""
     late = f"{rule.rounds} round{'s' if rule.rounds != 1 else ''} late"
     if rule.does in ("drop", "delay"):
         if rule.view is None:

@@ -13,7 +13,7 @@ from sim.search.explore.rounds.stakes import (
     Weights,
     changes_of,
     has_sole_quorum,
-    lopsided,
+    lopsided_stakes,
     ratio_text,
     weights_of,
 )
@@ -85,7 +85,7 @@ def changing_shapes(least: int, model: FaultModel) -> list[NetworkShape]:
     the set grows until it tolerates another fault, and then most of its first members leave.
     """
     first, last = (1,) * least + (0,), (0,) + (1,) * least
-    sets = last, (1,) * (least + 1), lopsided(least + 1, model.resilience), first
+    sets = last, (1,) * (least + 1), lopsided_stakes(least + 1, model.resilience), first
     shifts = NetworkShape(least + 1, first, changes=(*enumerate(sets, 2),))
     members = (1,) * least
     others = (0,) * model.resilience

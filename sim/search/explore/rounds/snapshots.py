@@ -48,7 +48,7 @@ class Snapshots:
         self._by_identity: dict[int, Any] = {}
         self._by_content: dict[str, int] = {}
         known = self._by_identity.get
-        reduce = self._reduced
+        reduce = self._reduce_value
         table = self.values.__getitem__
 
         class Writer(pickle.Pickler):
@@ -74,7 +74,7 @@ class Snapshots:
             self._by_identity[id(value)] = (_value, (number,))
         return number
 
-    def _reduced(self, value: Any) -> Any:
+    def _reduce_value(self, value: Any) -> Any:
         ours = isinstance(value, _VALUES) and type(value).__module__.startswith("sim.")
         if ours or isinstance(value, (*_SHARED, Word)):
             return NotImplemented if value is _value else (_value, (self.number(value),))

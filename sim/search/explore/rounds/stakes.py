@@ -18,7 +18,7 @@ Changes: TypeAlias = tuple[tuple[int, Weights], ...]
 _CHANGES_KEPT = 3
 
 
-def lopsided(size: int, resilience: int) -> Weights:
+def lopsided_stakes(size: int, resilience: int) -> Weights:
     """Return stakes under which more validators may be faulty than a count by heads allows.
 
     The light validators are one more than that count, and the others just heavy enough for it.
@@ -33,17 +33,19 @@ def lopsided(size: int, resilience: int) -> Weights:
 
 def weights_of(scenario: Scenario) -> Weights:
     """Return the stakes of a scenario's first replicate."""
-    weights = _reduced(stakes(scenario.validators, Chance(scenario.seed, 0)))
+    weights = _lowest_terms(stakes(scenario.validators, Chance(scenario.seed, 0)))
     return weights if len({*weights}) > 1 else ()
 
 
 def changes_of(scenario: Scenario) -> Changes:
     """Return the first few later sets of a scenario, at heights that a search reaches."""
     sets = scenario.validators.later_sets(stakes(scenario.validators, Chance(scenario.seed, 0)))
-    return tuple((2 * at, _reduced(each)) for at, (_, each) in enumerate(sets[:_CHANGES_KEPT], 1))
+    return tuple(
+        (2 * at, _lowest_terms(each)) for at, (_, each) in enumerate(sets[:_CHANGES_KEPT], 1)
+    )
 
 
-def _reduced(amounts: Sequence[int]) -> Weights:
+def _lowest_terms(amounts: Sequence[int]) -> Weights:
     unit = gcd(*amounts)
     return tuple(amount // unit for amount in amounts)
 

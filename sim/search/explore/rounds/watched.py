@@ -40,9 +40,9 @@ class WatchedNode(RoundNode):
 
     def act(self, number: int, envelopes: list[Envelope], actions: Any = ()) -> list[Envelope]:
         """Run one round on arrived messages and faults; return (receiver, message) pairs."""
-        return self.envelopes(self.watched(number, envelopes, actions))
+        return self.envelopes(self.run_round(number, envelopes, actions))
 
-    def watched(self, number: int, envelopes: list[Envelope], actions: Any = ()) -> list[Any]:
+    def run_round(self, number: int, envelopes: list[Envelope], actions: Any = ()) -> list[Any]:
         """Run one round, record what the validator commits and signs, and return its effects."""
         effects = self.play(number, envelopes, actions)
         if self.lies or self.twin is not None or self.is_scripted:

@@ -103,7 +103,7 @@ class FlawScore(Answer):
     @property
     def found(self) -> list[str]:
         """The flaws found under four fifths of the seeds, or the twins with any alarm."""
-        return [flaw.name for flaw in self._flaws() if len(self._hits(flaw)) >= self._needed]
+        return [flaw.name for flaw in self._flaws() if len(self._hits(flaw)) >= self._minimum]
 
     @property
     def passed(self) -> bool:
@@ -111,7 +111,7 @@ class FlawScore(Answer):
         return len(self.found) == (0 if self.mended else len(self._flaws()))
 
     @property
-    def _needed(self) -> int:
+    def _minimum(self) -> int:
         return 1 if self.mended else -(-4 * self.seeds // 5)
 
     def _flaws(self) -> list[Flaw]:
@@ -157,7 +157,7 @@ class FlawScore(Answer):
             notes.append(f"Each other search got at least {min(spent):.1f} s of CPU time.")
         if not self.mended:
             notes.append(
-                f"A flaw counts as found if at least {self._needed} of {self.seeds} seeds find it."
+                f"A flaw counts as found if at least {self._minimum} of {self.seeds} seeds find it."
             )
         return Card(
             title=f"explore on {'the mended protocols' if self.mended else 'known flaws'}, "

@@ -119,7 +119,7 @@ class Mutator:
         found = [*self._of_phases()]
         for file, function in self._functions():
             for kind, old, new, change in _changes(function):
-                text = _spliced(self._texts[file], old, new)
+                text = _splice_source(self._texts[file], old, new)
                 found.append(Mutant(kind, file, old.lineno, change, self.sources({file: text})))
             if function.name in ("start", "__init__"):
                 found += self._forgetful(file, function)
@@ -157,13 +157,13 @@ class Mutator:
             signs = {"-": "less", "+": "more"} if issubclass(phase, Ballot) else {}
             for sign, word in signs.items():
                 change = f"a certificate of `{name}` needs a weight of one {word}"
-                sources = self._extended(_THRESHOLD, self._texts, sign=sign, phase=name)
+                sources = self._append_code(_THRESHOLD, self._texts, sign=sign, phase=name)
                 yield Mutant(THRESHOLD, file, definition.lineno, change, sources)
             if phase.durable:
                 # A validator that kept the proposals would only sign the same again.
                 change = f"a restart forgets that `{name}` was signed, and the proposals"
                 texts = self._texts | {file: f"{self._texts[file]}\n\n{name}.durable = False\n"}
-                sources = self._extended(_LOSING_PROPOSALS, texts)
+                sources = self._append_code(_LOSING_PROPOSALS, texts)
                 yield Mutant(RESTART, file, definition.lineno, change, sources)
 
     def _forgetful(self, file: str, start: ast.FunctionDef) -> Iterator[Mutant]:
@@ -173,28 +173,30 @@ class Mutator:
         for node in start.body:
             if isinstance(node, ast.Assign | ast.AnnAssign) and node.value is not None:
                 targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-                for target, value in (pair for e in targets for pair in _assigned(e, node.value)):
+                for target, value in (
+                    pair for e in targets for pair in _assignments(e, node.value)
+                ):
                     if local & _names(value, ast.Load) - _names(value, ast.Store):
                         continue  # A restart does not have the variables of `start`.
                     statement = f"{ast.unparse(target)} = {ast.unparse(value)}"
-                    sources = self._extended(_FORGETTING, self._texts, statement=statement)
+                    sources = self._append_code(_FORGETTING, self._texts, statement=statement)
                     yield Mutant(
                         RESTART, file, node.lineno, f"a restart sets `{statement}`", sources
                     )
 
-    def _extended(self, template: str, texts: dict[str, str], **values: str) -> Sources:
+    def _append_code(self, template: str, texts: dict[str, str], **values: str) -> Sources:
         """Return files in which more code follows the protocol's class, and changes it."""
         more = template.format(name=self.protocol.__name__, **values)
         return self.sources(texts | {self._main: texts[self._main] + more})
 
 
-def _assigned(target: ast.expr, value: ast.expr) -> Iterator[tuple[ast.expr, ast.expr]]:
+def _assignments(target: ast.expr, value: ast.expr) -> Iterator[tuple[ast.expr, ast.expr]]:
     """Yield the attributes that an assignment sets, each with its value."""
     if isinstance(target, ast.Attribute):
         yield target, value
     elif isinstance(target, ast.Tuple) and isinstance(value, ast.Tuple):
         for pair in zip(target.elts, value.elts, strict=False):
-            yield from _assigned(*pair)
+            yield from _assignments(*pair)
 
 
 def _changes(function: ast.FunctionDef) -> Iterator[_Change]:
@@ -203,7 +205,7 @@ def _changes(function: ast.FunctionDef) -> Iterator[_Change]:
         match node:
             case ast.Attribute(ast.Name("self"), weight, ast.Load()) if weight in _WEIGHTS:
                 for sign in (ast.Sub(), ast.Add()):
-                    yield _replaced(THRESHOLD, node, ast.BinOp(node, sign, ast.Constant(1)))
+                    yield _replacement(THRESHOLD, node, ast.BinOp(node, sign, ast.Constant(1)))
             case ast.BoolOp(operator, parts):
                 for part in [part for part in parts if not _has(part, ast.NamedExpr)]:
                     rest = [each for each in parts if each is not part]
@@ -212,23 +214,23 @@ def _changes(function: ast.FunctionDef) -> Iterator[_Change]:
             case ast.If(test, body):
                 # The condition of a bare `return` or `continue` guards the code below it.
                 leaves = isinstance(body[0], ast.Return | ast.Continue)
-                yield from _dropped(test, not leaves or _has(body[0], ast.Call))
+                yield from _drop_condition(test, not leaves or _has(body[0], ast.Call))
             case ast.comprehension(ifs=tests):
-                yield from (change for test in tests for change in _dropped(test, True))
+                yield from (change for test in tests for change in _drop_condition(test, True))
             case ast.Compare():
                 yield from _comparisons(node)
             case ast.Call(ast.Name(called) as name) if called in _OPPOSITES:
-                yield _replaced(COMPARISON, name, ast.Name(_OPPOSITES[called]))
+                yield _replacement(COMPARISON, name, ast.Name(_OPPOSITES[called]))
 
 
-def _replaced(kind: str, old: ast.expr, new: ast.expr) -> _Change:
+def _replacement(kind: str, old: ast.expr, new: ast.expr) -> _Change:
     return _Change(kind, old, new, f"`{ast.unparse(old)}` becomes `{ast.unparse(new)}`")
 
 
-def _dropped(test: ast.expr, value: bool) -> Iterator[_Change]:
+def _drop_condition(test: ast.expr, value: bool) -> Iterator[_Change]:
     """Yield a condition as a constant, unless it has several parts or assigns a name."""
     if not (isinstance(test, ast.BoolOp) or _has(test, ast.NamedExpr)):
-        yield _replaced(CONDITION, test, ast.Constant(value))
+        yield _replacement(CONDITION, test, ast.Constant(value))
 
 
 def _comparisons(node: ast.Compare) -> Iterator[_Change]:
@@ -239,10 +241,10 @@ def _comparisons(node: ast.Compare) -> Iterator[_Change]:
     for at, operator in enumerate(operators):
         for other in _SWAPPED.get(type(operator), ()):
             swapped = [*operators[:at], other(), *operators[at + 1 :]]
-            yield _replaced(COMPARISON, node, ast.Compare(left, swapped, right))
+            yield _replacement(COMPARISON, node, ast.Compare(left, swapped, right))
     if len(operators) > 1:
-        yield _replaced(CONDITION, node, ast.Compare(left, operators[:-1], right[:-1]))
-        yield _replaced(CONDITION, node, ast.Compare(right[0], operators[1:], right[1:]))
+        yield _replacement(CONDITION, node, ast.Compare(left, operators[:-1], right[:-1]))
+        yield _replacement(CONDITION, node, ast.Compare(right[0], operators[1:], right[1:]))
 
 
 def _names(node: ast.AST, use: type[ast.expr_context]) -> set[str]:
@@ -254,7 +256,7 @@ def _has(node: ast.AST, kind: type[ast.AST]) -> bool:
     return any(isinstance(each, kind) for each in ast.walk(node))
 
 
-def _spliced(text: str, old: ast.expr, new: ast.expr) -> str:
+def _splice_source(text: str, old: ast.expr, new: ast.expr) -> str:
     """Return a source with one expression replaced by another, on as many lines."""
     lines = text.encode().splitlines(keepends=True)  # The columns of a node count bytes.
     first, last = old.lineno - 1, (old.end_lineno or old.lineno) - 1

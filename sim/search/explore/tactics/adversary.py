@@ -73,7 +73,7 @@ def opening(rng: Random, network: SmallNetwork) -> Schedule:
     elif rng.random() < 0.2:
         # A twin starts from genesis, so it must be there from the start to keep up.
         history = History(dict(enumerate(network.nodes())))
-        schedule += tuple(TwinsTactic(rng, history, _powers(network, tuple(liars))).divided(1))
+        schedule += tuple(TwinsTactic(rng, history, _powers(network, tuple(liars))).split_peers(1))
     return schedule
 
 

@@ -59,7 +59,7 @@ class Anchors(Tactic):
     def _shape(self, slot: Slot) -> Iterator[Step]:
         """Delay the messages with which some blocks of a round join the others' DAGs."""
         rounds = self.rng.randint(1, self._lateness)
-        for by, missing in self._left_out(slot.view).items():
+        for by, missing in self._omissions(slot.view).items():
             yield delay(self.history.round, slot, [by], sorted(missing), rounds)
 
     def _leaders_of(self, view: int) -> list[int]:
@@ -70,13 +70,13 @@ class Anchors(Tactic):
         # If the leader of a round is revealed only later, any block may become an anchor.
         return self._leaders_of(view) or [self.rng.choice(self.everyone)]
 
-    def _left_out(self, view: int) -> dict[int, list[int]]:
+    def _omissions(self, view: int) -> dict[int, list[int]]:
         """Return for each proposer the validators that go on without its block of a round."""
         rng = self.rng
         rules = self.powers.rules
         leaders = self._anchors_of(view)
         followed = [each for each in self._carriers if view < each[0] + _ROUNDS_FOLLOWED]
-        followed += [(view, [leader]) for leader in leaders if self.chance(self._rate)]
+        followed += [(view, [leader]) for leader in leaders if self.flip(self._rate)]
         rng.shuffle(followed)
         self._carriers = [(each[0], self._next_carriers(view, *each)) for each in followed]
         found: dict[int, list[int]] = {}
@@ -100,7 +100,7 @@ class Anchors(Tactic):
         size = self.history.size
         faults = self.powers.tolerated
         order = rng.sample(self.everyone, size)
-        if len(carriers) == 1 or self.chance(0.5):
+        if len(carriers) == 1 or self.flip(0.5):
             order.sort(key=lambda me: me not in carriers)
         quorum = size - faults
         return order[: rng.choice((1, faults, faults + 1, quorum - 1, quorum, quorum, quorum))]
@@ -153,6 +153,6 @@ class HiddenCommit(Anchors):
         order.sort(key=lambda me: me not in carriers)
         if first == self._view:
             return order[: self._support]
-        if self.chance(_AVOIDS_LEADERS):
+        if self.flip(_AVOIDS_LEADERS):
             order.sort(key=self._leaders_of(view + 1).__contains__)
         return order[: max(1, self.powers.tolerated)]

@@ -23,17 +23,17 @@ class Collusion(Tactic):
 
     def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
         super().__init__(rng, history, powers)
-        self._victims = [rng.choice(self.honest)] if self.chance(0.6) else self.side(self.honest)
+        self._victims = [rng.choice(self.honest)] if self.flip(0.6) else self.side(self.honest)
         self._backs_honest = rng.choice((0, 0.3, 1))
         self._hurries = rng.choice((0, 0, 0.5))
         plain = [each.__name__ for each in phases_of(type(powers.rules)) if each.holds is bytes]
-        self._phases = plain if self.chance(0.6) else [e for e in plain if self.chance(0.5)]
+        self._phases = plain if self.flip(0.6) else [e for e in plain if self.flip(0.5)]
 
     def steps(self) -> Iterator[Step]:
         for said in self.history.opened:
             if said.role == PROPOSAL:
                 yield from self._back(said)
-            elif said.role == REPORT and said.value == YES and self.chance(self._hurries):
+            elif said.role == REPORT and said.value == YES and self.flip(self._hurries):
                 later = said.slot._replace(view=said.slot.view + self.rng.choice((1, 1, 2, 5)))
                 yield send(said.round, later, self.powers.liars, self._victims, None)
 
@@ -46,7 +46,7 @@ class Collusion(Tactic):
         if is_rival:
             name = name.replace("block of", "twin of")
             yield replace(number, proposal.slot, proposal.by, victims, name)
-        elif not self.chance(self._backs_honest):
+        elif not self.flip(self._backs_honest):
             return
         for slot in (self._slot_of(phase, proposal) for phase in self._phases):
             if is_rival:

@@ -44,10 +44,10 @@ def blank(holds: Any, value: Any) -> Any:
     return 0 if type(value) is int else "same"
 
 
-def inflated(value: Any, view: int) -> Any:
+def inflate_views(value: Any, view: int) -> Any:
     """Return the contents in which every number of `value` claims a view far beyond `view`."""
     if type(value) is tuple:
-        return tuple(inflated(each, view) for each in value)
+        return tuple(inflate_views(each, view) for each in value)
     return view + _FAR if type(value) is int else "same"
 
 
@@ -60,8 +60,8 @@ class Falsehoods(Tactic):
         self._invents = rng.choice((0, 0, 0.3, 0.8))
         self._equivocates = rng.choice((0, 0.5, 1))
         self._withholds = rng.choice((0, 0, 0.3))
-        self._agrees = self.chance(0.7 if self._equivocates else 0.3)
-        self._in_chorus = len(powers.liars) > 1 and self.chance(0.6)
+        self._agrees = self.flip(0.7 if self._equivocates else 0.3)
+        self._in_chorus = len(powers.liars) > 1 and self.flip(0.6)
         """Whether all liars falsify their votes and reports in the same way."""
         self._agreed: set[tuple[Slot, bytes, int | None]] = set()
 
@@ -112,17 +112,17 @@ class Falsehoods(Tactic):
         slot = said.slot
         me = said.by
         word = said.message
-        to = self.some(self.but(me)) if said.to is None and self.chance(0.5) else None
-        if self.chance(self._withholds):
+        to = self.some(self.but(me)) if said.to is None and self.flip(0.5) else None
+        if self.flip(self._withholds):
             late = self.rng.randint(1, 3 * self.powers.timer_rounds)
             yield self.rng.choice(
                 (drop(number, slot, [me], to), delay(number, slot, [me], to, late))
             )
         elif said.role == PROPOSAL:
             yield from self._propose(said)
-        elif self.chance(self._invents):
+        elif self.flip(self._invents):
             yield from self._invent(said, to)
-        elif said.role != VOTE and self.chance(self._conceals):
+        elif said.role != VOTE and self.flip(self._conceals):
             value = blank(word.holds, word.value)
             is_true = value in ("same", name_of(self.history, word.value))
             if word.proof or not is_true:
@@ -131,7 +131,7 @@ class Falsehoods(Tactic):
 
     def _propose(self, said: SentMessage) -> Iterator[Step]:
         """Propose another block: to some validators or to all, at once or after the true one."""
-        if not self.chance(max(self._equivocates, self._invents)):
+        if not self.flip(max(self._equivocates, self._invents)):
             return
         history = self.history
         rng = self.rng
@@ -139,18 +139,18 @@ class Falsehoods(Tactic):
         to = self.side(self.but(said.by))
         proof = None
         value = block_name(history, block.id).replace("block of", "twin of")
-        if block.view < said.slot.view or self.chance(0.5):
+        if block.view < said.slot.view or self.flip(0.5):
             # Where views restart at each height, only one parent can be valid.
-            is_fixed = said.slot.height and self.chance(0.8)
+            is_fixed = said.slot.height and self.flip(0.8)
             parent = block.parent if is_fixed else self._recent([*history.proposals][:-1], b"")
             value = block_name(history, parent, "new block on")
-            if said.slot.height and self.chance(0.3):
+            if said.slot.height and self.flip(0.3):
                 value = block_name(history, self._recent([*history.proposals], b""))
             elif not is_fixed:
                 proofs = [each.slot for each in history.support.values() if each.block == parent]
                 proof = (*map(certificate_name, proofs), *self._of_true_proof(said))
-            to = self.but(said.by) if self.chance(0.6) else to
-        if self.chance(0.15):
+            to = self.but(said.by) if self.flip(0.6) else to
+        if self.flip(0.15):
             proof = name_of(history, said.message.proof) if proof is None else proof
             number = history.round + rng.randint(1, 2 * self.powers.timer_rounds)
             yield send(number, said.slot, said.by, to, value, proof)
@@ -161,7 +161,7 @@ class Falsehoods(Tactic):
     def _of_true_proof(self, proposal: SentMessage) -> Any:
         """Name what a false proposal keeps of the true proof: its messages, or all of it."""
         proof = proposal.message.proof
-        whole = self.chance(0.5)
+        whole = self.flip(0.5)
         return name_of(self.history, tuple(e for e in proof if whole or isinstance(e, Word)))
 
     def _keep_votes_back(self, proposal: SentMessage, to: list[int] | None) -> Iterator[Step]:
@@ -184,11 +184,13 @@ class Falsehoods(Tactic):
                 history.round, moved, said.by, to, value, name_of(history, word.proof) or None
             )
         elif word.value == YES or (word.proof and draw < 0.4):
-            proof = () if word.proof and self.chance(0.5) else (self._certificate(),)
+            proof = () if word.proof and self.flip(0.5) else (self._certificate(),)
             yield replace(history.round, slot, said.by, to, None, proof)
         else:
-            earlier = [each.value for each in self._words(slot.phase) if each.value != word.value]
-            if earlier and self.chance(0.3):
+            earlier = [
+                each.value for each in self._messages(slot.phase) if each.value != word.value
+            ]
+            if earlier and self.flip(0.3):
                 value = name_of(history, self._recent(earlier, earlier[0]))
             else:
                 value = self.false_value(word.holds, word.value, slot)
@@ -206,7 +208,7 @@ class Falsehoods(Tactic):
             return max(0, rng.choice((0, near, slot.view - 1, slot.view, slot.view + 1, _FAR)))
         if holds is bytes:
             others = [each for each in history.proposals if each != true]
-            return block_name(history, self._recent(others, b"")) if self.chance(0.8) else "nil"
+            return block_name(history, self._recent(others, b"")) if self.flip(0.8) else "nil"
         if holds is Certificate:
             return self._certificate()
         if kinds[1:] == (Ellipsis,):
@@ -220,13 +222,13 @@ class Falsehoods(Tactic):
                 for at, kind in enumerate(kinds)
             )
         if isinstance(holds, type) and issubclass(holds, Word):
-            word = self._recent(self._words(holds.__name__), None)
+            word = self._recent(self._messages(holds.__name__), None)
             return f"{holds.__name__} of view 0" if word is None else name_of(history, word)
         return "none" if holds in (None, type(None)) else "genesis"
 
     def _false_list(self, kind: Any, true: tuple[Any, ...], slot: Slot) -> Any:
         """Draw a list that is too short, repeats one item, is another quorum, or is out of date."""
-        words = self._words(getattr(kind, "__name__", ""))
+        words = self._messages(getattr(kind, "__name__", ""))
         views = sorted({(word.height, word.view) for word in words})
         view = self.rng.choice(views[-4:] or [(0, 0)])
         of_view = [word for word in words if (word.height, word.view) == view]
@@ -238,11 +240,11 @@ class Falsehoods(Tactic):
             tuple(self.rng.sample(of_view, min(len(of_view), len(true)))),
             tuple(self.rng.sample(of_view, min(len(of_view), len(true)))),
         ]
-        if self.chance(0.2):
+        if self.flip(0.2):
             return (*["same"] * (len(true) - 1), self.false_value(kind, None, slot))
         return name_of(self.history, self.rng.choice(options))
 
-    def _words(self, phase: str) -> list[Any]:
+    def _messages(self, phase: str) -> list[Any]:
         slots = self.history.said.items()
         return [s.message for slot, said in slots if slot.phase == phase for s in said.values()]
 
@@ -270,7 +272,7 @@ class LastingActions(Tactic):
     """
 
     def steps(self) -> Iterator[Step]:
-        if self.history.entered and self.chance(0.3):
+        if self.history.entered and self.flip(0.3):
             me = self.rng.choice(self.powers.liars)
             lie = self.rng.choice(_HABITS)
             victim = (self.rng.choice(self.but(me)),) if lie in AGAINST_ONE else ()

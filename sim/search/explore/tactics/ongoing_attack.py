@@ -24,7 +24,7 @@ from sim.search.explore.rounds.script_rules import (
     replace,
     send,
 )
-from sim.search.explore.tactics.falsehoods import Falsehoods, blank, inflated
+from sim.search.explore.tactics.falsehoods import Falsehoods, blank, inflate_views
 from sim.search.explore.tactics.tactics import AdversaryPowers
 
 _TEXTS = {
@@ -68,7 +68,7 @@ _ACTS = {
     ),
     REPORT: ("", "", "silent", "blank", "blank", "only", "ahead", "inflated", "false", "false"),
 }
-_OF_WORDS = ("last_moment", "blank", "ahead", "twin", "inflated", "stale", "false")
+_NEED_FORGERY = ("last_moment", "blank", "ahead", "twin", "inflated", "stale", "false")
 """The behaviours that need false messages, which only protocols written as `Rules` can be sent."""
 _BEST_KEPT = 8
 _AT_THE_LAST_MOMENT = 0.35
@@ -108,7 +108,7 @@ class BehaviourPool:
         self._rng = rng
         self._size = size
         self._acts = {
-            phase: [act for act in _ACTS[role] if has_rules or act not in _OF_WORDS]
+            phase: [act for act in _ACTS[role] if has_rules or act not in _NEED_FORGERY]
             for phase, role in roles.items()
         }
         self._best: list[tuple[int, tuple[Behaviour, ...]]] = []
@@ -236,7 +236,7 @@ class OngoingAttack:
         elif behaviour.act == "blank" and isinstance(word, Word):
             yield replace(number, slot, me, None, blank(word.holds, word.value), ())
         elif behaviour.act == "inflated":
-            yield replace(number, slot, me, None, inflated(word.value, slot.view))
+            yield replace(number, slot, me, None, inflate_views(word.value, slot.view))
         elif behaviour.act == "false" and word.value != YES:
             liar = Falsehoods(
                 Random(str(behaviour[1:])), self._history, AdversaryPowers(1, (me,), 1, None)

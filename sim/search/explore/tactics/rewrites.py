@@ -46,7 +46,7 @@ class Takeover(Falsehoods):
         votes = [each.voters for each in history.support.values() if each.block == final]
         self._witnesses = {*self.honest}.intersection(*votes[-1:])
         proposal = history.proposals.get(final)
-        self._slot = proposal.slot if proposal and self.chance(0.75) else None
+        self._slot = proposal.slot if proposal and self.flip(0.75) else None
         """The slot of the final block, if the liars also propose where their rules do not."""
 
     def steps(self) -> Iterator[Step]:
@@ -68,13 +68,13 @@ class Takeover(Falsehoods):
         rival = block_name(history, self._parent, "new block on")
         if said.role == PROPOSAL:
             proof = [*self._certificates_of_parent(), *self._of_true_proof(said)]
-            proof += [self._certificate()] * self.chance(0.3)
+            proof += [self._certificate()] * self.flip(0.3)
             yield replace(said.round, said.slot, said.by, None, rival, tuple(proof))
             yield from self._keep_votes_back(said, None)
             return
         proposes = any(each.by == said.by and each.role == PROPOSAL for each in history.fresh)
         is_alone = len(history.said[said.slot]) == 1 and word.holds is not bytes
-        if said.role == REPORT and (proposes or (is_alone and self.chance(0.7))):
+        if said.role == REPORT and (proposes or (is_alone and self.flip(0.7))):
             yield replace(said.round, said.slot, said.by, None, self._justification(said))
         else:
             yield from super()._lie(said)
@@ -106,7 +106,7 @@ class Takeover(Falsehoods):
         rest = tuple(each for each in true if getattr(each, "by", -1) not in self._witnesses)
         options = true, rest, rest, (rest * len(true))[: len(true)]
         chosen = name_of(self.history, self.rng.choice(options))
-        return chosen if self.chance(0.7) else self._false_list(kinds[0], true, slot)
+        return chosen if self.flip(0.7) else self._false_list(kinds[0], true, slot)
 
 
 class FalseReports(Falsehoods):
@@ -137,6 +137,6 @@ class FalseReports(Falsehoods):
         liars = self.powers.liars
         held = [each.slot for each in certified if any(me in liars for me in each.holders)]
         same_view = [slot for slot in held if slot.view == certified[-1].slot.view]
-        if same_view and self.chance(0.6):
+        if same_view and self.flip(0.6):
             return certificate_name(self.rng.choice(same_view[-4:]))
         return super()._certificate()

@@ -26,8 +26,8 @@ class Staggering(Tactic):
         super().__init__(rng, history, powers)
         self._bound = 1 + (powers.most_delay or 0)
         """The bound on delays, in rounds."""
-        self._slows = self._bound > 1 and self.chance(0.8)
-        self._tells_voters = self.chance(0.6)
+        self._slows = self._bound > 1 and self.flip(0.8)
+        self._tells_voters = self.flip(0.6)
         """Whether each honest voter gets the missing votes at once, or some validator later."""
         self._muted: list[str] = []
 
@@ -53,8 +53,8 @@ class Staggering(Tactic):
         slot = said.slot
         order = rng.sample(self.honest, len(self.honest))
         cut = rng.randint(1, len(order) - 1)
-        end = rng.randint(cut, len(order)) if self.chance(0.2) else rng.randint(cut + 1, len(order))
-        first = self._late() if self.chance(0.4) else 0
+        end = rng.randint(cut, len(order)) if self.flip(0.2) else rng.randint(cut + 1, len(order))
+        first = self._late() if self.flip(0.4) else 0
         if first:
             yield delay(number, slot, [said.by], sorted(order[:cut]), first)
         if rivals := sorted(order[cut:end]):

@@ -49,7 +49,7 @@ class Tactic:
     def steps(self) -> Iterator[Step]:
         raise NotImplementedError
 
-    def chance(self, probability: float) -> bool:
+    def flip(self, probability: float) -> bool:
         return self.rng.random() < probability
 
     def but(self, *left_out: int) -> list[int]:
@@ -62,7 +62,7 @@ class Tactic:
     def side(self, nodes: Sequence[int]) -> list[int]:
         """Draw one side of a division of the validators, mostly a half."""
         half = (len(nodes) + self.rng.randrange(2)) // 2
-        return sorted(self.rng.sample(nodes, half)) if self.chance(0.6) else self.some(nodes)
+        return sorted(self.rng.sample(nodes, half)) if self.flip(0.6) else self.some(nodes)
 
 
 class Partitions(Tactic):
@@ -73,10 +73,10 @@ class Partitions(Tactic):
         self._eager = rng.choice((0.4, 0.7, 1.0))
         self._noise = rng.choice((0, 0, 0.15, 0.3))
         self._kinds = rng.choice((("unheard",), ("apart",), ("unheard", "apart")))
-        self._hides_blocks = self.chance(0.3)
+        self._hides_blocks = self.flip(0.3)
         self._cut: tuple[str, tuple[int, ...]] = ("", ())
         self._since = history.round
-        self._halves = self.chance(0.25 if history.size < 6 else 0.6)
+        self._halves = self.flip(0.25 if history.size < 6 else 0.6)
         """Whether to begin by splitting the network in two. In a large one, cutting off single
         validators does little."""
 
@@ -101,12 +101,12 @@ class Partitions(Tactic):
         first = {me for each in history.formed for me in each.holders}
         if self._hides_blocks:
             first |= {said.by for said in history.fresh if said.role == PROPOSAL}
-        if len(first) == 1 and nodes != tuple(first) and self.chance(self._eager):
+        if len(first) == 1 and nodes != tuple(first) and self.flip(self._eager):
             return rng.choice(self._kinds), tuple(first)
         votes = [said for said in history.fresh if said.role == VOTE and said.to is None]
-        if len(votes) > 1 and self.chance(self._eager / 2):
+        if len(votes) > 1 and self.flip(self._eager / 2):
             return "alone_hears", (rng.choice(self.everyone),)
-        if history.fresh and self.chance(self._noise):
+        if history.fresh and self.flip(self._noise):
             return rng.choice(("unheard", "deaf", "apart")), (rng.choice(self.everyone),)
         if nodes and history.round > self._since + 5 * self.powers.timer_rounds:
             return "heal", ()
@@ -127,15 +127,15 @@ class Deliveries(Tactic):
         self._late = rng.choice((0, 0, 0, 0.3, 1))
         self._by_sender = rng.choice((0, 0.3, 1))
         self._with_liars = rng.choice((0, 0, 0.3, 1)) if powers.liars and history.has_rules else 0
-        self._hides_views = self.chance(0.25)
+        self._hides_views = self.flip(0.25)
         self._bare = 0.6
         """How often a proposal reaches just a quorum, and a quorum of votes just one validator."""
-        if self.chance(0.4):
+        if self.flip(0.4):
             self._rates = {PROPOSAL: rng.choice((0.3, 0.7)), VOTE: 0.85, REPORT: 0}
             self._hides = 1
             self._late = 0
             self._bare = 0.9
-        self._mutes = history.has_rules and powers.most_delay is None and self.chance(0.7)
+        self._mutes = history.has_rules and powers.most_delay is None and self.flip(0.7)
         """Whether requests for retransmission are lost. They undo faults, and take time to play."""
         self._hidden: set[tuple[Slot, bytes]] = set()
         self._missed: dict[tuple[Any, ...], list[int]] = {}
@@ -167,7 +167,7 @@ class Deliveries(Tactic):
             told = [said for said in history.fresh if said.by in holders]
             slots = [said.slot for said in told if said.role != VOTE or _has_proof(said)]
         for slot in slots:
-            if self.chance(self._hides):
+            if self.flip(self._hides):
                 yield from self._withhold(slot, holders, rest)
 
     def _of(self, said: SentMessage) -> Iterator[Step]:
@@ -176,11 +176,11 @@ class Deliveries(Tactic):
         slot = said.slot
         draw = self.rng.random()
         missed = self._missed.get(slot[1:]) if said.role == VOTE else None
-        if missed and self.chance(0.6):
+        if missed and self.flip(0.6):
             # Whoever missed the votes of one phase also misses those of the next.
             yield from self._withhold(slot, None, missed)
             return
-        if not self.chance(self._rates[said.role]):
+        if not self.flip(self._rates[said.role]):
             return
         senders = list(self.history.said[slot])
         if len(senders) > 1 and said.role != VOTE and draw < 0.4:
@@ -191,13 +191,13 @@ class Deliveries(Tactic):
             others = [me for me in self.honest if me != said.by]
             by = rng.choice(senders)
             few = sorted(rng.sample(others, min(len(others), max(1, self.powers.tolerated))))
-            if self.chance(0.6):
+            if self.flip(0.6):
                 few = self._supporters_of_a_rival(said.value.id, others) or few
-            missed = few if self.chance(self._bare) else rng.choice((self.some(others), others))
+            missed = few if self.flip(self._bare) else rng.choice((self.some(others), others))
             yield from self._withhold(slot, [by], missed)
-        elif said.role == VOTE and said.to is None and self.chance(self._with_liars):
+        elif said.role == VOTE and said.to is None and self.flip(self._with_liars):
             yield from self._show_to_one(slot, [me for me in senders if me in self.honest])
-        elif said.role == REPORT or self.chance(self._by_sender):
+        elif said.role == REPORT or self.flip(self._by_sender):
             by = rng.choice(senders)
             yield from self._withhold(slot, [by], self.but(by) if draw < 0.8 else self._few(by))
         else:
@@ -217,7 +217,7 @@ class Deliveries(Tactic):
         yield from self._withhold(slot, [one], self.but(one))
         for liar in self.powers.liars:
             yield replace(self.history.round, slot, liar, self.but(one), "nil")
-        if self.chance(0.6):
+        if self.flip(0.6):
             # A liar runs the protocol's code, which would commit and leave the height behind.
             yield from self._withhold(slot, None, list(self.powers.liars), late=False)
 
@@ -242,7 +242,7 @@ class Deliveries(Tactic):
         if most is not None and any(me in self.honest for me in by or self.everyone):
             if most:
                 yield delay(number, slot, by, to, self.rng.choice((most, most, 1)))
-        elif self.chance(self._late) if late is None else late:
+        elif self.flip(self._late) if late is None else late:
             rounds = self.rng.choice((1, 2) if late else (1, 2, 3, 4, 6, 9, 14, 22))
             yield delay(number, slot, by, to, rounds)
         else:
@@ -268,12 +268,12 @@ class SlowBlocks(Tactic):
         for said in self.history.opened:
             if said.role != VOTE and said.slot.phase not in self._phases:
                 self._phases += [said.slot.phase] * (1 if said.role == PROPOSAL else 4)
-            if said.role != PROPOSAL or not self.chance(self._rate):
+            if said.role != PROPOSAL or not self.flip(self._rate):
                 continue
             by = rng.choice(
-                self._reached if self._reached and self.chance(self._follows) else self.everyone
+                self._reached if self._reached and self.flip(self._follows) else self.everyone
             )
-            missed = self.but(by) if self.chance(0.25) else self.some(self.but(by))
+            missed = self.but(by) if self.flip(0.25) else self.some(self.but(by))
             self._reached = self.but(*missed)
             # If blocks are certified, the proposer needs votes, so hold back what follows them.
             phase = rng.choice(self._phases)
@@ -301,10 +301,10 @@ class Restarts(Tactic):
 
     def steps(self) -> Iterator[Step]:
         history = self.history
-        chosen = [("restart", s.by) for s in history.fresh if self.chance(self._rates[s.role])]
-        if history.formed and self.chance(self._when_certified):
-            chosen += [("restart", me) for me in self.everyone if self.chance(0.7)]
-        if history.fresh and self.chance(self._early):
+        chosen = [("restart", s.by) for s in history.fresh if self.flip(self._rates[s.role])]
+        if history.formed and self.flip(self._when_certified):
+            chosen += [("restart", me) for me in self.everyone if self.flip(0.7)]
+        if history.fresh and self.flip(self._early):
             chosen.append(("early", self.rng.choice(self.everyone)))
         for kind, me in chosen:
             number = history.round + self.rng.choice((1, 1, 1, 2, 3))
@@ -323,15 +323,15 @@ class TwinsTactic(Tactic):
         super().__init__(rng, history, powers)
         rates = ((0.0, 0.0), (0.5, 0.0), (1.0, 0.0), (0.0, 0.3), (0.0, 1.0))
         self._per_view, self._per_round = rng.choice(rates)
-        self._cuts = powers.most_delay is None and self.chance(0.7)
+        self._cuts = powers.most_delay is None and self.flip(0.7)
 
     def steps(self) -> Iterator[Step]:
         history = self.history
         rate = max(self._per_view * bool(history.entered), self._per_round * bool(history.fresh))
-        if self.chance(rate):
-            yield from self.divided(history.round + 1)
+        if self.flip(rate):
+            yield from self.split_peers(history.round + 1)
 
-    def divided(self, number: int) -> Iterator[Step]:
+    def split_peers(self, number: int) -> Iterator[Step]:
         """Give the second copy new peers from a round on, and perhaps cut them off the rest."""
         me = self.powers.liars[0]
         sides = (me, *self.side(self.but(me)))

@@ -26,7 +26,7 @@ class TwoQuorums(Tactic):
     def __init__(self, rng: Random, history: History, powers: AdversaryPowers) -> None:
         super().__init__(rng, history, powers)
         self._apart: list[int] = []
-        self._has_twin = len(powers.liars) == 1 and self.chance(0.6)
+        self._has_twin = len(powers.liars) == 1 and self.flip(0.6)
         self._is_twin_apart = False
         self._turns = rng.choice((1, 1, 2, 3))
         self._votes = rng.choice(_ROUNDS_OF_VOTES)
@@ -38,7 +38,7 @@ class TwoQuorums(Tactic):
             self._apart = self._few([me for me in self.honest if me not in proposers], [])
             yield Step(history.round, "apart", tuple(self._apart))
             yield from self._cut() if self._has_twin else ()
-            if history.has_rules and self.chance(0.5):
+            if history.has_rules and self.flip(0.5):
                 yield drop(history.round, RETRANSMISSION, None, None)
         active = [me for me in self.honest if me not in self._apart]
         votes = [said for said in history.fresh if said.role == VOTE and said.by in active]
@@ -52,7 +52,7 @@ class TwoQuorums(Tactic):
         """Show the votes of this round to a few validators only, and then cut those off."""
         collectors = [said.to for said in votes if said.to is not None and said.to in active]
         self._apart = self._few(active, collectors[:1])
-        if self.chance(0.8):
+        if self.flip(0.8):
             for slot in dict.fromkeys(said.slot for said in votes):
                 yield drop(self.history.round, slot, None, self.but(*self._apart))
         yield from self._cut()

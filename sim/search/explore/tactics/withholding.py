@@ -27,7 +27,7 @@ class Omissions(Tactic):
         for said in self.history.fresh:
             word = said.message
             is_list = isinstance(word, Word) and Ellipsis in get_args(word.holds)
-            if is_list and said.by in self.powers.liars and word.value and self.chance(self._rate):
+            if is_list and said.by in self.powers.liars and word.value and self.flip(self._rate):
                 first = self.rng.choice(
                     (1, len(word.value) - 1, self.rng.randrange(len(word.value)))
                 )

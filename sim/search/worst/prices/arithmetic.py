@@ -170,7 +170,7 @@ class Market:
         sides = [sum(stakes[who] for who in side) for side in balanced(honest, stakes)]
         return max(sides) / sum(sides)
 
-    def bought(self, stake: float) -> tuple[list[int], float]:
+    def buy_members(self, stake: float) -> tuple[list[int], float]:
         """Return the smallest members that a stake buys, and the share that they really hold."""
         stakes = self._stakes
         least = self._least_stake

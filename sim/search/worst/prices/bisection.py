@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from sim.protocol.units import PPM
-from sim.search.worst.networks import AttackedNetwork, CalmNetwork
+from sim.search.worst.networks import AttackedNetwork, BaselineNetwork
 from sim.search.worst.plans import VICTIM
 from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.prices.attacks import Goal, KnownAttack, adapts
@@ -93,7 +93,7 @@ def _later(attack: dict[str, Any], epochs: int) -> dict[str, Any]:
 class Bisection:
     """Prices one goal on one network. An attack counts only if it succeeds under every seed."""
 
-    network: CalmNetwork
+    network: BaselineNetwork
     goal: Goal
     runs: AttackRuns
     seeds: int
@@ -117,14 +117,14 @@ class Bisection:
 
     def _offer(self, market: Market, stake: float) -> StakeOffer:
         if not self.is_open:
-            ids, share = market.bought(stake)
+            ids, share = market.buy_members(stake)
             return StakeOffer(share, len(ids), tuple(ids))
         if market.is_main:
             return StakeOffer(stake, market.identities(stake))
         seats = market.seats(stake, splits_evenly=self.goal.judged_as == "fork")
         return StakeOffer(stake, seats, is_seated=True)
 
-    def _attacked(self, attack: KnownAttack, offer: StakeOffer, seed: int) -> AttackedNetwork:
+    def _under_attack(self, attack: KnownAttack, offer: StakeOffer, seed: int) -> AttackedNetwork:
         """Return the network under an attack. Its victim is the largest validator."""
         network = self.network
         length = self.network.epoch_blocks
@@ -134,7 +134,7 @@ class Bisection:
         count = offer.identities
         if offer.ids:
             # The seed decides which validators have the smallest stakes.
-            offer = replace(offer, ids=tuple(market.bought(offer.stake)[0]))
+            offer = replace(offer, ids=tuple(market.buy_members(offer.stake)[0]))
         others = max(1, round(count / 4)) if attack.provokes and count > 1 else 0
         adversaries = [{"kind": "double_vote", "nodes": offer.nodes(0, others)}] if others else []
         for move in attack.moves:
@@ -151,7 +151,7 @@ class Bisection:
             # The attacker waits until its weight is in. Slowing needs too little weight for that.
             wait = 0 if self.goal.judged_as == "slow" else -(-PPM // 2 // join_ppm)
             adversaries = [_later(each, wait) for each in adversaries]
-        attacked = CalmNetwork.of({**network.plain, "seed": seed, "adversaries": adversaries})
+        attacked = BaselineNetwork.of({**network.plain, "seed": seed, "adversaries": adversaries})
         return AttackedNetwork(attacked.plain, attacked.calm, victim)
 
     def _job(self, attack: KnownAttack, attacked: AttackedNetwork) -> Job:
@@ -185,7 +185,7 @@ class Bisection:
         networks = []
         outcomes = []
         for number in range(self.seeds):
-            networks.append(self._attacked(attack, offer, (calm.seed + number) % 2**63))
+            networks.append(self._under_attack(attack, offer, (calm.seed + number) % 2**63))
             outcomes += self.runs.outcomes([self._job(attack, networks[-1])])
             if outcomes[-1].error:
                 raise AttackRunFailed(f"the attack `{attack.name}` failed: {outcomes[-1].error}")

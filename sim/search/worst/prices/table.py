@@ -13,7 +13,7 @@ from sim.answers.work import SearchProgress, Work, Workers
 from sim.record.folder.naming import folder_name
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
-from sim.search.worst.networks import CalmNetwork, full_network, loses_graph, small_network
+from sim.search.worst.networks import BaselineNetwork, full_network, loses_graph, small_network
 from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.prices.attacks import GOALS, Goal
 from sim.search.worst.prices.bisection import Bisection
@@ -109,11 +109,11 @@ def price_attacks(
     return pl.DataFrame(rows, schema=_SCHEMA)
 
 
-def _for_goal(network: CalmNetwork, goal: Goal) -> CalmNetwork:
+def _for_goal(network: BaselineNetwork, goal: Goal) -> BaselineNetwork:
     if not goal.needs_downtime_slashing or network.calm.ledger.min_signed_ppm:
         return network
     ledger = {**network.plain.get("ledger", {}), "min_signed": MIN_SIGNED}
-    return CalmNetwork.of({**network.plain, "ledger": ledger})
+    return BaselineNetwork.of({**network.plain, "ledger": ledger})
 
 
 def _row(bisection: Bisection, market: Market) -> dict[str, Any]:

@@ -77,7 +77,7 @@ class WaitRuns(JobJournal[WaitJob, UserWaits]):
         return [self.results[key] for key in keys]
 
 
-def piloted(
+def run_pilot(
     network: LoadedNetwork, runs: WaitRuns, seed: int, goal: str
 ) -> tuple[LoadedNetwork, int]:
     """Return a network and the duration of its runs, as a calm run suggests them.
@@ -130,7 +130,7 @@ class SlowdownBench:
             return WaitJob(scenario=scenario, rounds=2 * _ROUNDS)
         return WaitJob(scenario=scenario, has_tables=True)
 
-    def _limited(self, rules: Rules | None, seed: int) -> WaitJob:
+    def _limited_job(self, rules: Rules | None, seed: int) -> WaitJob:
         times = _SEARCH_EVENTS if self._is_quick else _CONFIRM_EVENTS
         return replace(self._job(rules, seed), events=times * self.calm[seed].events)
 
@@ -143,7 +143,7 @@ class SlowdownBench:
 
     def under_all(self, rules: Rules | None) -> list[UserWaits]:
         """Return the runs of some rules, or of a crash for None, under each seed."""
-        return self._waits([self._limited(rules, seed) for seed in self.seeds])
+        return self._waits([self._limited_job(rules, seed) for seed in self.seeds])
 
     def slowdown(self, rules: Rules | None) -> float:
         """Return the mean wait under all seeds, as a multiple of that in the calm runs."""
@@ -157,7 +157,7 @@ class SlowdownBench:
         attackers have had their turns to lead.
         """
         calm = self.calm[seed]
-        jobs = [self._limited(rules, seed) for rules in attacks]
+        jobs = [self._limited_job(rules, seed) for rules in attacks]
         # An attack on a leader's duties shows only within a view timer of the attacker's turn.
         led_ns = max(calm.led_ns[:2], default=0) + self.network.timer_ns
         look = max(LOOKS // _EARLY, LOOKS * led_ns // self.duration_ns)
@@ -193,7 +193,7 @@ class SlowdownBench:
 
         seed = max(self.seeds, key=look_before_leading)
         calm = self.calm[seed]
-        (run,) = self._waits([self._limited(rules, seed)])
+        (run,) = self._waits([self._limited_job(rules, seed)])
         look = min(look_before_leading(seed), len(calm.committed) - 1, len(run.committed) - 1)
         return run.service_ns[look] < _service_ns(calm, look, least)
 

@@ -33,7 +33,7 @@ _SINGLES = 0.5
 """The share of the trials up to which single rules are tried, unless their number is smaller."""
 _REFINED = 0.7
 _FOLLOWED = 0.85
-_PATIENCE = 3
+_MOST_IDLE_BATCHES = 3
 """The search ends after so many batches of mutations in a row have found nothing better."""
 _SAME = 0.93
 """An attack is as good as another if it does this share of the other's harm."""
@@ -89,7 +89,7 @@ class Climb:
         for _ in range(2):
             leaders = [each.rules for each in self.leaders()[:BATCH]]
             self._try(_in_turn(self.moves.neighbours(rules)[:4] for rules in leaders), _REFINED)
-        best = [each.rules for each in self._ranked()[:2]]
+        best = [each.rules for each in self._ranking()[:2]]
         self._try(_in_turn(map(self.moves.neighbours, best)), _REFINED)
         self._try(self._splits(), _FOLLOWED)
         leaders = [each.rules for each in self.leaders()[:3]]
@@ -99,7 +99,7 @@ class Climb:
 
     def _splits(self) -> list[Rules]:
         """Return the attacks in phases that begin with the kind whose loss does the most harm."""
-        for each in self._ranked():
+        for each in self._ranking():
             kind = each.kind
             is_withheld = kind.action == "drop" and kind.is_sent and kind.reach == "all"
             if is_withheld and kind.message not in (None, TRANSACTIONS, *CARRIED):
@@ -108,18 +108,20 @@ class Climb:
 
     def _mutate(self) -> None:
         idle = 0
-        while idle < _PATIENCE and len(self.tried) < self._trials:
+        while idle < _MOST_IDLE_BATCHES and len(self.tried) < self._trials:
             before = self._best()
-            parents = [each.rules for each in self._ranked()[:BATCH]]
-            if parents and self._ranked()[0].is_stalled:
+            parents = [each.rules for each in self._ranking()[:BATCH]]
+            if parents and self._ranking()[0].is_stalled:
                 return
             batch = []
             for _ in range(BATCH):
                 if parents:
                     rank = min(int(self._random.expovariate(0.5)), len(parents) - 1)
-                    batch.append(self.moves.mutated(parents[rank], parents, self._random))
+                    batch.append(self.moves.mutate_rules(parents[rank], parents, self._random))
                 else:
-                    batch.append((self.moves.drawn(self._random), self.moves.drawn(self._random)))
+                    batch.append(
+                        (self.moves.draw_rule(self._random), self.moves.draw_rule(self._random))
+                    )
             self._try(batch, 1.0, least=min(1.0, max(VISIBLE, (before - 1) / 4)))
             idle = 0 if _SAME * self._best() > before else idle + 1
 
@@ -132,14 +134,14 @@ class Climb:
         fresh = [rules for rules in dict.fromkeys(attacks) if rules not in self.tried][:room]
         for first in range(0, len(fresh), BATCH):
             self._status(f"tried {len(self.tried)} of {self._trials} attacks made of rules")
-            found = self._scored(fresh[first : first + BATCH], self._bench.seeds[0], least)
-            checked = self._checked(self._promising(found))
+            found = self._score_attacks(fresh[first : first + BATCH], self._bench.seeds[0], least)
+            checked = self._cross_check(self._promising(found))
             self.tried |= {each.rules: replace(each, slowdown=0.0) for each in found}
             self.tried |= {each.rules: each for each in checked}
 
     def _promising(self, found: list[ScoredAttack]) -> list[ScoredAttack]:
         """Return the attacks that beat the known ones and each other, under the first seed."""
-        records = {each.kind: each.first_slowdown for each in self._ranked()}
+        records = {each.kind: each.first_slowdown for each in self._ranking()}
         better: dict[Kind, ScoredAttack] = {}
         for each in found:
             if each.slowdown >= max(HARMFUL, _CLEARLY * records.get(each.kind, 0.0)):
@@ -147,7 +149,7 @@ class Climb:
                 better[each.kind] = each
         return [each for each in better.values() if _is_new(each.kind, records)]
 
-    def _scored(
+    def _score_attacks(
         self, attacks: list[Rules], seed: int, least: float = VISIBLE
     ) -> list[ScoredAttack]:
         """Return what some attacks do under one seed."""
@@ -162,16 +164,16 @@ class Climb:
             found.append(ScoredAttack(rules, slowdown, kind, is_stalled))
         return found
 
-    def _checked(self, found: list[ScoredAttack]) -> list[ScoredAttack]:
+    def _cross_check(self, found: list[ScoredAttack]) -> list[ScoredAttack]:
         """Return the lower result of two seeds that agree, or else the middle one of three.
 
         An attack that owes its harm to a lucky draw of leaders would hide better ones of its kind.
         """
         _, second, third = self._bench.seeds
-        again = self._scored([each.rules for each in found], second)
+        again = self._score_attacks([each.rules for each in found], second)
         results = [sorted(pair, key=_slowdown) for pair in zip(found, again, strict=True)]
         doubtful = [pair for pair in results if pair[0].slowdown < _AGREE * pair[1].slowdown]
-        deciding = self._scored([pair[0].rules for pair in doubtful], third)
+        deciding = self._score_attacks([pair[0].rules for pair in doubtful], third)
         for pair, last in zip(doubtful, deciding, strict=True):
             pair.append(last)
         return [
@@ -179,7 +181,7 @@ class Climb:
             for first, runs in zip(found, results, strict=True)
         ]
 
-    def _ranked(self) -> list[ScoredAttack]:
+    def _ranking(self) -> list[ScoredAttack]:
         """Return the best harmful attack of each kind, the worst first. Simpler ones win ties."""
         harmful = [each for each in self.tried.values() if each.slowdown >= HARMFUL]
         best: dict[Kind, ScoredAttack] = {}
@@ -189,20 +191,20 @@ class Climb:
 
     def leaders(self) -> list[ScoredAttack]:
         """Return the best attack of each kind that is new, with the most different ones first."""
-        ranked = self._ranked()
+        ranked = self._ranking()
         slowdowns = {each.kind: each.slowdown for each in ranked}
         families: dict[object, list[ScoredAttack]] = {}
         for each in (each for each in ranked if _is_new(each.kind, slowdowns)):
             families.setdefault((*each.kind[:3], each.kind.is_sent), []).append(each)
         return [each for turn in zip_longest(*families.values()) for each in turn if each]
 
-    def shrunk(self, rules: Rules) -> Rules:
+    def shrink_rules(self, rules: Rules) -> Rules:
         """Return an attack without the rules and conditions that it does as well without."""
         with suppress(OutOfTime):
             for plainer in simpler(rules):
                 harm = self._bench.slowdown(rules) - 1
                 if self._bench.slowdown(plainer) - 1 >= _SAME * harm:
-                    return self.shrunk(plainer)
+                    return self.shrink_rules(plainer)
         return rules
 
 

@@ -98,7 +98,7 @@ class Slowdown:
             f"stake make honest users wait {rounded(self.slowdown, 2)} times as long."
         )
 
-    def saved(self, file: Path) -> Slowdown:
+    def save_scenario(self, file: Path) -> Slowdown:
         """Write the scenario with words for its readers, and return the attack with its file."""
         title = f"An attack made of rules, with {self.stake_text} of the stake"
         question = f"Do honest users wait longer? {self.sentences()}"[:_LONGEST_QUESTION]

@@ -57,7 +57,7 @@ class Moves:
     def _late(self, kind: str | None, timers: float, **more: Any) -> MessageRule:
         return MessageRule(action="delay", message=kind, amount_ns=self._time_ns(timers), **more)
 
-    def _sent(self) -> list[str]:
+    def _sent_kinds(self) -> list[str]:
         """Return the kinds that attackers send to peers. Batches and relays come first."""
         is_relayed = self._bench.network.calm.consensus.dissemination.kind != "star"
         seen = [kind for kind in self._bench.sent if kind != kinds.TRANSACTIONS]
@@ -66,7 +66,7 @@ class Moves:
 
     def singles(self) -> list[Rules]:
         """Return each kind of traffic under each simple rule, the most promising rules first."""
-        sent = [kind for kind in self._sent() if kind in self._bench.usually_sent]
+        sent = [kind for kind in self._sent_kinds() if kind in self._bench.usually_sent]
         # Silence comes first, so that even a short search finds the harm of a crash.
         rules = [MessageRule(action="drop", message=kind) for kind in (None, *sent)]
         rules += [self._late(kind, timers) for timers in _TIMERS[:2] for kind in sent]
@@ -142,7 +142,7 @@ class Moves:
         Kinds that only troubled runs have shown come first.
         """
         own = {rule.message for rule in rules}
-        sent = [kind for kind in reversed(self._sent()) if kind not in own]
+        sent = [kind for kind in reversed(self._sent_kinds()) if kind not in own]
         if any(rule.message is None and rule.source is None for rule in rules):
             # An attacker that stays visible in one kind of message may keep its turns as a leader.
             return [(MessageRule(action="pass", message=kind), *rules) for kind in sent]
@@ -178,19 +178,19 @@ class Moves:
         sets = [peers for peers in self._sets if not peers.distinct][:2]
         return [(self._late(kind, _TIMERS[2], target=peers), *hindrances) for peers in sets]
 
-    def mutated(self, rules: Rules, others: Sequence[Rules], draw: random.Random) -> Rules:
+    def mutate_rules(self, rules: Rules, others: Sequence[Rules], draw: random.Random) -> Rules:
         """Return an attack with a changed or a new rule, or with one from the `others`."""
         way = draw.random()
         if len(rules) >= MOST_RULES or way < 0.4:
             return draw.choice(self.neighbours(rules) or [rules])
-        rule = draw.choice(draw.choice(others)) if way < 0.6 else self.drawn(draw)
+        rule = draw.choice(draw.choice(others)) if way < 0.6 else self.draw_rule(draw)
         return tuple(dict.fromkeys((rule, *rules)))
 
-    def drawn(self, draw: random.Random) -> MessageRule:
+    def draw_rule(self, draw: random.Random) -> MessageRule:
         """Return a random rule about a kind of traffic that some run has shown."""
         is_sent = not self._bench.received or draw.random() < 0.7
         kind = draw.choice(
-            (self._sent() or [kinds.CONSENSUS]) if is_sent else [*self._bench.received]
+            (self._sent_kinds() or [kinds.CONSENSUS]) if is_sent else [*self._bench.received]
         )
         source = None if is_sent else EVERYBODY
         rules = [MessageRule(action="drop", message=kind, source=source)] * 2

@@ -169,7 +169,7 @@ def _cell(search: RuleSearch, network: LoadedNetwork, trials: int, file: Path) -
     }
     file.unlink(missing_ok=True)
     if search.found:
-        worst = search.found[0].saved(file)
+        worst = search.found[0].save_scenario(file)
         row |= {"slowdown": worst.slowdown, "how": worst.sentences()}
         row["scenario"] = file.read_text(encoding="utf-8")
     return row

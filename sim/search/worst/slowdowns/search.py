@@ -20,7 +20,7 @@ from sim.attacks.message_rules import MessageRules
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
 from sim.search.worst.halting import halting_gap_ns
-from sim.search.worst.slowdowns.bench import SlowdownBench, WaitRuns, piloted
+from sim.search.worst.slowdowns.bench import SlowdownBench, WaitRuns, run_pilot
 from sim.search.worst.slowdowns.climb import HARMFUL, VISIBLE, Climb
 from sim.search.worst.slowdowns.finding import Slowdown
 from sim.search.worst.slowdowns.moves import Moves
@@ -133,9 +133,9 @@ class RuleSearch:
                 count = (too_few + enough) // 2
                 self.runs.work.status(f"trying the best rules with {plural(count, 'attacker')}")
                 network = with_attackers(scenario, count)
-                network, run_ns = piloted(network, self.runs, self._first(network), self._goal)
+                network, run_ns = run_pilot(network, self.runs, self._first(network), self._goal)
                 bench = self.confirming(network, self._lengthened_ns(network, run_ns))
-                found = self._measured(rules, bench, best.deeds)
+                found = self._measure_attack(rules, bench, best.deeds)
                 if found is not None and found.reached:
                     self._keep(found, rules)
                     enough = count
@@ -163,7 +163,7 @@ class RuleSearch:
                 duration_ns = scenario.duration_ns
                 if not attack.start_ns and attack.end_ns is None and attack.when is None:
                     # A stall grows with the run, so it is as long as those of the search.
-                    _, duration_ns = piloted(network, self.runs, self._first(network), self._goal)
+                    _, duration_ns = run_pilot(network, self.runs, self._first(network), self._goal)
                 bench = self.confirming(network, duration_ns)
                 if not self._confirm(attack.rules, bench, f"follow the scenario's {name}"):
                     raise Unworkable("they did not reliably make honest users wait a tenth longer")
@@ -188,7 +188,7 @@ class RuleSearch:
         first = self._first(full)
         runs.deadline_s = time.time() + _CLIMBING * share_s
         copy = small_copy(full)
-        small, duration_ns = piloted(copy, runs, first, self._goal)
+        small, duration_ns = run_pilot(copy, runs, first, self._goal)
         bench = self._searching(small, duration_ns, first)
         climb = Climb(bench, trials, self._seed, runs.work.status)
         try:
@@ -203,7 +203,7 @@ class RuleSearch:
         if copy is full:
             full = small
         elif attacks:
-            full, duration_ns = piloted(full, runs, first, self._goal)
+            full, duration_ns = run_pilot(full, runs, first, self._goal)
         confirming_ns = self._lengthened_ns(full, duration_ns) if attacks else duration_ns
         enough = len(self.found) + most
         known: list[Rules] = []
@@ -218,7 +218,7 @@ class RuleSearch:
             known.append(rules)
             if full is not small:
                 tuning = SlowdownBench(full, duration_ns, [first], runs, is_quick=True)
-                rules = _tuned(rules, tuning, climb.moves)
+                rules = _tune_amounts(rules, tuning, climb.moves)
             self._confirm(rules, confirming, rules_text(rules))
         return full, confirming_ns
 
@@ -242,10 +242,10 @@ class RuleSearch:
 
         The climb judges by the wait in short runs, which does not show what makes a halt last.
         """
-        shrunk = climb.shrunk(rules)
+        shrunk = climb.shrink_rules(rules)
         if self._goal == "halt" and shrunk != rules:
             for each in (shrunk, rules):
-                found = self._measured(each, bench, rules_text(each))
+                found = self._measure_attack(each, bench, rules_text(each))
                 if found is not None and found.reached:
                     return each
         return shrunk
@@ -286,7 +286,7 @@ class RuleSearch:
 
     def _confirm(self, rules: Rules, bench: SlowdownBench, words: str) -> bool:
         """Return whether an attack does harm under every seed, and if so keep it with its words."""
-        if (found := self._measured(rules, bench, words)) is not None:
+        if (found := self._measure_attack(rules, bench, words)) is not None:
             self._keep(found, rules)
         return found is not None
 
@@ -299,7 +299,7 @@ class RuleSearch:
             self._successes.append((found, rules))
         self._say(found.sentences())
 
-    def _measured(self, rules: Rules, bench: SlowdownBench, words: str) -> Slowdown | None:
+    def _measure_attack(self, rules: Rules, bench: SlowdownBench, words: str) -> Slowdown | None:
         """Return what an attack costs honest users, or None unless it harms under every seed."""
         network = bench.network
         duration_ns = bench.duration_ns
@@ -388,7 +388,7 @@ def _mean(runs: Sequence[UserWaits], name: str) -> int:
     return round(fmean(getattr(run, name) for run in runs))
 
 
-def _tuned(rules: Rules, bench: SlowdownBench, moves: Moves) -> Rules:
+def _tune_amounts(rules: Rules, bench: SlowdownBench, moves: Moves) -> Rules:
     """Return an attack with the amounts, near its own, that do the most harm at full size."""
     with suppress(OutOfTime):
         for at in range(len(rules)):

@@ -83,7 +83,7 @@ class _WaitRun:
         self._job = job
         self.probe = Probe(job.scenario, rows=None if job.has_tables else NullRecorder())
         self._chain = self.probe.world.chain_rows
-        self._chain.first_commits.append(self._committed)
+        self._chain.first_commits.append(self._on_commit)
         waits = self.probe.world.victims.waits
         assert waits is not None
         self._waits = waits
@@ -97,7 +97,7 @@ class _WaitRun:
         self._service_ns: list[int] = []
         self._is_harmless = self.is_late = False
 
-    def _committed(self, block: Block, now_ns: int) -> None:
+    def _on_commit(self, block: Block, now_ns: int) -> None:
         self._proposers[block.proposer] += 1
         if block.proposer != self._proposer:
             self._proposer = block.proposer

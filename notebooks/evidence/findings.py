@@ -154,13 +154,13 @@ def _attackers_stake(probe: Probe) -> float:
 
 def _attackers_bits_per_s(probe: Probe) -> int:
     """Return the mean rate of the attackers' consensus messages, and of their agents' spam."""
-    world = probe.world
-    sent = sent_bits_per_s(world, world.resolved.validator_attacks)
-    if not world.resolved.agent_attacks:
+    replicate = probe.world
+    sent = sent_bits_per_s(replicate, replicate.resolved.validator_attacks)
+    if not replicate.resolved.agent_attacks:
         return sent
     offered = probe.tables("attack_traffic").filter(pl.col("outcome") == "offered")
     spam_bytes: int = offered.select(pl.col("bytes").sum()).collect().item()
-    return sent + 8 * spam_bytes * SECOND_NS // world.now_ns
+    return sent + 8 * spam_bytes * SECOND_NS // replicate.now_ns
 
 
 def _fingerprint(*, is_repaired: bool) -> Fingerprint:

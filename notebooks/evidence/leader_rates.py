@@ -62,26 +62,26 @@ class RateRun(NamedTuple):
 def small_copy(design: str, seed: int) -> Scenario:
     """Return a few validators of a design, with a light load and the pace of all of them."""
     full = full_network(load_scenario(design))
-    bits_per_s = full.calm.network.bandwidth_bits_per_s * VALIDATORS**2 // full.count**2
+    bits_per_s = full.baseline.network.bandwidth_bits_per_s * VALIDATORS**2 // full.count**2
     run = {"seed": seed, "duration": DURATION, "clients": _CLIENTS, "expect": _SAFETY}
     copy = load_scenario(small_network(full, VALIDATORS).plain | run)
     return copy.set({"network.bandwidth": f"{bits_per_s // 10**6} Mbit/s"})
 
 
-def _attacks_on(calm: Scenario) -> list[str]:
+def _attacks_on(baseline: Scenario) -> list[str]:
     """Where no leader is suspended, a mute one wastes two timers, and a late one less than one."""
-    return ["mute"] if calm.consensus.leader_reputation is None else ["mute", "late"]
+    return ["mute"] if baseline.consensus.leader_reputation is None else ["mute", "late"]
 
 
 def small_runs() -> list[RateRun]:
     runs = []
     for (title, design), seed in product(DESIGNS.items(), SEEDS):
-        calm = small_copy(design, seed)
-        runs.append(RateRun(title, "none", calm))
-        for attack, percent in product(_attacks_on(calm), STAKES_PERCENT):
-            identities = Market(calm).most_identities(percent / 100)
+        baseline = small_copy(design, seed)
+        runs.append(RateRun(title, "none", baseline))
+        for attack, percent in product(_attacks_on(baseline), STAKES_PERCENT):
+            identities = Market(baseline).most_identities(percent / 100)
             nodes = {"stake": f"{percent} %", "identities": identities}
-            attacked = calm.set({"adversaries": [{"kind": _KINDS[attack], "nodes": nodes}]})
+            attacked = baseline.set({"adversaries": [{"kind": _KINDS[attack], "nodes": nodes}]})
             runs.append(RateRun(title, attack, attacked))
     return runs
 
@@ -124,8 +124,8 @@ def measure_rates(run: RateRun) -> dict[str, Any]:
 
 def worst_rates(runs: pl.DataFrame) -> pl.DataFrame:
     """Return each figure's mean and range over the seeds, under the attack that is worse for it."""
-    calm = pl.col("blocks_per_s").filter(pl.col("attack") == "none").mean().over("design")
-    rates = runs.with_columns(block_rate=pl.col("blocks_per_s") / calm)
+    baseline = pl.col("blocks_per_s").filter(pl.col("attack") == "none").mean().over("design")
+    rates = runs.with_columns(block_rate=pl.col("blocks_per_s") / baseline)
     figures = rates.unpivot(
         list(_PANELS), index=["design", "stake", "attack"], variable_name="figure"
     )

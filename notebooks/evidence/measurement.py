@@ -99,8 +99,8 @@ def _store_outdated(names: set[str]) -> None:
         OUTDATED.unlink(missing_ok=True)
 
 
-def _git(*words: str) -> str:
-    return subprocess.check_output(["git", *words], cwd=ROOT, text=True).strip()
+def _git(*arguments: str) -> str:
+    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True).strip()
 
 
 def _commit() -> str:

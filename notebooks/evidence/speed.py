@@ -42,14 +42,14 @@ def _timed_scenarios() -> dict[str, sim.Scenario]:
     }
 
 
-def _time_command(folder: Path, *words: str, compiled: bool) -> dict[str, Any]:
+def _time_command(folder: Path, *arguments: str, compiled: bool) -> dict[str, Any]:
     """Run `creto-sim` as a user would, with a cache of machine code in `folder`."""
     settings = {name: text for name, text in os.environ.items() if name != "CRETO_SIM_COMPILED"}
     settings["NUMBA_CACHE_DIR"] = str(folder / "cache")
     if not compiled:
         settings["CRETO_SIM_COMPILED"] = "0"
     began_s = time.monotonic()
-    command = [sys.executable, "-m", "sim", *words]
+    command = [sys.executable, "-m", "sim", *arguments]
     child = subprocess.Popen(command, env=settings, stdout=subprocess.DEVNULL)
     _, status, used = os.wait4(child.pid, 0)
     child.returncode = os.waitstatus_to_exitcode(status)

@@ -63,9 +63,11 @@ def _scorecard(design: str, seed: int) -> pl.DataFrame:
     is_first = seed == SEEDS[0]
     left_out = [] if is_first else [f"--limit={key}={OFF}" for key in sorted(TIMED)]
     with tempfile.TemporaryDirectory() as out:
-        words = [sys.executable, "-m", "sim", "targets", design, f"--seed={seed}", *left_out]
+        arguments = [sys.executable, "-m", "sim", "targets", design, f"--seed={seed}", *left_out]
         began_s = time.perf_counter()
-        done = subprocess.run([*words, "--out", out, "--json"], capture_output=True, check=False)
+        done = subprocess.run(
+            [*arguments, "--out", out, "--json"], capture_output=True, check=False
+        )
         wall_s = round(time.perf_counter() - began_s)
         answer = json.loads(done.stdout)
         bill = sim.cost(f"{out}/{sim.load_scenario(design).name}/latest")

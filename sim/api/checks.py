@@ -239,9 +239,9 @@ class Replayed(Answer):
             for row in messages.head(self.rows).iter_rows(named=True)
         ]
         counts = messages.group_by("outcome").len().sort("outcome").rows()
-        words = ", ".join(f"{count:,} {outcome.replace('_', ' ')}" for outcome, count in counts)
+        text = ", ".join(f"{count:,} {outcome.replace('_', ' ')}" for outcome, count in counts)
         more = f", {len(rows):,} shown" if len(rows) < messages.height else ""
-        total = f"{plural(messages.height, 'message')} in the window: {words or 'none'}{more}"
+        total = f"{plural(messages.height, 'message')} in the window: {text or 'none'}{more}"
         heads = ("kind", "outcome", "sent (s)", "from", "to", "view", "bytes", "delay (ms)")
         return TextTable(heads, rows, 2, [total])
 

@@ -65,24 +65,24 @@ def resilience(
     if callable(progress) and not RESUMED.get():
         progress = Callbacks(progress=progress)
     left_out = ("faults", "adversaries", "sweep", "until", "shortened_from")
-    calm = load_scenario(scenario).set(dict.fromkeys(left_out), expect=[{"safety": "held"}])
+    baseline = load_scenario(scenario).set(dict.fromkeys(left_out), expect=[{"safety": "held"}])
     by = [by] if isinstance(by, str) else list(by)
-    folder = folder_name(calm.name)
+    folder = folder_name(baseline.name)
     with ExperimentWork(workers, progress, budget, problems) as work:  # type: ignore[arg-type]
-        found = Resilience.of(calm, by, largest)
+        found = Resilience.of(baseline, by, largest)
         begin = partial(work.begin, "resilience", by=by, largest=largest, simulate=simulate)
         if not simulate and out is None:
             return found
         if not simulate:
-            return work.finish(replace(found, path=begin(Path(out or "", folder), calm)))
-        swept = calm.with_sweep({"faults": list(found.losses().values())})
+            return work.finish(replace(found, path=begin(Path(out or "", folder), baseline)))
+        swept = baseline.with_sweep({"faults": list(found.losses().values())})
         try:
             below = Path("results" if out is None else out)
-            study = open_run(work.own_study(swept, below, lambda path: begin(path, calm)))
+            study = open_run(work.own_study(swept, below, lambda path: begin(path, baseline)))
         except OutOfTime:
             runs = [each.state == "complete" for each in open_run(work.path).results]
             work.say(f"{sum(runs)} of {len(swept.points()) * swept.replicates} runs have ended")
-            return work.finish_unanswered(f"{calm.name}: not all losses have been simulated")
+            return work.finish_unanswered(f"{baseline.name}: not all losses have been simulated")
         except SearchInterrupted:
             raise Interrupted(open_run(work.path)) from None
         if study.state != "complete":
@@ -92,6 +92,6 @@ def resilience(
         followed = work.starmap(lose_groups, found.jobs())
         if not work.is_complete:
             return work.finish_unanswered(
-                f"{calm.name}: not all losses have been followed to their end"
+                f"{baseline.name}: not all losses have been followed to their end"
             )
         return work.finish(found.with_results(study.results, work.path).with_survivals(followed))

@@ -49,7 +49,7 @@ _Options = ParamSpec("_Options")
 _Value = TypeVar("_Value")
 
 
-class VerdictWord(str):
+class VerdictText(str):
     """A verdict: `met`, `violated`, `missed`, `not tested` or `inconclusive`, with its evidence.
 
     It is a string, so `result.verdict == "met"` works.
@@ -134,11 +134,11 @@ class Result(Answer, Run):
         return load_scenario(stored_scenario(self))
 
     @property
-    def verdict(self) -> VerdictWord:
+    def verdict(self) -> VerdictText:
         """The verdict: a string such as `"met"`, whose `lines` give the evidence."""
-        word = VerdictWord(self._fresh.verdict.outcome if self._fresh else super().verdict)
-        word._result = self
-        return word
+        verdict = VerdictText(self._fresh.verdict.outcome if self._fresh else super().verdict)
+        verdict._result = self
+        return verdict
 
     @property
     def state(self) -> str:

@@ -22,6 +22,8 @@ from sim.escapes import command_line
 from sim.study.progress import SearchStatus, live_line
 
 if TYPE_CHECKING:
+    import polars as pl
+
     from sim.answers.answer import Answer
 
 
@@ -173,3 +175,9 @@ def _fitting(
         if end == len(columns) or full:
             yield draw(columns[begin:end])
             begin = end
+
+
+def print_frame(frame: pl.DataFrame, csv: bool) -> None:
+    from sim.analysis.frames import csv_text
+
+    print_data(csv_text(frame) if csv else frame.write_json() + "\n")

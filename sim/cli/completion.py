@@ -13,24 +13,22 @@ from sim.scenario.loading.library import FOLDER, files_of, shipped, short_name, 
 def scenario_names(incomplete: str) -> list[str]:
     """Return the names of the project's scenarios and of the shipped ones."""
     folders = [each for top in (FOLDER, shipped()) for each in (top, *subfolders(top))]
-    return _completions(
-        incomplete, (short_name(file) for each in folders for file in files_of(each))
-    )
+    return _complete(incomplete, (short_name(file) for each in folders for file in files_of(each)))
 
 
 def run_names(incomplete: str) -> list[str]:
     """Return the names of the scenarios that have stored runs."""
     folders = (each for each in RESULTS.glob("*") if any(each.glob("*/manifest.json")))
-    return _completions(incomplete, (each.name for each in folders))
+    return _complete(incomplete, (each.name for each in folders))
 
 
 def folder_names(incomplete: str) -> list[str]:
     """Return the names of the folders of scenarios."""
     folders = [*subfolders(FOLDER), *subfolders(shipped())]
-    return _completions(incomplete, map(short_name, folders))
+    return _complete(incomplete, map(short_name, folders))
 
 
-def _completions(incomplete: str, names: Iterable[str]) -> list[str]:
+def _complete(incomplete: str, names: Iterable[str]) -> list[str]:
     """Return the names that begin with a text, and the paths that do.
 
     The shell completes paths by itself, and better, but only if nothing is offered.

@@ -5,19 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from sim.cli.answers import print_answer, print_card, print_table, screen_for
+from sim.cli.answers import print_answer, print_card, print_frame, print_table, screen_for
 from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.options import Csv, RowsJson, RunFolder, Whole, run_argument
 from sim.cli.table_keys import TableKeys, advice_as_options, table_keys
-from sim.cli.terminal import print_data
 from sim.extras import require
-
-if TYPE_CHECKING:
-    import polars as pl
 
 app = typer.Typer()
 _PICTURES = (".png", ".svg", ".pdf")
@@ -101,7 +97,7 @@ def cost(
     if json and whole:
         print_answer(found, csv, json)
     elif csv or json:
-        _print_frame(found.frame() if isinstance(found, Bill) else found.frame(by.value), csv)
+        print_frame(found.frame() if isinstance(found, Bill) else found.frame(by.value), csv)
         for label, text in card.warnings:
             screen.out(f"{label}: {text}")
     else:
@@ -139,12 +135,6 @@ def machines(
     except LookupError as error:
         raise UsageError(f"--region {error.args[0]}") from None
     if csv or json:
-        _print_frame(frame, csv)
+        print_frame(frame, csv)
     else:
         print_table(screen, machine_table(frame), 1)
-
-
-def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
-    from sim.analysis.frames import csv_text
-
-    print_data(csv_text(frame) if csv else frame.write_json() + "\n")

@@ -15,14 +15,7 @@ import typer
 from sim.analysis.formatting import amount, plural
 from sim.cli import options
 from sim.cli.answers import answer
-from sim.cli.exit_codes import (
-    MET,
-    USAGE,
-    UsageError,
-    invocation,
-    print_error,
-    with_exit_code,
-)
+from sim.cli.exit_codes import MET, USAGE, UsageError, invocation, print_error, with_exit_code
 from sim.cli.scenarios import find, load
 from sim.cli.terminal import console
 from sim.escapes import command_line
@@ -63,38 +56,30 @@ Save = Annotated[
 _DEPLOYED = "One validator per process"
 
 
-def _deploy_option(metavar: str, text: str) -> Any:
+def _option(metavar: str, text: str) -> Any:
     return typer.Option(metavar=metavar, help=text, rich_help_panel=_DEPLOYED)
 
 
 Validator = Annotated[
     str | None,
-    _deploy_option(
-        "N", "Run only this validator, until SIGTERM or Ctrl-C. Give its number, or its host."
-    ),
+    _option("N", "Run only this validator, until SIGTERM or Ctrl-C. Give its number, or its host."),
 ]
 Peers = Annotated[
     Path | None,
-    _deploy_option(
+    _option(
         "FILE",
         "File with one line per validator: HOST or HOST:PORT. Default: all on loopback, with "
         "ports from 7000 on, and metrics from 9464 on.",
     ),
 ]
-Listen = Annotated[
-    str | None, _deploy_option("ADDRESS", "Listen on this IP address. Default: 127.0.0.1.")
-]
+Listen = Annotated[str | None, _option("ADDRESS", "Listen on this IP address. Default: 127.0.0.1.")]
 Data = Annotated[
     Path | None,
-    _deploy_option(
-        "DIR", "Folder for the validator's state and record. Default: validators/SCENARIO/N."
-    ),
+    _option("DIR", "Folder for the validator's state and record. Default: validators/SCENARIO/N."),
 ]
 Collect = Annotated[
     Path | None,
-    _deploy_option(
-        "DIR", "Turn the validators' records below this folder into a run, for `compare`."
-    ),
+    _option("DIR", "Turn the validators' records below this folder into a run, for `compare`."),
 ]
 Out = Annotated[
     Path | None, typer.Option(metavar="DIR", help="Folder for the results. Default: results.")

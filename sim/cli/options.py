@@ -201,7 +201,7 @@ def worker_arguments(
         "--time-limit": time_limit,
         "--attempts": None if attempts == ATTEMPTS else attempts,
     }
-    return [str(word) for pair in given.items() if pair[1] is not None for word in pair]
+    return [str(argument) for pair in given.items() if pair[1] is not None for argument in pair]
 
 
 RecoverFrom = Annotated[

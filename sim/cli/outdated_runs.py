@@ -52,11 +52,11 @@ def remark_on_run(run: Path, file: Path) -> str:
 def _overriding_options(command: Sequence[object]) -> list[tuple[str, str]]:
     """Return the name and the value of each option of a command that has changed its scenario."""
     found = []
-    words = map(str, command)
-    for word in words:
-        name, equals, value = word.partition("=")
+    arguments = map(str, command)
+    for argument in arguments:
+        name, equals, value = argument.partition("=")
         if name in _OVERRIDING:
-            found.append((name, value if equals else next(words, "")))
+            found.append((name, value if equals else next(arguments, "")))
     return sorted(found, key=lambda option: list(_OVERRIDING).index(option[0]))
 
 

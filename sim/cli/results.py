@@ -17,7 +17,7 @@ import sim
 from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import join, plural
 from sim.cli import options
-from sim.cli.answers import print_answer, print_card, print_table, screen_for
+from sim.cli.answers import print_answer, print_card, print_frame, print_table, screen_for
 from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import UsageError, print_error, with_exit_code
 from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_sentences
@@ -27,8 +27,6 @@ from sim.cli.stored_runs import run_folder
 from sim.cli.terminal import COLOURS, console, print_data, print_hanging
 
 if TYPE_CHECKING:
-    import polars as pl
-
     from sim.record.folder.runs import Run
     from sim.scenario.model import Scenario
 
@@ -252,9 +250,9 @@ def _show_folder(
     if whole:
         print_answer(found, csv, True)
     elif run is not None and (csv or json) and table != "resilience":
-        _print_frame(run.frame(table, metrics=metrics, empty=True), csv)
+        print_frame(run.frame(table, metrics=metrics, empty=True), csv)
     elif csv or json:
-        _print_frame(found.frame(table), csv)
+        print_frame(found.frame(table), csv)
     else:
         from sim.cli.shown import card_parts, run_parts
 
@@ -289,12 +287,6 @@ def _test_suspects(path: Path, *, test: bool, no_code: bool) -> None:
         places.add((0, 0))
     for place in sorted(places):
         run.diagnosis(*place, test=True, progress=print_error)
-
-
-def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
-    from sim.analysis.frames import csv_text
-
-    print_data(csv_text(frame) if csv else frame.write_json() + "\n")
 
 
 def print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
@@ -337,7 +329,7 @@ def compare(
         print_answer(found, csv, whole)
     elif json:
         print_card(screen, Card(title="", warnings=card.warnings))
-        _print_frame(found.frame(), csv)
+        print_frame(found.frame(), csv)
     else:
         # The card of a notebook has only the first differences.
         is_sweep = len(found.runs[1].settings) > 1

@@ -17,19 +17,8 @@ import sim
 from sim.cli import options
 from sim.cli.answers import answer, print_answer, screen_for
 from sim.cli.consent import NoCode, ask_for_consent
-from sim.cli.exit_codes import (
-    USAGE,
-    UsageError,
-    invocation,
-    print_error,
-    with_exit_code,
-)
-from sim.cli.results import (
-    print_glance,
-    print_points,
-    print_verdict,
-    supervision_line,
-)
+from sim.cli.exit_codes import USAGE, UsageError, invocation, print_error, with_exit_code
+from sim.cli.results import print_glance, print_points, print_verdict, supervision_line
 from sim.cli.scenarios import load, print_found, size_of
 from sim.escapes import command_line, printable
 from sim.study.progress import run_progress, study_progress
@@ -130,12 +119,12 @@ class _Output(NamedTuple):
     json: bool
     no_causes: bool
 
-    def end(self, result: sim.Result, words: Sequence[str] = ()) -> None:
+    def end(self, result: sim.Result, arguments: Sequence[str] = ()) -> None:
         """Print how to continue a run that ended early, its folder, and its data if asked for."""
         if result.state != "complete" and self.quiet:
-            print_error(f"{result.state}; {_resume_hint(result.path, words)}")
+            print_error(f"{result.state}; {_resume_hint(result.path, arguments)}")
         elif result.state != "complete":
-            self.screen.out(_resume_hint(result.path, words))
+            self.screen.out(_resume_hint(result.path, arguments))
         self.screen.out(result.path)
         if self.csv or self.json:
             print_answer(result, self.csv, self.json)
@@ -215,11 +204,11 @@ def _supervise(
     study: Callable[..., sim.Result],
     output: _Output,
     introduce: Callable[[Path], None],
-    words: Sequence[str],
+    arguments: Sequence[str],
 ) -> int:
     """Run `study(progress=, started=)`, print its results, and return its exit code.
 
-    `words` are the options that a later `resume` should repeat.
+    `arguments` are the options that a later `resume` should repeat.
     """
     from sim.analysis.results import is_single, readable_scenario
     from sim.study.workers import ExecutorLost
@@ -236,10 +225,10 @@ def _supervise(
         with nullcontext(False) if output.quiet else study_progress(screen) as status:
             run, code = _until_stopped(lambda: study(progress=status, started=on_start))
     except ExecutorLost as error:
-        remedy = f"; {_resume_hint(folders[0], words)}" if folders else ""
+        remedy = f"; {_resume_hint(folders[0], arguments)}" if folders else ""
         raise UsageError(f"{error}{remedy}") from None
     if output.quiet:
-        output.end(run, words)
+        output.end(run, arguments)
         return code
     texts = (text for result in run.results for text in result.evidence)
     if own := next((text for text in texts if "AuthorError: " in text), None):
@@ -254,7 +243,7 @@ def _supervise(
         print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
         screen.out(f"not finished: {run.manifest['error']}")
-    output.end(run, words)
+    output.end(run, arguments)
     return code
 
 
@@ -283,5 +272,5 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
     screen.print(Panel(Group(*body), title=title, title_align="left", box=ROUNDED, padding=(0, 1)))
 
 
-def _resume_hint(path: Path, words: Sequence[str]) -> str:
-    return f"to continue: {command_line('resume', path, *words)}"
+def _resume_hint(path: Path, arguments: Sequence[str]) -> str:
+    return f"to continue: {command_line('resume', path, *arguments)}"

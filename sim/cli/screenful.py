@@ -22,14 +22,14 @@ class OutputPart:
     Attributes:
         show: Prints it with a number of its optional items.
         items: The number of optional items. A part without any is always printed whole.
-        words: Names a number of items that were left out.
+        label: Names a number of items that were left out.
         rank: Parts with a lower rank get room first.
         least: The number of items that are printed even without room.
     """
 
     show: Callable[[int], None]
     items: int = 0
-    words: Callable[[int], str] = str
+    label: Callable[[int], str] = str
     rank: int = 0
     least: int = 0
 
@@ -80,6 +80,6 @@ def _fitting(screen: Console, parts: Sequence[OutputPart]) -> list[int]:
 
 def _print_left_out(screen: Console, parts: Sequence[OutputPart], counts: Sequence[int]) -> None:
     pairs = zip(parts, counts, strict=True)
-    if left := [part.words(part.items - count) for part, count in pairs if count < part.items]:
+    if left := [part.label(part.items - count) for part, count in pairs if count < part.items]:
         listed = join(", ".join(left[:-1]), left[-1], by=" and ")
         print_hanging(screen, "", f"Add --all to see {listed}.", "dim")

@@ -101,10 +101,10 @@ def _headline_parts(screen: Console, run: Run) -> Iterator[OutputPart]:
     figures = [line for line in lines if line[0] != EVIDENCE]
     explanations = [line for line in lines if line[0] == EVIDENCE]
     brief = [(k, text.partition("\n")[0] if k in GROUPS else text) for k, text in figures]
-    words = "the outcomes of requests"
+    phrase = "the outcomes of requests"
     if not is_single(run):
         brief = [line for line in figures if line[0] in _WARNINGS]
-        words = "the figures of replicate 0"
+        phrase = "the figures of replicate 0"
 
     def show(is_whole: int) -> None:
         shown = figures if is_whole else brief
@@ -121,7 +121,7 @@ def _headline_parts(screen: Console, run: Run) -> Iterator[OutputPart]:
         if is_shown:
             print_hanging(screen, "", directory)
 
-    yield OutputPart(show, int(brief != figures), lambda _: words, _FIGURES)
+    yield OutputPart(show, int(brief != figures), lambda _: phrase, _FIGURES)
     rank = _EXPLANATIONS if is_single(run) else _REST
     yield OutputPart(
         show_explanations,

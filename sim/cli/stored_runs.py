@@ -74,8 +74,8 @@ def _scenario_names(given: Path, file: Path | None) -> list[str]:
     from sim.scenario.loading.load import name_in
 
     # The file of a scenario may be gone, or have another name than the scenario.
-    is_word = len(given.parts) == 1 and not os.path.lexists(given)
-    names = [given.name] if is_word else []
+    is_bare_name = len(given.parts) == 1 and not os.path.lexists(given)
+    names = [given.name] if is_bare_name else []
     with suppress(OSError):
         return names if file is None else [name_in(file), *names]
     return names

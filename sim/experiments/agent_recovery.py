@@ -31,8 +31,8 @@ class AgentExposure:
     """The gateways on which the agents of a scenario depend at its start."""
 
     def __init__(self, scenario: Scenario) -> None:
-        self._chance = Chance(scenario.seed, 0)
-        self._model, network = agent_model_inputs(scenario, self._chance)
+        self._streams = Chance(scenario.seed, 0)
+        self._model, network = agent_model_inputs(scenario, self._streams)
         self._neighbours = Neighbours(self._model, network.median_ns.tolist())
 
     def cut_off(self, lost: frozenset[int]) -> Counter[int]:
@@ -70,7 +70,7 @@ class AgentExposure:
         cut_off = self.cut_off(lost)
         if rules is None or not cut_off:
             return None
-        stream = self._chance.stream("recovery/agents")
+        stream = self._streams.stream("recovery/agents")
         times = []
         for region, agents in cut_off.items():
             groups = self._neighbours.refuges[region]

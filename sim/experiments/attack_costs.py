@@ -54,15 +54,15 @@ def _measure(scenario: Scenario) -> pl.DataFrame:
     once = replace(scenario, replicates=1, until=None)
     both = once, replace(once, adversaries=(), expect=(Safety(safety="held"),))
     with tempfile.TemporaryDirectory() as out:
-        attacked, calm = (RunData(open_run(run(each, out).path), each) for each in both)
+        attacked, baseline = (RunData(open_run(run(each, out).path), each) for each in both)
         row = attack_table({scenario.name: attacked})
-        more = {"seed": once.seed, **_shares(attacked), **_paces(attacked, calm)}
+        more = {"seed": once.seed, **_shares(attacked), **_paces(attacked, baseline)}
         bounds = [name for name, value in more.items() if isinstance(value, AtLeast)]
         bounds = [*row["lower_bounds"].drop_nulls(), *bounds]
         return row.drop("lower_bounds").with_columns(
             pl.DataFrame([more]),
             served_percent=_served_percent(attacked),
-            calm_served_percent=_served_percent(calm),
+            calm_served_percent=_served_percent(baseline),
             lower_bounds=pl.lit(" ".join(bounds) or None, pl.String),
         )
 
@@ -90,14 +90,14 @@ def _shares(data: RunData) -> dict[str, float]:
     }
 
 
-def _paces(attacked: RunData, calm: RunData) -> dict[str, float]:
+def _paces(attacked: RunData, baseline: RunData) -> dict[str, float]:
     """Return the rate of blocks and the longest wait for one while the attacks were active."""
     spans = [s for each in disturbances(attacked) if each.group == "attacks" for s in each.spans]
     if not spans:
         raise ValueError(f"{attacked.scenario.name}: no attack took place during the run")
     start_ns, end_ns = min(at for at, _ in spans), max(until for _, until in spans)
     found = {}
-    for prefix, data in (("", attacked), ("calm_", calm)):
+    for prefix, data in (("", attacked), ("calm_", baseline)):
         times = [at for at in commits_ns(data.table) if start_ns <= at < end_ns]
         gaps = np.diff([start_ns, *times, end_ns])
         is_open = end_ns >= data.scenario.duration_ns and gaps.argmax() == len(times)

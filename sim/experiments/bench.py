@@ -263,10 +263,10 @@ def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
     from sim.world.agents.kernels.bare_loop import bare_cell, bare_state
     from sim.world.agents.model import AgentModel
 
-    chance = Chance(1, 0)
+    streams = Chance(1, 0)
     state = bare_state()
     cells = itertools.count()
-    model = AgentModel(*agent_model_inputs(_with_agents(MAIN_AGENTS), chance), chance)
+    model = AgentModel(*agent_model_inputs(_with_agents(MAIN_AGENTS), streams), streams)
     _drive(model, 0, WARM_UP_S)
 
     def bare_second() -> None:
@@ -322,8 +322,8 @@ def _agents(
     make: type[AgentModel | Reference], agents: int, seconds: int, warm_up_s: int
 ) -> AgentModelSpeed:
     """Measure an agent model alone. Pending transactions are committed twice per second."""
-    chance = Chance(1, 0)
-    model = make(*agent_model_inputs(_with_agents(agents), chance), chance)
+    streams = Chance(1, 0)
+    model = make(*agent_model_inputs(_with_agents(agents), streams), streams)
     _drive(model, 0, warm_up_s)
     before = model.counters()
     with rare_collections():

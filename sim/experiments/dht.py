@@ -24,11 +24,7 @@ from sim.experiments.base import Starmap
 from sim.experiments.bench import isolated, main_job
 from sim.settings.fields import duration
 from sim.settings.quantities import QuantityError
-from sim.world.agents.draws import (
-    weibull_mean_ns,
-    weibull_residual_table,
-    weibull_table,
-)
+from sim.world.agents.draws import weibull_mean_ns, weibull_residual_table, weibull_table
 from sim.world.agents.settings import WeibullSessions
 from sim.world.chance import Chance, interpolate_array
 from sim.world.kernels.shared import records
@@ -117,7 +113,7 @@ def network() -> NetworkTables:
     return build_tables(regions())
 
 
-def build_dht(count: int, chance: Chance, wires: NetworkTables, **settings: Any) -> Bundle:
+def build_dht(count: int, streams: Chance, wires: NetworkTables, **settings: Any) -> Bundle:
     """Build a DHT of `count` agents."""
     host = np.arange(HOSTS)
     rounds, site = np.divmod(host, len(regions()))
@@ -125,10 +121,10 @@ def build_dht(count: int, chance: Chance, wires: NetworkTables, **settings: Any)
     member = np.arange(count)
     far = member * 7919 % 1000 < FAR_PERMILLE
     members = agents(member % HOSTS, np.where(far, FAR_ACCESS_NS, NEAR_ACCESS_NS))
-    return build(RoutingParameters(**settings), members, site, wires, chance, host_zone=zone)
+    return build(RoutingParameters(**settings), members, site, wires, streams, host_zone=zone)
 
 
-def ask(bundle: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: int = 0) -> Any:
+def ask(dht: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: int = 0) -> Any:
     """Run one DHT lookup for each key, and return the results as LOOKUP records."""
     # Kernels compile when they are first imported, which `--help` should not wait for.
     from sim.world.routing.kernels.lookups import route_many
@@ -137,7 +133,7 @@ def ask(bundle: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns:
     out = records(np.zeros(count, dtype=LOOKUP))
     if homes is None:
         homes = np.full(count, NOWHERE)
-    route_many(bundle, sources, keys, homes, t_ns, 0, out)
+    route_many(dht, sources, keys, homes, t_ns, 0, out)
     return out
 
 
@@ -178,19 +174,19 @@ def _cost(count: int, style: int, plan: StudySize) -> dict[str, int]:
     lookups = min(plan.lookups, COST_LOOKUPS[style])
     begun = time.process_time_ns()
     settings = {"style": style, "k": COST_K[style], "proximity": False, **plan.routing}
-    bundle = build_dht(count, Chance(plan.seed, 0), network(), **settings)
+    dht = build_dht(count, Chance(plan.seed, 0), network(), **settings)
     built_ns = time.process_time_ns() - begun
     rng = np.random.default_rng(plan.seed)
     sources = rng.integers(0, count, lookups)
     targets = rng.integers(0, count, lookups)
-    keys = bundle.node["ident"][targets].copy()
-    ask(bundle, sources[:100], keys[:100])
+    keys = dht.node["ident"][targets].copy()
+    ask(dht, sources[:100], keys[:100])
     cpu_ns = []
     for _ in range(5):
         begun = time.process_time_ns()
-        out = ask(bundle, sources, keys)
+        out = ask(dht, sources, keys)
         cpu_ns.append(time.process_time_ns() - begun)
-    arrays = [value for value in bundle if isinstance(value, np.ndarray)]
+    arrays = [value for value in dht if isinstance(value, np.ndarray)]
     return {
         "nodes": count,
         "style": style,
@@ -216,11 +212,11 @@ def depth(plan: StudySize) -> pl.DataFrame:
         n = 1 << bits
         ids = np.arange(n, dtype=np.uint64) << np.uint64(64 - bits)
         members = agents(np.zeros(n), np.zeros(n))
-        chance = Chance(plan.seed, replicate)
-        bundle = build(RoutingParameters(k=k), members, [0], wires, chance, ids=ids)
-        rng = chance.stream(f"dht/{bits}")
-        keys = bundle.node["ident"][rng.integers(0, n, plan.lookups)].copy()
-        out = ask(bundle, rng.integers(0, n, plan.lookups), keys)
+        streams = Chance(plan.seed, replicate)
+        dht = build(RoutingParameters(k=k), members, [0], wires, streams, ids=ids)
+        rng = streams.stream(f"dht/{bits}")
+        keys = dht.node["ident"][rng.integers(0, n, plan.lookups)].copy()
+        out = ask(dht, rng.integers(0, n, plan.lookups), keys)
         expected = round(mean_hops(bits, k) * 10**6)
         rows.append({"bits": bits, "k": k, "replicate": replicate, **counts(out)})
         rows[-1]["expected_micro"] = expected
@@ -239,19 +235,19 @@ def hierarchy(plan: StudySize) -> pl.DataFrame:
     rows = []
     wires = network()
     for replicate in range(plan.first, plan.replicates):
-        chance = Chance(plan.seed, replicate)
+        streams = Chance(plan.seed, replicate)
         kinds = (routing.KADEMLIA, routing.HIERARCHICAL)
-        worlds = [build_dht(plan.nodes, chance, wires, kind=kind, **plan.routing) for kind in kinds]
-        region = worlds[0].node["region"].astype(np.int64)
+        dhts = [build_dht(plan.nodes, streams, wires, kind=kind, **plan.routing) for kind in kinds]
+        region = dhts[0].node["region"].astype(np.int64)
         for percent in OWN_REGION_PERCENT:
-            rng = chance.stream("dht/hierarchy")
+            rng = streams.stream("dht/hierarchy")
             sources = rng.integers(0, plan.nodes, plan.lookups)
             targets = rng.integers(0, plan.nodes, plan.lookups)
             near = rng.random(plan.lookups) * 100 < percent
             targets[near] = _same_region(rng, region, sources[near])
             own = region[sources] == region[targets]
-            for kind, bundle in zip(kinds, worlds, strict=True):
-                out = ask(bundle, sources, bundle.node["ident"][targets].copy(), region[targets])
+            for kind, dht in zip(kinds, dhts, strict=True):
+                out = ask(dht, sources, dht.node["ident"][targets].copy(), region[targets])
                 rows.append(
                     {
                         "own_percent": percent,
@@ -284,20 +280,18 @@ def churn(plan: StudySize) -> pl.DataFrame:
     rows = []
     wires = network()
     for replicate, style, paths in product(range(plan.first, plan.replicates), WAYS, PATHS):
-        chance = Chance(plan.seed, replicate)
+        streams = Chance(plan.seed, replicate)
         settings = {"style": style, "disjoint_paths": paths, **plan.routing}
-        bundle = equilibrium(
-            build_dht(plan.nodes, chance, wires, **settings), chance, plan.sessions
-        )
-        rng = chance.stream("dht/churn")
-        alive = np.flatnonzero(bundle.node["up"])
+        dht = equilibrium(build_dht(plan.nodes, streams, wires, **settings), streams, plan.sessions)
+        rng = streams.stream("dht/churn")
+        alive = np.flatnonzero(dht.node["up"])
         sources = rng.choice(alive, plan.lookups)
         keys = random_keys(rng, plan.lookups)
         for refresh_min in REFRESH_MINUTES:
-            bundle.constants["refresh_ns"] = refresh_min * MINUTE_NS
-            bundle.tally[:] = 0
-            out = ask(bundle, sources, keys)
-            state = declare(bundle)
+            dht.constants["refresh_ns"] = refresh_min * MINUTE_NS
+            dht.tally[:] = 0
+            out = ask(dht, sources, keys)
+            state = declare(dht)
             rows.append(
                 {
                     "style": style,
@@ -313,7 +307,7 @@ def churn(plan: StudySize) -> pl.DataFrame:
     return pl.DataFrame(rows)
 
 
-def equilibrium(bundle: Bundle, chance: Chance, sessions: WeibullSessions = KAD) -> Bundle:
+def equilibrium(dht: Bundle, streams: Chance, sessions: WeibullSessions = KAD) -> Bundle:
     """Put all nodes into the steady state of an alternating renewal process.
 
     A node is up with the probability that the mean lengths give. The age of its state has the
@@ -325,12 +319,12 @@ def equilibrium(bundle: Bundle, chance: Chance, sessions: WeibullSessions = KAD)
         (sessions.on_shape_micro / 1e6, float(sessions.on_scale_ns)),
     ]
     off_ns, on_ns = (weibull_mean_ns(*law) for law in laws)
-    count = len(bundle.node)
-    rng = chance.stream("dht/equilibrium")
+    count = len(dht.node)
+    rng = streams.stream("dht/equilibrium")
     up = rng.random(count) < on_ns / (on_ns + off_ns)
     ages = _lengths(rng, up, [weibull_residual_table(*law) for law in laws])
     before = _lengths(rng, ~up, [weibull_table(*law) for law in laws])
-    return with_states(bundle, up, -ages, -ages - before)
+    return with_states(dht, up, -ages, -ages - before)
 
 
 def _lengths(rng: np.random.Generator, up: Any, tables: Sequence[tuple[int, ...]]) -> Any:
@@ -355,39 +349,33 @@ def attack(plan: StudySize) -> pl.DataFrame:
     for replicate, style, behaviour, paths in product(
         range(plan.first, plan.replicates), WAYS, (routing.DROP, routing.POISON), PATHS
     ):
-        chance = Chance(plan.seed, replicate)
-        bundle = build_dht(
-            plan.nodes, chance, wires, style=style, disjoint_paths=paths, **plan.routing
+        streams = Chance(plan.seed, replicate)
+        dht = build_dht(
+            plan.nodes, streams, wires, style=style, disjoint_paths=paths, **plan.routing
         )
-        rng = chance.stream("dht/attack")
+        rng = streams.stream("dht/attack")
         rank = rng.permutation(plan.nodes)
         honest = np.flatnonzero(rank * 100 >= plan.nodes * max(MALICIOUS_PERCENT))
         sources = rng.choice(honest, plan.lookups)
         keys = random_keys(rng, plan.lookups)
         for percent in MALICIOUS_PERCENT:
             bad = rank * 100 < plan.nodes * percent
-            bundle = with_behaviours(bundle, np.where(bad, behaviour, routing.HONEST))
+            dht = with_behaviours(dht, np.where(bad, behaviour, routing.HONEST))
             point = {
                 "style": style,
                 "malice": behaviour,
                 "paths": paths,
                 "malicious_percent": percent,
             }
-            rows.append({**point, "replicate": replicate, **counts(ask(bundle, sources, keys))})
+            rows.append({**point, "replicate": replicate, **counts(ask(dht, sources, keys))})
             if percent == 0:
-                law = np.bincount(ask(bundle, sources, keys)["depth"])
+                law = np.bincount(ask(dht, sources, keys)["depth"])
             expected = poisoned_success(law / law.sum(), percent / 100)
             rows[-1]["expected_ppm"] = round(expected * 10**6)
     return pl.DataFrame(rows)
 
 
-STUDIES = {
-    "cost": cost,
-    "depth": depth,
-    "hierarchy": hierarchy,
-    "churn": churn,
-    "attack": attack,
-}
+STUDIES = {"cost": cost, "depth": depth, "hierarchy": hierarchy, "churn": churn, "attack": attack}
 
 
 def measure_dht(

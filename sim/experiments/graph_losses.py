@@ -42,9 +42,9 @@ def cut_groupings(scenario: Scenario, census: Census, quorum: int) -> Iterator[G
         yield from _cuts(peers, names, range(len(peers)), census, quorum, ("peers", "peer links"))
     if isinstance(delays := scenario.network.delays, Underlay):
         graph = read_graph(delays)
-        words = ("network nodes", "network links")
+        nouns = ("network nodes", "network links")
         homes = [node_named(graph, region) for region in census.regions]
-        yield from _cuts(graph, {node: node for node in graph}, homes, census, quorum, words)
+        yield from _cuts(graph, {node: node for node in graph}, homes, census, quorum, nouns)
 
 
 def _cuts(
@@ -53,7 +53,7 @@ def _cuts(
     homes: Sequence[Any],
     census: Census,
     quorum: int,
-    words: tuple[str, str],
+    nouns: tuple[str, str],
 ) -> Iterator[Grouping]:
     """Yield the two cuts of one graph, in which validator i is at the node `homes[i]`."""
     import networkx as nx
@@ -71,7 +71,7 @@ def _cuts(
     # Where links go one way only, or messages take no detours, fewer of them may be enough.
     uses_any_path = all(a in graph[b] for a, b in graph.edges)
     uses_any_path &= not graph.graph.get("has_direct_paths")
-    for of_nodes, by in zip((True, False), words, strict=True):
+    for of_nodes, by in zip((True, False), nouns, strict=True):
         if (cut := smallest_cut(links, weights, quorum, of_nodes=of_nodes)) is None:
             continue
         members = [(each,) if of_nodes else each for each in cut.members]

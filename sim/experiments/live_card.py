@@ -45,16 +45,16 @@ def live_answer(links: str, footer: str, both: SideBySide) -> PlainAnswer:
         rows, {"metric": str, "unit": str, **numbers, "has_bound": bool}, orient="row"
     )
     code = MET if both.blocks and not both.refused else INCONCLUSIVE
-    said = f"The real validators committed {plural(both.blocks, 'block')} without a conflict."
+    headline = f"The real validators committed {plural(both.blocks, 'block')} without a conflict."
     if both.conflict is not None:
         code = FAILED
-        said = (
+        headline = (
             f"The real validators committed conflicting blocks at height {both.conflict}. "
             "Use creto-sim run or explore to look for this conflict in a simulation."
         )
     card = Card(
         title=twin.title,
-        answer=said if both.blocks else "The real validators committed nothing.",
+        answer=headline if both.blocks else "The real validators committed nothing.",
         warnings=[("warning", text) for text in _warnings(both)],
         lines=[("run", f"{twin.protocol.kind}, {size}, links: {links}")],
         table=TextTable(["pilot run", *costs], [steps]),

@@ -60,15 +60,15 @@ class GrowingPause:
     """
 
     def __init__(self, me: ValidatorId, parameters: ConsensusParameters, ledger: Ledger) -> None:
-        self._core = Validator(me, parameters, ledger)
+        self._validator = Validator(me, parameters, ledger)
         self._pause: tuple[object, int] = (None, 0)
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._core, name)
+        return getattr(self._validator, name)
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
         """Handle an event like a validator, but lengthen the timer of a view that goes on."""
-        out = self._core.handle(event, now_ns)
+        out = self._validator.handle(event, now_ns)
         if isinstance(event, TimerFired) and event.timer_id[2] == "view":
             out = [self._back_off(e, event) if isinstance(e, SetTimer) else e for e in out]
         return out
@@ -103,12 +103,12 @@ def _waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
     for down in DOWN:
         for number, length_ns in enumerate(lengths_ns):
             scenario = _scenario(length_ns, down, seed + number)
-            for pace, core in (("steady", Validator), ("growing", GrowingPause)):
+            for pace, validator_class in (("steady", Validator), ("growing", GrowingPause)):
                 probe = Probe(scenario, rows=NullRecorder())
                 ledger = probe.world.ledger
                 assert ledger is not None
                 for index, node in enumerate(probe.world.nodes):
-                    made: Any = core(index, consensus_parameters(scenario), ledger)
+                    made: Any = validator_class(index, consensus_parameters(scenario), ledger)
                     node.validator = made
                 waited_ns = back_ns(probe, CUT_NS + length_ns)
                 yield {

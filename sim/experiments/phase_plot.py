@@ -23,10 +23,7 @@ OUTCOMES: dict[Outcome, str] = {
     "safety_violated": "safety is violated",
     "halted": "the chain halts",
 }
-_STRATEGY: dict[Outcome, str] = {
-    "safety_violated": "Twins across a partition",
-    "halted": "Silence",
-}
+_STRATEGY: dict[Outcome, str] = {"safety_violated": "Twins across a partition", "halted": "Silence"}
 QUORUMS = ("67 %", "75 %", "82 %")
 _PROPERTY: dict[Outcome, str] = {"safety_violated": "safety", "halted": "liveness"}
 _LEGEND = (
@@ -108,12 +105,12 @@ def draw(data: pl.DataFrame, seed: int) -> Figure:
     if (data["hits"] != data["runs"] * data["expected"]).any():
         caption += "; hatched: not as the count of votes predicts"
     figure, panels = new_figure(caption, 1, 2, (9.5, 3.0), sharey=True)
-    for axis, (outcome, words) in zip(panels, OUTCOMES.items(), strict=True):
+    for axis, (outcome, label) in zip(panels, OUTCOMES.items(), strict=True):
         limit = "1 - q" if outcome == "halted" else "2q - 1"
         for part in data.filter(outcome=outcome).partition_by("level"):
             _draw_level(axis, part, limit)
         axis.set(xlabel="Byzantine share of the voting weight (%)", ylim=(-0.4, 2.7))
-        axis.set_title(f"{_STRATEGY[outcome]}: {words}")
+        axis.set_title(f"{_STRATEGY[outcome]}: {label}")
         axis.grid(visible=False)
     panels[0].set_yticks(range(len(QUORUMS)), QUORUMS)
     panels[0].set_ylabel("quorum q")

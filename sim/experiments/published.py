@@ -309,9 +309,7 @@ def published_answer(rows: Sequence[PublishedRow], *, stepwise: bool) -> PlainAn
         added = [(r.deployment, r.figure, *each) for r in rows for each in r.steps.items()]
         frames["causes"] = pl.DataFrame(added, ["deployment", "metric", "step", "ms"], orient="row")
         for causes, alike in itertools.groupby(rows, lambda row: list(row.steps)[1:]):
-            tables.append(
-                TextTable(["added, ms", "", *causes, "left"], [*map(_added_latencies, alike)], 2)
-            )
+            tables.append(TextTable(["added, ms", "", *causes, "left"], [*map(_deltas, alike)], 2))
     ratios = {f"{row.deployment} {row.figure}": row.ratio for row in rows}
     draw = partial(bars, "Published deployments", "simulated / published", ratios, "{:.2f}")
     title = "Published deployments beside their simulation"
@@ -328,7 +326,7 @@ def _cells(row: PublishedRow) -> list[str]:
     return [row.deployment, row.figure, *times, f"{row.ratio:.2f}", "" if row.within else "miss"]
 
 
-def _added_latencies(row: PublishedRow) -> list[str]:
+def _deltas(row: PublishedRow) -> list[str]:
     """Format the latency that each cause adds, and the remainder up to the published value."""
     steps = itertools.pairwise(map(round, [*row.steps.values(), fmean(row.runs)]))
     return [row.deployment, row.figure, *(f"{b - a:+}" if a != b else "0" for a, b in steps)]

@@ -173,10 +173,10 @@ def _verdict(survivals: Survivals, scope: str) -> str:
     why = f"without {name}, {worst.reason()}"
     if worst.chain != GOES_ON:
         return f"the chain {worst.verb} if one {scope} is lost: {why}"
-    words = f"the chain continues if any one {scope} is lost: {why}"
+    text = f"the chain continues if any one {scope} is lost: {why}"
     unrun = sum(not each.is_confirmed for each in found.values())
     is_partial = unrun and worst.is_confirmed
-    return f"{words} ({UNCONFIRMED} for {unrun} of {len(found)})" if is_partial else words
+    return f"{text} ({UNCONFIRMED} for {unrun} of {len(found)})" if is_partial else text
 
 
 def _headline(survivals: Survivals) -> str:
@@ -184,7 +184,7 @@ def _headline(survivals: Survivals) -> str:
     found = _in_scope(survivals, "region")
     name, worst = next(iter(found.items()))
     if worst.chain == GOES_ON:
-        words = "The chain continues if any one region is lost"
+        text = "The chain continues if any one region is lost"
         is_confirmed = all(each.is_confirmed for each in found.values())
     else:
         alike = [place for place, each in found.items() if each.chain == worst.chain]
@@ -193,24 +193,24 @@ def _headline(survivals: Survivals) -> str:
             which = "any one region"
         elif alike[1:]:
             which = f"one of {len(alike)} regions, such as {name},"
-        words = f"The chain {worst.verb} if {which} is lost"
+        text = f"The chain {worst.verb} if {which} is lost"
         is_confirmed = worst.is_confirmed
-    words += "." if is_confirmed else f" ({UNCONFIRMED})."
+    text += "." if is_confirmed else f" ({UNCONFIRMED})."
     if any(each.load == FALLS_BEHIND for each in found.values()):
         place = next(name for name, each in found.items() if each.load == FALLS_BEHIND)
-        words += f" Without {place}, the load is not carried{_why(found[place])}."
+        text += f" Without {place}, the load is not carried{_why(found[place])}."
     elif any(each.load == UNSETTLED for each in found.values()):
-        words += " It is unclear whether the load is then carried."
+        text += " It is unclear whether the load is then carried."
     elif late := _served_late(found):
-        words += f" Without {late[0]}, {_lateness(found[late[0]])}."
+        text += f" Without {late[0]}, {_lateness(found[late[0]])}."
     if any(each.is_recovery_open for each in found.values()):
-        words += " The runs cannot tell when the agents recover."
+        text += " The runs cannot tell when the agents recover."
     if _with_unknown_load(found):
-        words += " The load was not tested for every region."
+        text += " The load was not tested for every region."
     if slowest := _slowest_agents(found):
         place, each = slowest
-        words += f" Without {place}, {_failover(each)}."
-    return words
+        text += f" Without {place}, {_failover(each)}."
+    return text
 
 
 def notes_on(survivals: Survivals, scope: str) -> Iterator[str]:
@@ -289,12 +289,12 @@ def _of_the_agents(
             yield f"the agents' time after the loss of a {scope} is an estimate, {UNCONFIRMED}"
         return
     place, found = slowest
-    words = f"without {place}, {_failover(found)}"
+    text = f"without {place}, {_failover(found)}"
     if agents.failover is None:
-        words += "; see `agents.failover`"
+        text += "; see `agents.failover`"
     elif agents.directory.registration_limits and (found.agents_back_ns or 0) > 2 * _MINUTE_NS:
-        words += "; see `agents.directory.registration_limits`"
-    yield words
+        text += "; see `agents.directory.registration_limits`"
+    yield text
     yield from _after_failover(found, agents.directory.cache_ttl_ns)
     for name, each in _in_scope(survivals, scope).items():
         if each.cut_off_agents:
@@ -308,11 +308,9 @@ def _after_failover(found: LossSurvival, cache_ttl_ns: int) -> Iterator[str]:
         return
     later_ns = found.served_again_ns - found.agents_back_ns
     if later_ns > SECOND_NS:
-        words = (
-            f"their time is {_minutes(found.served_again_ns)}, as requests still fail afterwards"
-        )
+        text = f"their time is {_minutes(found.served_again_ns)}, as requests still fail afterwards"
         caches = "; caches may keep their old gateways for `agents.directory.cache_ttl`"
-        yield words + (caches if later_ns <= cache_ttl_ns else "")
+        yield text + (caches if later_ns <= cache_ttl_ns else "")
 
 
 def _slowest_agents(found: Mapping[str, LossSurvival]) -> tuple[str, LossSurvival] | None:
@@ -339,16 +337,16 @@ def _names(places: Sequence[str]) -> str:
 
 def _doubts(survivals: Mapping[str, Survivals]) -> str:
     """Name the topologies whose rank rests on a halt or on a wait that is not certain."""
-    words = ""
+    text = ""
     answers = {name: found.values() for name, found in survivals.items()}
     if names := [n for n, found in answers.items() if any(e.chain == MAY_HALT for e in found)]:
-        words += f" A loss may halt {' or '.join(names)}, which is counted as a halt."
+        text += f" A loss may halt {' or '.join(names)}, which is counted as a halt."
     if names := [n for n, found in answers.items() if any(e.is_recovery_open for e in found)]:
-        words += (
+        text += (
             f" The runs cannot tell when the agents of {' or '.join(names)} recover, so the "
             "ranking takes the longer time."
         )
-    return words
+    return text
 
 
 def _choice(ranked: Sequence[Ranking]) -> str:
@@ -357,17 +355,17 @@ def _choice(ranked: Sequence[Ranking]) -> str:
     if not best:
         first = ", ".join(f"{' or '.join(each.best)} for a {each.scope}" for each in ranked)
         return f"No topology is best for every loss. Choose {first}."
-    words = f"Choose {' or '.join(best)}."
+    text = f"Choose {' or '.join(best)}."
     if len(best) > 1:
         if any(name in each.unresolved for each in ranked for name in best):
-            return f"{words} To tell them apart, raise --draws."
-        return f"{words} They meet the targets about equally often, so compare their times."
-    words += " Whichever place is lost, no other meets both targets more often."
+            return f"{text} To tell them apart, raise --draws."
+        return f"{text} They meet the targets about equally often, so compare their times."
+    text += " Whichever place is lost, no other meets both targets more often."
     if tied := [each for each in ranked if each.decided_by != BOTH_TARGETS]:
-        words += (
+        text += (
             f" Among equals, it meets {tied[0].decided_by} most often if a {tied[0].scope} is lost."
         )
-    return words
+    return text
 
 
 def _beside_model(

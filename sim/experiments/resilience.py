@@ -512,16 +512,16 @@ class Resilience(Answer):
             "Requests still fail or are late now and then": lambda e: e.is_intermittent,
             "Agents had no gateway yet when the run ended": lambda e: e.are_agents_waiting,
         }
-        for words, applies in troubles.items():
+        for text, applies in troubles.items():
             if names := [name for name, each in shown.items() if applies(each)]:
-                yield f"{words}, after each of these losses: {'; '.join(names)}."
+                yield f"{text}, after each of these losses: {'; '.join(names)}."
 
     def _raised_by_stability(self) -> Iterator[str]:
         """Warn that the score of stability leaves the first quorum without any real loss."""
-        calm, level = (level_by_stability(self.scenario, absent_ppm) for absent_ppm in (0, 1))
+        baseline, level = (level_by_stability(self.scenario, absent_ppm) for absent_ppm in (0, 1))
         if level > self.scenario.quorum.initial_level:
             spare = self.total_weight - quorum_weight(self.total_weight, level)
-            when = "the first epoch" if calm == level else "a single missed vote"
+            when = "the first epoch" if baseline == level else "a single missed vote"
             yield (
                 f"quorum.stability: the answer is for the quorum at genesis. After {when}, the "
                 f"quorum rises, and a loss of more than {self._share(spare)} halts the chain"

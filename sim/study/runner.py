@@ -18,14 +18,7 @@ from pathlib import Path
 
 from sim.engine.lifecycle.checkpoints import folder_of, remove_checkpoint, stamp_of
 from sim.engine.lifecycle.stopping import honour_sigterm
-from sim.engine.run import (
-    Detail,
-    RunOutcome,
-    StopRequest,
-    graceful,
-    identity,
-    new_directory,
-)
+from sim.engine.run import Detail, RunOutcome, StopRequest, graceful, identity, new_directory
 from sim.monitor.verdict import by_point
 from sim.record.folder.own_files import changes
 from sim.record.folder.runs import (
@@ -201,10 +194,7 @@ class OpenStudy:
         self.writer.finish(state, error=error)
 
     def finish(self, **more: object) -> RunOutcome:
-        """Close the directory once the replicates have ended or were stopped.
-
-        `more` is added to its summary.
-        """
+        """Close the directory after the replicates end or stop, and add `more` to its summary."""
         sweep = self.sweep
         outcomes = list(sweep.outcomes())
         for result, _ in outcomes:

@@ -191,8 +191,8 @@ def _checks_table(rows: Sequence[JudgedFigure]) -> TextTable:
         part = f"{figure.part} (counts)" if figure.is_main else figure.part
         found = row.target.text(figure.value)
         verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)
-        words = (row.target.title, part, figure.note, verdict)
-        cells.append((*words, figure.statistic, found, covers))
+        texts = (row.target.title, part, figure.note, verdict)
+        cells.append((*texts, figure.statistic, found, covers))
     heads = ("target", "reading", "measured on", "met", "statistic", "found", "covers")
     return TextTable(heads, cells, labels=5)
 

@@ -186,8 +186,8 @@ def branches(width: int) -> list[Block]:
         parent = tips[view % width]
         quorum = ((1 << _QUORUM) - 1) << (view % 50)
         justify = QC(1, parent.view, parent.id, quorum if parent.view else 0)
-        said = tuple(Timeout(1, view - 1, parent.view, parent.id, s) for s in range(_QUORUM))
-        tc = None if view == parent.view + 1 else TC(1, view - 1, said)
+        timeouts = tuple(Timeout(1, view - 1, parent.view, parent.id, s) for s in range(_QUORUM))
+        tc = None if view == parent.view + 1 else TC(1, view - 1, timeouts)
         block = Block(1, view, parent.height + 1, view % VALIDATORS, parent.id, justify, tc)
         tips[view % width] = block
         made.append(block)

@@ -214,11 +214,11 @@ def shortfalls(draws: int = DRAWS) -> pl.DataFrame:
     rows = []
     ones = [1] * VALIDATORS
     for late in LATE:
-        chances = [late] * VALIDATORS
-        chance = Chance(SEED, round(late * 1000))
-        found = quorum_shortfall(ones, chances, THIRD, chance=chance, draws=draws).interval
+        probabilities = [late] * VALIDATORS
+        streams = Chance(SEED, round(late * 1000))
+        found = quorum_shortfall(ones, probabilities, THIRD, chance=streams, draws=draws).interval
         error = found.half_width / t_quantile(0.975, draws - 1)
-        expected = exact_shortfall(ones, chances, THIRD)
+        expected = exact_shortfall(ones, probabilities, THIRD)
         rows.append(
             ComparedValue(
                 "shortfall, tilting", "tilting", late, expected, found.estimate, error, draws

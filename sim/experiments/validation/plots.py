@@ -67,8 +67,8 @@ def _cases(axes: Axes, data: pl.DataFrame, laws: Mapping[str, Law] | None = None
 def draw_waits(stations: pl.DataFrame, gateways: pl.DataFrame) -> Figure:
     """Draw mean waits against utilisation, at single queues and at a network's gateways."""
     jobs = (int(stations["n"].to_numpy().min()), int(gateways["n"].to_numpy().min()))
-    said = f"n = {jobs[0]:,} jobs per point, {jobs[1]:,} or more at gateways"
-    caption = _caption(f"lines: theory; points: measured, 95 % intervals; {said}")
+    note = f"n = {jobs[0]:,} jobs per point, {jobs[1]:,} or more at gateways"
+    caption = _caption(f"lines: theory; points: measured, 95 % intervals; {note}")
     figure, (left, right) = new_figure(caption, 1, 2, _WIDE)
     waits: dict[str, Law] = {f"M/M/{n}": partial(theory.wait_m_m_c, n) for n in WORKERS}
     waits["M/D/1"] = theory.wait_m_d_1
@@ -103,8 +103,8 @@ def draw_races(data: pl.DataFrame) -> Figure:
 def draw_growth(data: pl.DataFrame) -> Figure:
     """Draw chain growth against Byzantine replicas: by theory, as published, and simulated."""
     blocks = data.filter(pl.col("x") > 0)["n"].to_numpy()
-    said = f"lines: (1 - b/32)^2 and 1 - b/32; n = {blocks.min():,} blocks or more"
-    figure, panels = new_figure(_caption(said, GROWTH_SEED), 1, 2, _WIDE)
+    caption = f"lines: (1 - b/32)^2 and 1 - b/32; n = {blocks.min():,} blocks or more"
+    figure, panels = new_figure(_caption(caption, GROWTH_SEED), 1, 2, _WIDE)
     for axes, attack, colour in zip(panels, ("forking", "silence"), COLOURS, strict=False):
         _case(axes, data.filter(part="growth", case=attack), colour, "simulated")
         theirs = data.filter(part="growth, published", case=attack)
@@ -207,9 +207,9 @@ def draw_registry(data: pl.DataFrame) -> Figure:
     }
     caption = "lines: Erlang's loss formula, order statistics, balls in bins; 95 % intervals"
     figure, axes = new_figure(_caption(caption), 1, 3, _WIDEST)
-    for axis, (part, words), colour in zip(axes, panels.items(), COLOURS, strict=False):
+    for axis, (part, labels), colour in zip(axes, panels.items(), COLOURS, strict=False):
         _case(axis, data.filter(part=part), colour, part)
-        axis.set(**words)
+        axis.set(**labels)
     axes[1].locator_params(axis="x", integer=True)
     hottest = sorted(data.filter(part="registry: hottest")["x"].to_list())
     axes[2].set_xscale("log")
@@ -220,10 +220,7 @@ def draw_registry(data: pl.DataFrame) -> Figure:
 
 @style()
 def draw_all(*frames: pl.DataFrame, ax: Axes | None = None) -> Figure:
-    """Draw each simulated value's distance from theory, in standard errors.
-
-    Arrows mark the values that lie beyond the axis.
-    """
+    """Draw each value's distance from theory in standard errors, as an arrow if off the axis."""
     known = judged(pl.concat(frames)).filter(pl.col("error") > 0)
     parts = known["part"].unique(maintain_order=True).to_list()
     caption = _caption(f"n = {known.height} values; shaded: within {SIGMAS} standard errors")

@@ -421,11 +421,11 @@ def compare_with_reference(scenario: Scenario | str | Path | None = None) -> pl.
         if asked.agents is None:
             raise ValueError(f"{asked.name} has no agents, so there is nothing to compare")
         asked = replace(asked, agents=replace(asked.agents, count=min(asked.agents.count, PEOPLE)))
-    chance = Chance(asked.seed, 0)
-    parameters, tables = agent_model_inputs(asked, chance)
+    streams = Chance(asked.seed, 0)
+    parameters, tables = agent_model_inputs(asked, streams)
     drained = []
     for make in (AgentModel, Reference):
-        model = make(parameters, tables, chance)
+        model = make(parameters, tables, streams)
         model.advance(TWIN_SECONDS * NS)
         drained.append(model.drain(final=True))
     return pl.DataFrame(list(_equal(*drained)), schema=EQUAL)

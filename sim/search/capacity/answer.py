@@ -116,12 +116,12 @@ class Capacity(SearchResult, Answer):
             outcome = "the network fails" if self.has_failed else "the runs cannot tell"
             failure = f"At {amount_text(of, failed.amount)}, {outcome}{why}"
         if self.bottleneck is not None and self.confirmed:
-            relief = self._describe_upgrade(self.reliefs[-1])
+            effect = self._describe_upgrade(self.reliefs[-1])
             cause = f"The bottleneck is the {self.bottleneck.located}. "
             if self.bottlenecks[1:]:
                 names = " and the ".join(load.located for load in self.bottlenecks)
                 cause = f"The {names} fill together, and are the joint bottleneck. "
-            cause += relief[0].upper() + relief[1:] + self._lane_remark()
+            cause += effect[0].upper() + effect[1:] + self._lane_remark()
         elif self.bottleneck is not None:
             busiest = self._describe_load(self.bottleneck)
             cause = f"No bottleneck was confirmed. The busiest resource is the {busiest}"
@@ -135,16 +135,16 @@ class Capacity(SearchResult, Answer):
         """Return a sentence on the capacity, compared with the scenario's own setting."""
         of = self.plan.of
         least = "" if self.has_failed else "at least "
-        words = f"The network holds {least}{'up' if grows(of) else 'down'} to "
-        words += amount_text(of, held)
-        words += {"load": " the scenario's load", "bandwidth": " of bandwidth"}.get(of, "")
+        text = f"The network holds {least}{'up' if grows(of) else 'down'} to "
+        text += amount_text(of, held)
+        text += {"load": " the scenario's load", "bandwidth": " of bandwidth"}.get(of, "")
         if (headroom := self.headroom or 0) < 0:
             if self.exit_code == INCONCLUSIVE:
-                return f"{words}; whether it holds at {self._own_text} is undecided"
+                return f"{text}; whether it holds at {self._own_text} is undecided"
             link = "so" if self.has_failed else "and"
-            return f"{words}, {link} it does not hold at {self._own_text}"
-        words += f", which is a headroom of {headroom * 100:.0f} %"
-        return words if of == "load" else f"{words} over {self._own_text}"
+            return f"{text}, {link} it does not hold at {self._own_text}"
+        text += f", which is a headroom of {headroom * 100:.0f} %"
+        return text if of == "load" else f"{text} over {self._own_text}"
 
     @property
     def _own_text(self) -> str:
@@ -197,12 +197,12 @@ class Capacity(SearchResult, Answer):
                 return ""
             return f". Then the closed loop commits {rounded(served, 3)} transactions per second"
         least = "" if self.has_failed else "at least "
-        words = f". The capacity is {least}a mean demand of {rounded(rate, 3)} requests per second"
+        text = f". The capacity is {least}a mean demand of {rounded(rate, 3)} requests per second"
         if of == "load" and agents is not None:
             # More agents would also need more connections and memory, which more load does not.
-            words += f" from the same {agents.count:,} agents"
-            words += " (`--of agents` finds how many agents fit)"
-        return words
+            text += f" from the same {agents.count:,} agents"
+            text += " (`--of agents` finds how many agents fit)"
+        return text
 
     def _lane_remark(self) -> str:
         assert self.bottleneck is not None
@@ -348,10 +348,10 @@ class Capacity(SearchResult, Answer):
     def _recovery_limit(self, edge: Bracket) -> str:
         if edge.held is None:
             return f"nothing recovered: {edge.why}"
-        words = f"{amount_text(self.plan.of, edge.held)} recovers"
+        text = f"{amount_text(self.plan.of, edge.held)} recovers"
         if edge.failed is None:
-            return words
-        return f"{words}, {amount_text(self.plan.of, edge.failed)} does not"
+            return text
+        return f"{text}, {amount_text(self.plan.of, edge.failed)} does not"
 
     def _latencies(self) -> Iterator[str]:
         """Yield the first replicate's mean block latency, as stated and at the capacity limit."""
@@ -391,18 +391,18 @@ class Capacity(SearchResult, Answer):
 
     def _describe_upgrade(self, relieved: Relieved) -> str:
         """Describe how doubling one resource moved the capacity limit."""
-        relief = relieved.relief
+        upgrade = relieved.relief
         old = self.bracket
         new = relieved.bracket
         of = self.plan.of
         if not relieved.moved and new.why:
             return new.why
-        step = relief.step
+        step = upgrade.step
         if self._is_undecided(relieved):
             return f"the runs cannot tell whether {step} moves the capacity"
         if not relieved.moved or new.held is None:
             return f"{step} does not move the capacity"
-        trial = self.trial(new.held, relief.setting)
+        trial = self.trial(new.held, upgrade.setting)
         if new.failed is None and not new.why and trial is not None:
             limit = predicted_limit(trial, self.scenario) or 0
             ahead = (

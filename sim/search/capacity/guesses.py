@@ -79,10 +79,10 @@ class GuessingSearch:
                     continue
                 yield unknown.amount
                 to_hold = self._probability_to_hold(unknown.amount)
-                for has_held, chance in ((True, to_hold), (False, 1 - to_hold)):
-                    if -negated * chance >= _WORTH_A_WORKER:
+                for has_held, probability in ((True, to_hold), (False, 1 - to_hold)):
+                    if -negated * probability >= _WORTH_A_WORKER:
                         course = guessed | {unknown.amount: has_held}
-                        heappush(courses, (negated * chance, next(order), course))
+                        heappush(courses, (negated * probability, next(order), course))
 
     def _last_limit(self) -> float | None:
         return next(reversed(self._limits.values()), None)

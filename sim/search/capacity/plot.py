@@ -63,9 +63,9 @@ def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
         _draw_latencies(axes[1], capacity, trials, unit)
     edge = capacity.bracket
     ends = (edge.held, "holds", "--"), (edge.failed, capacity.beyond_mark, ":")
-    for amount, words, line in ends:
+    for amount, text, line in ends:
         for each in axes if amount is not None else ():
-            label = f"{words} at {amount_text(plan.of, amount or 0)}" if each is axis else ""
+            label = f"{text} at {amount_text(plan.of, amount or 0)}" if each is axis else ""
             each.axvline((amount or 0) / unit, color=INK, linestyle=line, lw=1, label=label)
     is_wide = bool(trials) and trials[-1].amount > _LINEAR_UP_TO * trials[0].amount
     axis.set(xscale="log" if is_wide else "linear", ylim=(0, None))
@@ -102,9 +102,9 @@ def draw_recovery(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
         axis.plot(offered, served, marker=marker, ms=6, mfc="none", color=colour, label=label)
     rates = {trial.amount: trial.before.offered for trial in trials}
     limits = ((capacity.bracket.held, "holds", "--"), (recovery.bracket.held, "recovers", ":"))
-    for amount, words, line in limits:
+    for amount, text, line in limits:
         if amount is not None:
-            label = f"{words} up to {amount_text(plan.of, amount)}"
+            label = f"{text} up to {amount_text(plan.of, amount)}"
             axis.axvline(rates[amount], color=INK, linestyle=line, lw=1, label=label)
     axis.set_title(f"Recovery: {literal(capacity.scenario.title)}")
     axis.set(xlabel="offered (requests per second)", xlim=(0, None))

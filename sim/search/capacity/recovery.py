@@ -85,17 +85,17 @@ class Disturbance:
         """What is asked of the network, after the word "recovers"."""
         return f"within {DURATION.format(self.within_ns)} from {self.words}"
 
-    def applied(self, scenario: Scenario, *, is_calm: bool = False) -> Scenario:
+    def applied(self, scenario: Scenario, *, is_baseline: bool = False) -> Scenario:
         """Return a trial of a scenario, with this in place of its faults, attacks and operations.
 
-        A trial that `is_calm` is as long, but has no disturbance. Raises Unworkable.
+        A trial that `is_baseline` is as long, but has no disturbance. Raises Unworkable.
         """
         if scenario.agents is None:
             raise Unworkable("only agents retry, and the scenario has none to recover")
         end_ns = _BEGIN_S * SECOND_NS + self.length_ns
-        calm = replace(
+        baseline = replace(
             scenario,
-            name=f"{scenario.name}-{'calm' if is_calm else 'recovery'}",
+            name=f"{scenario.name}-{'calm' if is_baseline else 'recovery'}",
             duration_ns=-(-(end_ns + self.within_ns) // SECOND_NS) * SECOND_NS,
             shortened_from_ns=None,
             record=replace(scenario.record, detail="rounds", window=None, step_ns=None),
@@ -105,7 +105,7 @@ class Disturbance:
             expect=(Safety(safety="held"),),
         )
         fault = self._fault(scenario) | {"at": f"{_BEGIN_S} s", "until": f"{end_ns} ns"}
-        return valid(to_plain(calm) | {"faults": [] if is_calm else [fault]}, self.words)
+        return valid(to_plain(baseline) | {"faults": [] if is_baseline else [fault]}, self.words)
 
     def _fault(self, scenario: Scenario) -> dict[str, Any]:
         if self.factor is not None:
@@ -190,7 +190,7 @@ def find_recovery(
 ) -> RecoveryBracket:
     """Search downwards from the amount that held.
 
-    `attempt(amount, is_calm)` runs a trial, and may raise Unworkable. `expect` gets the arguments
+    `attempt(amount, is_baseline)` runs a trial or raises Unworkable. `expect` gets the arguments
     of the attempts that will probably follow.
     """
     assert capacity.held is not None

@@ -188,8 +188,8 @@ def valid(plain: dict[str, Any], what: str) -> Scenario:
     """Return the scenario of some plain values, or raise Unworkable with all their errors."""
     scenario, findings = validate(plain)
     if scenario is None:
-        words = "; ".join(f"{'.'.join(str(s) for s in path)}: {why}" for path, why in findings)
-        raise Unworkable(f"at {what} the scenario is not valid: {words}")
+        text = "; ".join(f"{'.'.join(str(s) for s in path)}: {why}" for path, why in findings)
+        raise Unworkable(f"at {what} the scenario is not valid: {text}")
     return scenario
 
 

@@ -25,9 +25,7 @@ from sim.analysis.load.judge import is_full, judge_study
 from sim.analysis.load.judgement import GROWING, LoadJudgement
 from sim.analysis.load.trend import QUEUE_GROWTH
 from sim.analysis.stats.lines import LEAST_POINTS
-from sim.analysis.utilisation import (
-    ClassLoad,
-)
+from sim.analysis.utilisation import ClassLoad
 from sim.answers.errors import OutOfTime, SearchInterrupted, Unworkable
 from sim.answers.stored import StoredAnswer
 from sim.answers.work import Callbacks, SearchProgress, Work, Workers, folder_for
@@ -251,13 +249,10 @@ class _CapacitySearch:
     def usual_studies(self, own: int) -> list[Scenario]:
         """Return studies like those of a search whose prediction is right, to estimate its time."""
         amount = own * _USUAL_HEADROOM if grows(self.plan.of) else own
-        found = [
-            self._trial_scenario(peak, own, (), self.plan.duration_ns)[0] for peak in self.peaks
-        ]
+        found = [self._scenario_at(peak, own, (), self.plan.duration_ns)[0] for peak in self.peaks]
         with suppress(Unworkable):
             near = [
-                self._trial_scenario(peak, amount, (), self.plan.duration_ns)[0]
-                for peak in self.peaks
+                self._scenario_at(peak, amount, (), self.plan.duration_ns)[0] for peak in self.peaks
             ]
             short = self._short_study(self.peaks[0], amount, (), is_aside=True)
             found += [*near, *[short] * _SHORT_RUNS] if short else near * _FURTHER_TRIALS
@@ -294,7 +289,7 @@ class _CapacitySearch:
         """Yield the first study of a trial at each busiest time, unless it cannot be run."""
         with suppress(Unworkable):
             for peak in self.peaks:
-                asked = self._trial_scenario(peak, amount, relieve, self.plan.duration_ns)[0]
+                asked = self._scenario_at(peak, amount, relieve, self.plan.duration_ns)[0]
                 if memory_shortage(asked, machine_memory_bytes()) is None:
                     yield self._short_study(peak, amount, relieve, is_aside=is_aside) or asked
 
@@ -306,7 +301,7 @@ class _CapacitySearch:
         """
         plan = self.plan
         found = []
-        setting = self._trial_scenario(self.peaks[0], amount, relieve, plan.duration_ns)[1]
+        setting = self._scenario_at(self.peaks[0], amount, relieve, plan.duration_ns)[1]
         for trial in self.trials:
             if (trial.amount, trial.setting) == (amount, setting):
                 return trial
@@ -337,9 +332,9 @@ class _CapacitySearch:
         beyond = "" if failed is None else f", {text(failed)} does not"
         self.work.so_far(f"{text(nearest.amount)} holds{beyond}")
 
-    def _recovery_scenario(self, amount: int, is_calm: bool) -> Scenario:
-        usual = self._trial_scenario(self.peaks[0], amount, (), self.plan.duration_ns)[0]
-        asked = Disturbance.parse(self.plan.recover_from).applied(usual, is_calm=is_calm)
+    def _recovery_scenario(self, amount: int, is_baseline: bool) -> Scenario:
+        usual = self._scenario_at(self.peaks[0], amount, (), self.plan.duration_ns)[0]
+        asked = Disturbance.parse(self.plan.recover_from).applied(usual, is_baseline=is_baseline)
         if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
             raise Unworkable(shortage)
         return asked
@@ -348,33 +343,33 @@ class _CapacitySearch:
         """Let spare workers begin what `attempt_recovery` will probably be asked for."""
         self.work.expect(starmap(self._recovery_scenario, trials), _TRIALS)
 
-    def attempt_recovery(self, amount: int, is_calm: bool) -> RecoveryTrial:
+    def attempt_recovery(self, amount: int, is_baseline: bool) -> RecoveryTrial:
         """Run an amount with the disturbance at the network's busiest time, or as long without."""
         disturbance = Disturbance.parse(self.plan.recover_from)
-        asked = self._recovery_scenario(amount, is_calm)
-        words = resources.amount_text(self.plan.of, amount)
-        self.work.status(words if is_calm else f"{words} with {disturbance.words}")
+        asked = self._recovery_scenario(amount, is_baseline)
+        label = resources.amount_text(self.plan.of, amount)
+        self.work.status(label if is_baseline else f"{label} with {disturbance.words}")
         trial = recovery_trial(self.work.study(asked, _TRIALS), asked, amount)
-        if not is_calm:
+        if not is_baseline:
             verdict = f"does not recover: {trial.missed}" if trial.missed else "recovers"
-            self.work.say(f"{words}: {verdict}")
+            self.work.say(f"{label}: {verdict}")
         return trial
 
     def _run(self, peak: Scenario, amount: int, relieve: _Doubled, *, is_aside: bool) -> Trial:
         """Run the trial of an amount at one busiest time."""
-        asked, setting = self._trial_scenario(peak, amount, relieve, self.plan.duration_ns)
+        asked, setting = self._scenario_at(peak, amount, relieve, self.plan.duration_ns)
         if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
             raise Unworkable(shortage)
-        words = resources.amount_text(self.plan.of, amount)
-        words += f", {setting} doubled" if setting else ""
-        self.work.status(words)
+        label = resources.amount_text(self.plan.of, amount)
+        label += f", {setting} doubled" if setting else ""
+        self.work.status(label)
         short = self._short_study(peak, amount, relieve, is_aside=is_aside)
         if short and (decided := self._short(short, amount, setting, is_aside=is_aside)):
             return decided
         trial, judgement, asked = self._run_until_steady(asked, amount, setting)
         if trial.verdict not in ("met", NOT_TESTED):
             return trial
-        return self._extend_trial(trial, judgement, asked, words)
+        return self._extend_trial(trial, judgement, asked, label)
 
     @property
     def _longest_ns(self) -> int:
@@ -402,7 +397,7 @@ class _CapacitySearch:
             longer = replace(asked, duration_ns=longer_ns, expect=checks)
             asked = resources.checked(longer, DURATION.format(longer_ns))
 
-    def _trial_scenario(
+    def _scenario_at(
         self, peak: Scenario, amount: int, relieve: _Doubled, duration_ns: int
     ) -> tuple[Scenario, str]:
         """Return the scenario of a trial, and the name of the setting that it doubles, if any."""
@@ -412,10 +407,10 @@ class _CapacitySearch:
         )
         if not relieve:
             return asked, ""
-        relief = joint_upgrade(asked, relieve)
+        upgrade = joint_upgrade(asked, relieve)
         return resources.checked(
-            relief.scenario, f"{relief.setting} {relief.after}"
-        ), relief.setting
+            upgrade.scenario, f"{upgrade.setting} {upgrade.after}"
+        ), upgrade.setting
 
     def _nearest(self, setting: str) -> Trial | None:
         """Return the hardest trial that has held with a setting doubled, or with none."""
@@ -453,7 +448,7 @@ class _CapacitySearch:
         if self._least_latency_s() > WARM_UP_SHARE * _SHORT_NS / SECOND_NS:
             return None
         try:
-            short, setting = self._trial_scenario(peak, amount, relieve, _SHORT_NS)
+            short, setting = self._scenario_at(peak, amount, relieve, _SHORT_NS)
         except Unworkable:
             return None
         return short if is_aside or self._demand(amount, setting) > 1 else None
@@ -476,12 +471,12 @@ class _CapacitySearch:
         if full and is_busy_directory(full) and judgement.is_suspect:
             return None  # It may have less to do once the gateways' caches have filled.
         if full and demand > 1 + QUEUE_GROWTH:
-            words = f"{GROWING}: the {full.resource} of {full.where} is never idle, as predicted"
-            return with_verdict(replace(trial, missed=(), reason="backlog"), "missed", words)
+            text = f"{GROWING}: the {full.resource} of {full.where} is never idle, as predicted"
+            return with_verdict(replace(trial, missed=(), reason="backlog"), "missed", text)
         return trial if is_aside and trial.held and not full and not judgement.is_suspect else None
 
     def _extend_trial(
-        self, trial: Trial, judgement: LoadJudgement, asked: Scenario, words: str
+        self, trial: Trial, judgement: LoadJudgement, asked: Scenario, label: str
     ) -> Trial:
         """Repeat a trial for longer while it is unclear whether its load is carried.
 
@@ -493,7 +488,7 @@ class _CapacitySearch:
             asked = replace(asked, duration_ns=2 * asked.duration_ns)
             if validate(to_plain(asked))[1]:
                 break
-            self.work.status(f"{words}, again for {DURATION.format(asked.duration_ns)}")
+            self.work.status(f"{label}, again for {DURATION.format(asked.duration_ns)}")
             if (run := self.work.study(asked, _TRIALS)).state != "complete":
                 break
             judgement = judge_study(run, asked, cached_levels(asked.expect))
@@ -508,15 +503,15 @@ class _CapacitySearch:
         if bracket.failed is None or not found.has_failed:
             return
         failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
-        attempt = partial(self._try_upgrade, bracket)
+        attempt = partial(self._retry_with, bracket)
         yield from relieve_in_turn(failing, found.suspects, attempt, found.pressure)
 
-    def _try_upgrade(self, bracket: Bracket, loads: _Doubled, relief: resources.Relief) -> Relieved:
+    def _retry_with(self, bracket: Bracket, loads: _Doubled, upgrade: resources.Relief) -> Relieved:
         """Try the amount that failed with some resources doubled, and search on if it holds now."""
         assert bracket.failed is not None
         # An overload that a short run has shown is tested again by a short run.
         is_aside = self.attempt(bracket.failed).is_short(self.plan.duration_ns)
-        outcome = partial(Relieved, relief, load=loads[0], others=loads[1:])
+        outcome = partial(Relieved, upgrade, load=loads[0], others=loads[1:])
         try:
             if not self.attempt(bracket.failed, loads, is_aside=is_aside).held:
                 return outcome(replace(bracket, why=""), moved=False)

@@ -23,9 +23,7 @@ from typing import Any
 import polars as pl
 
 from sim.analysis.load.judgement import NOUNS, LoadReason
-from sim.analysis.utilisation import (
-    ClassLoad,
-)
+from sim.analysis.utilisation import ClassLoad
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_frame, write_json, write_text
 from sim.scenario.loading.load import load_scenario
@@ -35,11 +33,7 @@ from sim.search.capacity.bottleneck import joint_upgrade
 from sim.search.capacity.edge import Bracket
 from sim.search.capacity.recovery import RecoveryBracket, RecoveryTrial, ServiceRates
 from sim.search.capacity.result import CapacityRequest, Forecast, Relieved
-from sim.search.capacity.trials import (
-    LATENCIES,
-    Trial,
-    TrialRun,
-)
+from sim.search.capacity.trials import LATENCIES, Trial, TrialRun
 
 SCHEMA = "creto-sim-capacity/1"
 
@@ -116,9 +110,9 @@ def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
     load, *others = (suspects[place] for place in places)
     failing = resources.turned(found.scenario, found.plan.of, found.bracket.failed)
     doubled = joint_upgrade(failing, [load, *others])
-    relief = replace(doubled, setting=row["setting"], before=row["from"], after=row["to"])
+    upgrade = replace(doubled, setting=row["setting"], before=row["from"], after=row["to"])
     bracket = Bracket(row["held"], row["failed"], row.get("why", ""))
-    return Relieved(relief, bracket, load, bracket.held != found.bracket.held, tuple(others))
+    return Relieved(upgrade, bracket, load, bracket.held != found.bracket.held, tuple(others))
 
 
 def _reason_of(row: dict[str, Any]) -> LoadReason | None:
@@ -193,9 +187,9 @@ def write_capacity(capacity: Capacity) -> None:
 
 
 def _upgrade_row(relieved: Relieved) -> dict[str, Any]:
-    relief = relieved.relief
+    upgrade = relieved.relief
     load = relieved.load
-    doubled = {"setting": relief.setting, "from": relief.before, "to": relief.after}
+    doubled = {"setting": upgrade.setting, "from": upgrade.before, "to": upgrade.after}
     others = [(each.station, each.lane) for each in relieved.others]
     places = {"station": load.station, "lane": load.lane, "others": others}
     return places | doubled | asdict(relieved.bracket)

@@ -36,11 +36,7 @@ def utilisation_table(found: SearchResult) -> TextTable:
     ]
     used = [{e.name: f"{e.sustained_ppm / 1e4:.1f} %" for e in trial.loads} for trial in shown]
     rows = [
-        (
-            load.resource,
-            _busiest_validator(load),
-            *(each.get(load.name, "-") for each in used),
-        )
+        (load.resource, _busiest_validator(load), *(each.get(load.name, "-") for each in used))
         for load in (found.at_limit.loads[:_RESOURCES] if found.at_limit else ())
     ]
     return TextTable(("utilisation of", "busiest validator", *heads), rows, 2)
@@ -58,10 +54,10 @@ def forecast_table(found: SearchResult) -> TextTable | None:
     forecasts = found.forecasts
     if not forecasts or (first := forecasts[0]).agents > _FURTHEST * first.run_up_to:
         return None
-    words = SIMULATOR | {load.name: load.resource for trial in found.trials for load in trial.loads}
+    names = SIMULATOR | {load.name: load.resource for trial in found.trials for load in trial.loads}
     rising = [each for each in forecasts if each.line.rises()]
     rows = [
-        (words[name], *(_forecast(each) for each in rising if each.figure == name))
+        (names[name], *(_forecast(each) for each in rising if each.figure == name))
         for name in dict.fromkeys(each.figure for each in rising)
     ]
     largest = amount_text(found.plan.of, max(trial.amount for trial in found.unsaturated))
@@ -74,7 +70,7 @@ def forecast_table(found: SearchResult) -> TextTable | None:
     if found.plan.of == "load":
         note += " More load is counted as more agents who send at the scenario's rates."
     flat = [each.figure for each in forecasts if not each.line.rises()]
-    if left_out := dict.fromkeys(words[name] for name in flat if name not in SIMULATOR):
+    if left_out := dict.fromkeys(names[name] for name in flat if name not in SIMULATOR):
         note += f" Resources whose use did not clearly rise are left out: {'; '.join(left_out)}."
     heads = dict.fromkeys(f"{each.agents // 10**6} M agents" for each in forecasts)
     return TextTable(("extrapolated", *heads), rows, 1, [note])

@@ -23,9 +23,7 @@ from sim.analysis.load.judgement import LoadJudgement, LoadReason, worst_of
 from sim.analysis.load.trend import CALM
 from sim.analysis.results import results_of
 from sim.analysis.stats.steady import NoSteadyState, steady_mean
-from sim.analysis.utilisation import (
-    ClassLoad,
-)
+from sim.analysis.utilisation import ClassLoad
 from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
@@ -159,9 +157,9 @@ def trial_of(
     limits = [RunLimits.of(run, asked, each.result) for each in stored]
     warming = [levels_for_the_judge(own, asked.expect) for own in limits]
     unmet = [
-        (f"{words}: {found}", check in judged_later)
+        (f"{text}: {found}", check in judged_later)
         for each, judged_later in zip(stored, warming, strict=True)
-        for check, (words, outcome, found) in zip_longest(asked.expect, each.lines)
+        for check, (text, outcome, found) in zip_longest(asked.expect, each.lines)
         if outcome != "met"
     ]
     missed = [line for line, _ in unmet]

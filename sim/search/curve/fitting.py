@@ -218,14 +218,16 @@ def split_testbeds(
     if len({each.statistic for each in measured}) > 1:
         raise Unworkable("the table has several statistics; choose one: `--where statistic=mean`")
     testbeds = [Testbed.of(scenario, each, crashed) for each in measured]
-    calm = {each.scenario.validators.count: each for each in testbeds if not each.series.crashed}
-    sizes = sizes or (list(calm) if len(calm) == 1 else [scenario.validators.count])
-    if lacking := [str(size) for size in sizes if size not in calm]:
-        known = f"use `--size` with {' or '.join(map(str, calm))}" if calm else "a fit needs some"
+    by_size = {each.scenario.validators.count: each for each in testbeds if not each.series.crashed}
+    sizes = sizes or (list(by_size) if len(by_size) == 1 else [scenario.validators.count])
+    if lacking := [str(size) for size in sizes if size not in by_size]:
+        known = (
+            f"use `--size` with {' or '.join(map(str, by_size))}" if by_size else "a fit needs some"
+        )
         raise Unworkable(
             f"the table has no points of {' or '.join(lacking)} validators without crashes; {known}"
         )
-    seen = [calm[size] for size in dict.fromkeys(sizes)]
+    seen = [by_size[size] for size in dict.fromkeys(sizes)]
     if unseen := [each for each in testbeds if all(each is not one for one in seen)]:
         return seen, unseen
     # Without another curve, every second point below the knee is kept from the fit.

@@ -144,9 +144,7 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
         table.fail("no row has both a latency and a load")
     table.leave_out(np.flatnonzero(np.logical_not(is_point)), "without a latency or a load")
     read = _unread(table), table.account(*table.unused())
-    return [
-        _of_running(MeasuredCurve(*key, _mean_by_load(each), *read)) for key, each in groups.items()
-    ]
+    return [_of_running(MeasuredCurve(*key, _means(each), *read)) for key, each in groups.items()]
 
 
 def _unread(table: CellTable) -> tuple[str, ...]:
@@ -181,7 +179,7 @@ def _first(value: float, otherwise: float) -> float:
     return float(otherwise if isnan(value) else value)
 
 
-def _mean_by_load(points: Sequence[Measurement]) -> tuple[Measurement, ...]:
+def _means(points: Sequence[Measurement]) -> tuple[Measurement, ...]:
     """Return points in order of load, with the means of runs at the same load."""
     by_load: dict[float, list[Measurement]] = {}
     for point in sorted(points, key=lambda each: each.offered):

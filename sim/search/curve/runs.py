@@ -97,22 +97,22 @@ class CurveRuns(JobJournal[_Job, Sample]):
         point = trace.points[-1]
         before = point.samples[0]
 
-        def attempt(loads: tuple[ClassLoad, ...], relief: Relief) -> ReliefTest:
+        def attempt(loads: tuple[ClassLoad, ...], upgrade: Relief) -> ReliefTest:
             first, *others = (load.located for load in loads)
             try:
-                scenario = checked(relief.scenario, relief.after)
+                scenario = checked(upgrade.scenario, upgrade.after)
             except Unworkable as error:
-                return ReliefTest(first, relief.step, f"was not tried, as {error}", False)
+                return ReliefTest(first, upgrade.step, f"was not tried, as {error}", False)
             key = f"{digest_of(scenario)}/0"
-            self.ask({key: _Job(scenario, 0, f"{trace.label} with {relief.setting} doubled")})
+            self.ask({key: _Job(scenario, 0, f"{trace.label} with {upgrade.setting} doubled")})
             self.finish()
             after = self.results[key].committed
             is_still_full = any(map(is_full, self.results[key].suspects))
             factor = _HELPS_IF_FULL if is_still_full else _HELPS
             moved = after > factor * max(each.committed for each in point.samples)
             effect = f"lifts the throughput to {significant(after)}/s" if moved else "does not help"
-            self.work.say(f"{trace.label}: {relief.step} {effect}")
-            return ReliefTest(first, relief.step, effect, moved, tuple(others))
+            self.work.say(f"{trace.label}: {upgrade.step} {effect}")
+            return ReliefTest(first, upgrade.step, effect, moved, tuple(others))
 
         if knee_of(trace.points) is None or not before.committed:
             return ()

@@ -40,12 +40,12 @@ class RuleCoverage:
     def unfired_sites(self) -> tuple[RuleSite, ...]:
         return tuple(sorted(dict.fromkeys(self._waiting.values())))
 
-    def watch(self, cores: Iterable[Any]) -> None:
+    def watch(self, replicas: Iterable[Any]) -> None:
         """Note the rules that fire in these validators. This costs nothing once all have fired."""
         for name in _ACTIONS:
             if any(key[0] == name for key in self._waiting):
-                for core in cores:
-                    setattr(core.rules, name, self._noting(name, getattr(core.rules, name)))
+                for replica in replicas:
+                    setattr(replica.rules, name, self._noting(name, getattr(replica.rules, name)))
 
     def _noting(self, name: str, action: Callable[..., Any]) -> Callable[..., Any]:
         def call(*values: Any, **named: Any) -> Any:

@@ -198,7 +198,7 @@ def _summary(
         levels[max(decisive, key=lambda at: (levels[at] > _VOTED, at))] = _FINAL
     # Any number of branches in a row that have only votes count as two.
     stage = [x for at, x in enumerate(levels) if levels[at : at + 3] != [_VOTED] * 3]
-    roles = tuple(_ROLES.index(said.role) for said in history.opened)
+    roles = tuple(_ROLES.index(sent.role) for sent in history.opened)
     # A false report can quote a certificate of an earlier height only if there is one.
     has_past = network.has_claims and bool(liars and height)
     return tuple(stage[-4:]), (len(final), liars, roles, has_past, *details[-5:])

@@ -24,7 +24,7 @@ from sim.search.explore.programs.search import explore_program
 from sim.search.explore.programs.trials import FEWEST_VALIDATORS
 from sim.search.explore.result import Explored
 from sim.search.explore.rounds.network import SmallNetwork
-from sim.search.explore.rounds.script_rules import ids_text
+from sim.search.explore.rounds.script_rules import id_list
 from sim.search.explore.rounds.shapes import (
     MAIN,
     MINOR,
@@ -293,7 +293,7 @@ class _PortfolioSearch:
         worker.covered.complete = deepest.complete
         worker.covered.last_level_s = deepest.last_level_s
         again = f", after {self._earlier_s:,.1f} s of earlier searches" if earlier else ""
-        self._work.say(f"searching networks of {ids_text(request.sizes)} validators{again}")
+        self._work.say(f"searching networks of {id_list(request.sizes)} validators{again}")
         self._covered.append(worker.covered)
         is_shared = request.strategies != (EXHAUSTIVE,)
         count = pool_of(workers).count if is_shared else 0

@@ -108,7 +108,7 @@ class ProtocolCode:
         names = {name for each in codes for name in each.co_names}
         self._names |= names
         named = [function.__globals__.get(name) for name in sorted(names)]
-        named += self._imported_modules(function, codes)
+        named += self._imports_of(function, codes)
         if not names.isdisjoint(["super", *(each.__name__ for each in self._classes)]):
             named += [v for each in self._classes for k, v in vars(each).items() if k in names]
         if "getattr" in names:  # It may compute the name of any function of a module.
@@ -119,9 +119,7 @@ class ProtocolCode:
         defaults = [function.__defaults__, function.__kwdefaults__]
         return [*parts, *named, *defaults]
 
-    def _imported_modules(
-        self, function: FunctionType, codes: list[CodeType]
-    ) -> Iterator[ModuleType]:
+    def _imports_of(self, function: FunctionType, codes: list[CodeType]) -> Iterator[ModuleType]:
         """Yield the modules that a function imports in its body."""
         # Only some versions of mypy know this attribute, which functions have had since 3.10.
         load = cast(Any, function).__builtins__["__import__"]

@@ -24,7 +24,7 @@ from sim.search.explore.branches import LINE, NEVER_TRUE, CodeGap
 from sim.search.explore.counterexample.counterexample import Counterexample, SavedCounterexample
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import fault_count
-from sim.search.explore.rounds.script_rules import ids_text
+from sim.search.explore.rounds.script_rules import id_list
 from sim.search.explore.rounds.stakes import Weights, ratio_text
 from sim.search.explore.search import can_copy, fault_kinds
 from sim.search.explore.workers import (
@@ -224,9 +224,7 @@ class Explored(Answer):
 
     def coverage(self) -> list[str]:
         """Return lines that say what the search has covered, and what it has not."""
-        lines = [
-            f"  {_NAMES[each]:<21} {self._coverage_text(each)}" for each in self.request.strategies
-        ]
+        lines = [f"  {_NAMES[each]:<21} {self._scope_of(each)}" for each in self.request.strategies]
         lines += self._rivals()
         if attacked := sum(each.ongoing_attacks for each in self.lanes):
             lines.append(
@@ -309,11 +307,11 @@ class Explored(Answer):
         if livelocks := sum((each.rotation_livelocks for each in self.lanes), Counter[int]()):
             yield (
                 "Warning: with leaders in strict rotation, a Byzantine validator among "
-                f"{ids_text(sorted(livelocks))} kept the healed network from committing in "
+                f"{id_list(sorted(livelocks))} kept the healed network from committing in "
                 f"{plural(livelocks.total(), 'schedule')}."
             )
 
-    def _coverage_text(self, strategy: str) -> str:
+    def _scope_of(self, strategy: str) -> str:
         counts = {
             size: count
             for size in sorted({size for each in self.lanes for _, size in each.schedules})
@@ -330,14 +328,14 @@ class Explored(Answer):
             return "nothing: it had no time"
         if strategy == EXHAUSTIVE and not complete:
             some = f"{plural(total, 'schedule')}, but not all of those with one fault"
-            return f"{ids_text(counts)} validators: {some}"
+            return f"{id_list(counts)} validators: {some}"
         if strategy == EXHAUSTIVE:
             views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
             faults = f"up to {plural(complete, 'fault')} in {views}"
             work = f"{plural(self.values()['states'], 'state')}, {total:,} schedules completed"
-            return f"{ids_text(counts)} validators: all schedules of {faults} ({work})"
+            return f"{id_list(counts)} validators: all schedules of {faults} ({work})"
         mean = sum(each.faults[strategy] for each in self.lanes) / total
-        text = f"{ids_text(counts)} validators: {plural(total, 'schedule')} of {mean:.0f} faults"
+        text = f"{id_list(counts)} validators: {plural(total, 'schedule')} of {mean:.0f} faults"
         states = plural(sum(each.states for each in self.lanes), "state")
         return f"{text} on average" + (f", from {states}" if strategy == GUIDED else "")
 

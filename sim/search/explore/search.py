@@ -33,7 +33,7 @@ from sim.search.explore.rounds.symmetry import SymmetricSnapshots
 from sim.search.explore.rounds.watched import CONFLICT, Chain
 
 Post: TypeAlias = tuple[int, ...]
-"""For each peer, the number of the bundle of messages to or from it, or 0 if there are none."""
+"""For each peer, the number of the set of messages to or from it, or 0 if there are none."""
 Move: TypeAlias = tuple[str, tuple[int, ...]]
 _FAULT_TEXTS = {
     "restart": "restarts",
@@ -149,8 +149,8 @@ class Explorer:
         )
         self._locals: dict[Hashable, _LocalState] = {}
         self._played: dict[tuple[Any, ...], tuple[_LocalState, Post]] = {}
-        self._bundles: list[tuple[int, ...]] = [()]
-        self._bundle_numbers: dict[tuple[int, ...], int] = {(): 0}
+        self._inboxes: list[tuple[int, ...]] = [()]
+        self._inbox_numbers: dict[tuple[int, ...], int] = {(): 0}
         self._silence: Post = (0,) * size
         self._cuts = [(cut, _links(lost_links(*cut, size), size)) for cut in partitions(network)]
         self._moves = [[*a, *b] for a, b in (moves(me, network) for me in range(size))]
@@ -179,7 +179,7 @@ class Explorer:
         found.to_heal += len(layer)
         while self._symmetry and not network.monitors and found.round + 1 < network.healed:
             found.round += 1
-            layer = self._next(layer, self._fault_free_successor)
+            layer = self._next(layer, self._fault_free_step)
             found.healed = found.to_heal - len(layer)
         # From here on few states coincide, so comparing them costs more than running each to its
         # end.
@@ -253,7 +253,7 @@ class Explorer:
         left = faults - len(schedule)
         if not left:
             yield (
-                self._join_results(map(self._play, nodes, post), links, chain, goal, schedule),
+                self._combine(map(self._play, nodes, post), links, chain, goal, schedule),
                 schedule,
             )
             return
@@ -269,10 +269,10 @@ class Explorer:
         for results, steps in ways:
             if not self._is_tolerated([local for local, _ in results]):
                 continue
-            uncut = self._join_results(results, links, chain, goal, so_far := schedule + steps)
+            uncut = self._combine(results, links, chain, goal, so_far := schedule + steps)
             yield uncut, so_far
             for cut, others in self._cuts if len(steps) < left else ():
-                after = self._join_results(results, others, chain, goal, so_far)
+                after = self._combine(results, others, chain, goal, so_far)
                 if after[1] != uncut[1] or not self._postpone:
                     yield after, (*so_far, Step(self.found.round, *cut))
 
@@ -281,18 +281,16 @@ class Explorer:
         faulty = sum(bool(each.lies) for each in nodes)
         return faulty - min(self._crashes, nodes.count(_DOWN)) <= self.network.tolerated
 
-    def _fault_free_successor(
-        self, state: _State, schedule: Schedule
-    ) -> list[tuple[_State, Schedule]]:
+    def _fault_free_step(self, state: _State, schedule: Schedule) -> list[tuple[_State, Schedule]]:
         """Return the network's next state without new faults, unless it has committed enough."""
         (nodes, post, links, chain, goal) = state
         number = self.found.round
         if number == self.network.last_fault + 1 == self.network.heal_of(schedule):
             goal = len(chain) + 2
-        after = self._join_results(map(self._play, nodes, post), links, chain, goal, schedule)
+        after = self._combine(map(self._play, nodes, post), links, chain, goal, schedule)
         return [(after, schedule)] if len(after[3]) < goal else []
 
-    def _join_results(
+    def _combine(
         self, results: Any, links: Links, chain: Chain, goal: int, schedule: Schedule
     ) -> _State:
         """Combine the validators' results of one round into a state, and check that state."""
@@ -350,9 +348,7 @@ class Explorer:
 
     def _unpack_post(self, envelopes: Post) -> list[Envelope]:
         values = self._snapshots.values
-        return [
-            (by, values[n]) for by, bundle in enumerate(envelopes) for n in self._bundles[bundle]
-        ]
+        return [(by, values[n]) for by, inbox in enumerate(envelopes) for n in self._inboxes[inbox]]
 
     def _pack_post(self, sent: list[Envelope]) -> Post:
         if not sent:
@@ -361,10 +357,10 @@ class Explorer:
         for to, message in sent:
             by_receiver[to].append(self._snapshots.number(message))
         numbers = []
-        for bundle in (tuple(sorted(each)) for each in by_receiver):
-            numbers.append(self._bundle_numbers.setdefault(bundle, len(self._bundles)))
-            if numbers[-1] == len(self._bundles):
-                self._bundles.append(bundle)
+        for inbox in (tuple(sorted(each)) for each in by_receiver):
+            numbers.append(self._inbox_numbers.setdefault(inbox, len(self._inboxes)))
+            if numbers[-1] == len(self._inboxes):
+                self._inboxes.append(inbox)
         return tuple(numbers)
 
     def _local(self, node: Any) -> _LocalState:

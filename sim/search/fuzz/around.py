@@ -48,9 +48,7 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
             heading = generate.heading(rng, seed, number)
             model = FaultModel.declared(*rules_of(protocol), _TIMER_MS * 1_000_000)
             if model.delay_bound_ns is None:
-                drawn = _draw_scenario(
-                    rng, heading, model, "long_outage" in draw_options(seed, number)
-                )
+                drawn = _draw_run(rng, heading, model, "long_outage" in draw_options(seed, number))
             else:
                 drawn = _synchronous(rng, heading, model, model.delay_bound_ns)
         if may_idle(protocol):
@@ -107,7 +105,7 @@ def _synchronous(rng: Rng, drawn: Settings, model: FaultModel, bound_ns: int) ->
     }
 
 
-def _draw_scenario(rng: Rng, drawn: Settings, model: FaultModel, outage: bool) -> Settings:
+def _draw_run(rng: Rng, drawn: Settings, model: FaultModel, outage: bool) -> Settings:
     size = _size(rng, model)
     everyone = list(range(size))
     heal_ms = rng.time_ms(1_500, 6_000) + _OUTAGE_MS * outage

@@ -30,29 +30,30 @@ _FASTEST_NS = 5 * 10**6
 """Volleys are at least this far apart, because every message has to be simulated."""
 
 
-def flood_plans(calm: Scenario, goal: str) -> list[dict[str, Any]]:
+def flood_plans(baseline: Scenario, goal: str) -> list[dict[str, Any]]:
     """Return the floods that may reach a goal: against the CPU, and against the uplink."""
-    if calm.protocol.kind != "creto" or goal not in ("halt", "slow", "isolate"):
+    if baseline.protocol.kind != "creto" or goal not in ("halt", "slow", "isolate"):
         return []
-    votes = "forged_votes" if calm.consensus.shut_out_ns is None else "valid_votes"
+    votes = "forged_votes" if baseline.consensus.shut_out_ns is None else "valid_votes"
     return [{"flood": what, "aimed": goal == "isolate"} for what in (votes, "requests")]
 
 
-def flood_stake_ppm(calm: Scenario, identities: int) -> int:
+def flood_stake_ppm(baseline: Scenario, identities: int) -> int:
     """Return the share of all stake that some new identities need, rounded up to 0.001 %."""
-    own = identities * calm.ledger.min_stake
-    return -(-own * PPM // (10 * (own + sum(genesis_stakes(calm.validators))))) * 10
+    own = identities * baseline.ledger.min_stake
+    return -(-own * PPM // (10 * (own + sum(genesis_stakes(baseline.validators))))) * 10
 
 
-def flood(calm: Scenario, plan: Mapping[str, Any], stake_ppm: int, victim: int) -> list[Any]:
+def flood(baseline: Scenario, plan: Mapping[str, Any], stake_ppm: int, victim: int) -> list[Any]:
     """Return the attack by as many identities as a stake pays for, or none if it pays for none."""
-    count = sum(flood_stake_ppm(calm, k + 1) <= stake_ppm for k in range(FLOODERS[-1]))
-    costs = schemes.applied(calm.signatures, load_costs(calm.crypto.costs, calm.crypto.suite))[1]
-    work_ns = calm.validators.count * costs.verify_ns // calm.validators.workers.consensus
+    count = sum(flood_stake_ppm(baseline, k + 1) <= stake_ppm for k in range(FLOODERS[-1]))
+    crypto = baseline.crypto
+    costs = schemes.applied(baseline.signatures, load_costs(crypto.costs, crypto.suite))[1]
+    work_ns = baseline.validators.count * costs.verify_ns // baseline.validators.workers.consensus
     every_ns = _REQUEST_NS if plan["flood"] == "requests" else max(_FASTEST_NS, 2 * work_ns)
     attack = {
         "kind": "peer_flood",
-        "nodes": {"stake": SHARE.format(flood_stake_ppm(calm, count)), "identities": count},
+        "nodes": {"stake": SHARE.format(flood_stake_ppm(baseline, count)), "identities": count},
         "what": plan["flood"],
         "every": DURATION.format(every_ns // 10**6 * 10**6),
         **({"victims": {"ids": [victim]}} if plan["aimed"] else {}),
@@ -60,13 +61,13 @@ def flood(calm: Scenario, plan: Mapping[str, Any], stake_ppm: int, victim: int) 
     return [attack] if count else []
 
 
-def stakeless_attacks(calm: Scenario, goal: str) -> list[tuple[int, dict[str, Any]]]:
+def stakeless_attacks(baseline: Scenario, goal: str) -> list[tuple[int, dict[str, Any]]]:
     """Return the attacks that need no stake, without `nodes`, each after its identities."""
     few = FLOODERS[0]
-    stake_ppm = flood_stake_ppm(calm, few)
-    found = [(few, flood(calm, plan, stake_ppm, 0)[0]) for plan in flood_plans(calm, goal)]
+    stake_ppm = flood_stake_ppm(baseline, few)
+    found = [(few, flood(baseline, plan, stake_ppm, 0)[0]) for plan in flood_plans(baseline, goal)]
     if found and goal != "halt":
         # Every broadcast goes to them too. They have no vote to withhold, but all are victims.
         idle = {"kind": "withhold", "what": ["votes"]}
-        found.append((_IDLE_PER_VALIDATOR * calm.validators.count, idle))
+        found.append((_IDLE_PER_VALIDATOR * baseline.validators.count, idle))
     return found

@@ -131,12 +131,12 @@ class GivenAttacks:
             scenario=scenario, goal=goal, blocks=1 << 62, epoch_blocks=length, until_ns=until_ns
         )
         if goal == "halt":
-            patience_ns = halting_gap_ns(scenario)
-            return replace(job, scenario=replace(scenario, duration_ns=until_ns + patience_ns))
+            halt_ns = halting_gap_ns(scenario)
+            return replace(job, scenario=replace(scenario, duration_ns=until_ns + halt_ns))
         if goal == "slow":
-            calm = replace(job, scenario=replace(scenario, adversaries=()), goal="calm")
-            blocks = strategy.runs.outcomes([calm])[0].height
-            return replace(job, blocks=min(blocks, max(1, blocks // 2)), calm_ns=until_ns // 2)
+            baseline = replace(job, scenario=replace(scenario, adversaries=()), goal="calm")
+            blocks = strategy.runs.outcomes([baseline])[0].height
+            return replace(job, blocks=min(blocks, max(1, blocks // 2)), baseline_ns=until_ns // 2)
         return job
 
     def _cut_graph(self) -> None:
@@ -144,18 +144,18 @@ class GivenAttacks:
         strategy = self._strategy
         request = strategy.request
         full = strategy.full
-        calm = replace(full.calm, seed=self._scenario.seed)
-        graph = peers_of(calm.consensus.dissemination, calm.validators)
+        baseline = replace(full.calm, seed=self._scenario.seed)
+        graph = peers_of(baseline.consensus.dissemination, baseline.validators)
         if graph is None or "seats" not in request.powers or request.goal not in ("halt", "slow"):
             return
         from sim.analysis.cuts import smallest_cut  # It loads SciPy.
 
         strategy.status("cutting the graph of peers")
-        weights = census_of(calm, Chance(calm.seed, 0)).weights
-        quorum = sum(weights) - sum(weights) * tolerated_ppm(calm) // PPM
+        weights = census_of(baseline, Chance(baseline.seed, 0)).weights
+        quorum = sum(weights) - sum(weights) * tolerated_ppm(baseline) // PPM
         cut = smallest_cut(graph.to_undirected(), weights, quorum, of_nodes=True)
         attack = {"kind": "silent", "nodes": {"ids": [] if cut is None else list(cut.members)}}
-        if cut is not None and cut.members and (attacked := full.under([attack], calm.seed)):
+        if cut is not None and cut.members and (attacked := full.under([attack], baseline.seed)):
             how = "The attackers fall silent, which leaves no part of the graph of peers a quorum."
             self._cut = self._judge_attack(how, strategy.job(full, attacked), attacked.plain)
 
@@ -206,9 +206,9 @@ def _may_need_agents(scenario: Scenario) -> bool:
 
 def _attackers(scenario: Scenario) -> tuple[int, list[int]]:
     """Return the attackers' share of all stake with what they add to it, and their ids."""
-    chance = Chance(scenario.seed, 0)
-    scenario = with_numbered_attackers(scenario, chance)
-    census = census_of(scenario, chance)
+    streams = Chance(scenario.seed, 0)
+    scenario = with_numbered_attackers(scenario, streams)
+    census = census_of(scenario, streams)
     attacks = enumerate(scenario.adversaries)
     places = [index for index, each in attacks if isinstance(each, ValidatorAttack)]
     members = sorted({who for index in places for who in members_of(scenario, census, index)})

@@ -54,10 +54,10 @@ class BaselineNetwork:
 
     @classmethod
     def of(cls, plain: dict[str, Any]) -> BaselineNetwork:
-        calm, findings = validate({**plain, "duration": _LONGEST})
-        if calm is None:
+        baseline, findings = validate({**plain, "duration": _LONGEST})
+        if baseline is None:
             raise Unworkable(f"the validators cannot run alone: {findings_text(findings)}")
-        return cls(plain, calm)
+        return cls(plain, baseline)
 
     @property
     def count(self) -> int:
@@ -225,14 +225,14 @@ def loses_graph(full: BaselineNetwork, small: BaselineNetwork) -> bool:
 
 def small_network(full: BaselineNetwork, count: int) -> BaselineNetwork:
     """Return a copy with at most `count` validators and short epochs, or `full` if it is such."""
-    calm = full.calm
+    baseline = full.calm
     plain = {key: dict(v) if isinstance(v, dict) else v for key, v in full.plain.items()}
     consensus = plain.setdefault("consensus", {})
-    shortest = max(EPOCH_BLOCKS, calm.consensus.late_vote_leaders + 3)
+    shortest = max(EPOCH_BLOCKS, baseline.consensus.late_vote_leaders + 3)
     if full.epoch_blocks > shortest:
         consensus["epoch_blocks"] = shortest
-    least = calm.ledger.min_stake if full.is_main else 1
-    members = sorted(stake for stake in genesis_stakes(calm.validators) if stake >= least)
+    least = baseline.ledger.min_stake if full.is_main else 1
+    members = sorted(stake for stake in genesis_stakes(baseline.validators) if stake >= least)
     if len(members) <= count:
         return BaselineNetwork.of(plain) if full.epoch_blocks > shortest else full
     consensus.pop("dissemination", None)
@@ -243,17 +243,19 @@ def small_network(full: BaselineNetwork, count: int) -> BaselineNetwork:
     # Neighbours share a region, so large and small stakes alternate.
     amounts = [means[-1 - rank // 2] if rank % 2 else means[rank // 2] for rank in range(count)]
     validators |= {"count": count, "stake": {"kind": "listed", "amounts": amounts}}
-    if calm.validators.file is None:
-        validators["placement"] = dict(Counter(evenly(calm.validators.regions(), count)))
+    if baseline.validators.file is None:
+        validators["placement"] = dict(Counter(evenly(baseline.validators.regions(), count)))
     else:
         plain.get("network", {}).pop("delays", None)
     if full.is_main:
-        cap_ppm = min(PPM, calm.weights.cap_ppm * len(members) // count)
+        cap_ppm = min(PPM, baseline.weights.cap_ppm * len(members) // count)
         plain.setdefault("weights", {})["cap"] = SHARE.format(cap_ppm)
-    if calm.weights.combine == "raw_scores":
-        plain["weights"] |= _scaled_scores(calm.weights, len(members) / count)
-    if calm.ledger.max_seats is not None:
-        plain["ledger"]["max_seats"] = max(4, round(calm.ledger.max_seats * count / len(members)))
+    if baseline.weights.combine == "raw_scores":
+        plain["weights"] |= _scaled_scores(baseline.weights, len(members) / count)
+    if baseline.ledger.max_seats is not None:
+        plain["ledger"]["max_seats"] = max(
+            4, round(baseline.ledger.max_seats * count / len(members))
+        )
     return BaselineNetwork.of({**plain, "validators": validators})
 
 

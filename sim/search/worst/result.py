@@ -410,10 +410,10 @@ class Worst(Answer):
             lines.append(("also found", self._slowest.summary()))
         used = () if shown is None else shown.powers
         powers = [
-            f"{words}: {'used' if name in used else 'not used'}"
+            f"{phrase}: {'used' if name in used else 'not used'}"
             if name in (*self.request.powers, *used)
-            else f"{words}: not granted"
-            for name, words in POWERS.items()
+            else f"{phrase}: not granted"
+            for name, phrase in POWERS.items()
         ]
         warnings = [("error", text) for text in self.errors]
         if not self.is_complete:
@@ -478,18 +478,18 @@ def _how_text(attempt: Attempt, goal: str) -> str:
 
 
 def _attack_lines(attempt: Attempt, goal: str) -> list[tuple[str, str]]:
-    told = [
+    notes = [
         ("how", _how_text(attempt, goal)),
         ("attack", "\n".join(map(flow, attempt.adversaries))),
     ]
     if attempt.conditions:
         listed = attempt.conditions.items()
         lines = [f"{key}: {flow(entry)}" for key, entries in listed for entry in entries]
-        told.append(("relies on", "\n".join(lines)))
+        notes.append(("relies on", "\n".join(lines)))
     if not attempt.stake:
-        return [*told, ("loss", "The attacker has no stake to lose.")]
+        return [*notes, ("loss", "The attacker has no stake to lose.")]
     if attempt.deed or attempt.adversaries[0]["kind"] == "message_rules":
-        return told
+        return notes
     burned = attempt.mean("burned")
     jailed = max(each.jailed for each in attempt.outcomes)
     loss = "By the end of the runs, the attacker had lost no stake, and no identity was jailed."
@@ -504,7 +504,7 @@ def _attack_lines(attempt: Attempt, goal: str) -> list[tuple[str, str]]:
     span = " to ".join(dict.fromkeys(map(time_text, (times[0], times[-1]))))
     weight = f"{identities_text(attempt.identities)} with {share_text(attempt.mean('weight'))}"
     return [
-        *told,
+        *notes,
         ("attacker", f"It has {weight} of the voting weight. The runs ended after {span}."),
         ("loss", loss),
     ]

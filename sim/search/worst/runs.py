@@ -65,7 +65,7 @@ class AttackRuns(JobJournal[Job, AttackOutcome]):
     def _finish_jobs(self, jobs: Sequence[Job]) -> list[str]:
         """Run the jobs whose outcomes are not stored yet, and return the key of each job."""
         keys = [
-            digest_of(j.scenario.digest, j.goal, j.blocks, j.victim, j.calm_ns, j.until_ns)
+            digest_of(j.scenario.digest, j.goal, j.blocks, j.victim, j.baseline_ns, j.until_ns)
             for j in jobs
         ]
         timed = (replace(job, deadline_s=self.deadline_s) for job in jobs)
@@ -80,8 +80,8 @@ def _until_failed(job: Job) -> Scenario:
     """Return a job's scenario with about the duration that it has if its attack fails."""
     if job.until_ns:
         return replace(job.scenario, duration_ns=max(1, job.until_ns // _RUNS))  # It runs once.
-    calm_ns = round(job.blocks * view_s(job.scenario) * 1e9)
-    return replace(job.scenario, duration_ns=min(job.scenario.duration_ns, max(1, calm_ns)))
+    baseline_ns = round(job.blocks * view_s(job.scenario) * 1e9)
+    return replace(job.scenario, duration_ns=min(job.scenario.duration_ns, max(1, baseline_ns)))
 
 
 def _without_attack(job: Job) -> Job:

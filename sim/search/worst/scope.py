@@ -53,16 +53,16 @@ def _known_lines(steps: SearchSteps) -> Lines:
         return []
     if not goals_of(strategy):
         return [("known attacks", "They were not tried, because they need `--grant partition`.")]
-    told = [f"Some could not be tried, because {each}." for each in known.obstacles]
+    lines = [f"Some could not be tried, because {each}." for each in known.obstacles]
     aim = "halted the chain" if steps.request.goal == "deny" else "reached the goal"
     cheapest = known.cheapest_on(strategy.full) or known.cheapest_on(strategy.small)
     if cheapest is not None:
         attempt = Attempt.of_known(cheapest)
-        told.insert(0, f"The best one {aim} with {attempt.means} on {attempt.network}.")
+        lines.insert(0, f"The best one {aim} with {attempt.means} on {attempt.network}.")
     elif known.trials:
         most = share_text(max(each.offer.stake for each in known.trials))
-        told.insert(0, f"None of them {aim} with up to {most} of the stake.")
-    return [("known attacks", " ".join(told) or "None of them was run.")]
+        lines.insert(0, f"None of them {aim} with up to {most} of the stake.")
+    return [("known attacks", " ".join(lines) or "None of them was run.")]
 
 
 def _given_lines(steps: SearchSteps) -> Lines:
@@ -82,13 +82,13 @@ def _given_lines(steps: SearchSteps) -> Lines:
 
 def _loaded_lines(steps: SearchSteps) -> Lines:
     """Return what the halts did to the scenario's requests."""
-    told = [
+    lines = [
         f"A halt with {each.means} left {share_text(each.mean('damage'))} of the requests late or "
         "lost."
         for each in (found.attempt for found in steps.loaded)
         if not each.has_failed
     ]
-    return [("with the load", " ".join(told))] if told else []
+    return [("with the load", " ".join(lines))] if lines else []
 
 
 def _trials_lines(steps: SearchSteps) -> Lines:
@@ -224,9 +224,9 @@ def _plan_lines(steps: SearchSteps) -> Lines:
         lines.append(("left out", text))
     if not strategy.small.is_main:
         return lines
-    calm = strategy.full.calm
+    baseline = strategy.full.calm
     rule = (
-        f"Anybody can join the {calm.validators.count} validators with {calm.ledger.min_stake:,} "
-        "stake units for each identity (`ledger.min_stake`)."
+        f"Anybody can join the {baseline.validators.count} validators with "
+        f"{baseline.ledger.min_stake:,} stake units for each identity (`ledger.min_stake`)."
     )
-    return [*_cap_lines(calm), ("assumes", rule), *lines]
+    return [*_cap_lines(baseline), ("assumes", rule), *lines]

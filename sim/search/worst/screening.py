@@ -34,7 +34,7 @@ def screen(strategy: Strategy) -> None:
         scores: list[float] = []
         for first in range(0, len(moves), BATCH):
             strategy.status(f"tried {first} of {len(moves)} single attacks")
-            plans = [strategy.complete_plan({**size, **move}) for move in moves[first:][:BATCH]]
+            plans = [strategy.fill_plan({**size, **move}) for move in moves[first:][:BATCH]]
             scores += strategy.try_plans(plans, stake_ppm)
         if strategy.records:
             return

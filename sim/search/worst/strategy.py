@@ -77,14 +77,14 @@ def _rung(stake_ppm: int) -> int:
 
 def epochs_followed(network: BaselineNetwork) -> int:
     """Return for how many epochs an attack is followed: long enough for the design to react."""
-    calm = network.calm
+    baseline = network.calm
     if not network.is_main:
         return 3
-    epochs = 3 if calm.weights.stake_ppm == PPM else 4
-    if calm.quorum.adaptive is not False:
-        epochs = 4 + quorum_parameters(calm).window_epochs
-    if calm.ledger.min_signed_ppm:
-        epochs += (calm.ledger.downtime_epochs or 1) - 1
+    epochs = 3 if baseline.weights.stake_ppm == PPM else 4
+    if baseline.quorum.adaptive is not False:
+        epochs = 4 + quorum_parameters(baseline).window_epochs
+    if baseline.ledger.min_signed_ppm:
+        epochs += (baseline.ledger.downtime_epochs or 1) - 1
     return epochs + network.epochs_to_join + network.epochs_to_lead
 
 
@@ -173,15 +173,15 @@ class Strategy:
     def job(self, network: BaselineNetwork, attacked: AttackedNetwork) -> Job:
         """Return the run of an attack on a network. For `slow`, the calm network is run first."""
         length = network.epoch_blocks
-        calm = replace(network.calm, seed=attacked.scenario.seed)
+        baseline = replace(network.calm, seed=attacked.scenario.seed)
         job = Job(
-            scenario=calm,
+            scenario=baseline,
             goal="calm",
             blocks=epochs_followed(network) * length,
             epoch_blocks=length,
         )
         if self.request.goal == "slow":
-            job = replace(job, calm_ns=self.runs.outcomes([job])[0].ended_ns)
+            job = replace(job, baseline_ns=self.runs.outcomes([job])[0].ended_ns)
         return replace(
             job, scenario=attacked.scenario, goal=self.request.goal, victim=attacked.victim
         )
@@ -228,11 +228,11 @@ class Strategy:
 
     def flood(self) -> None:
         """Try floods from a few identities at full size, until one reaches the goal."""
-        calm = self.full.calm
+        baseline = self.full.calm
         given = self.request.stake_ppm
-        stakes_ppm = [flood_stake_ppm(calm, count) for count in FLOODERS]
+        stakes_ppm = [flood_stake_ppm(baseline, count) for count in FLOODERS]
         stakes_ppm = [given] if given else [ppm for ppm in stakes_ppm if ppm <= STAKES_PPM[_TOP]]
-        for plan, stake_ppm in product(flood_plans(calm, self.request.goal), stakes_ppm):
+        for plan, stake_ppm in product(flood_plans(baseline, self.request.goal), stakes_ppm):
             self.status(f"trying a flood on {self.full.count} validators")
             tested = self.test(self.full, plan, stake_ppm)
             self._keep(tested)
@@ -277,9 +277,7 @@ class Strategy:
             best = self._best_plan()
             if best is None or self.target() is None:
                 return
-            plans = (
-                self.complete_plan({**best, **change}) for change in self.space.neighbours(best)
-            )
+            plans = (self.fill_plan({**best, **change}) for change in self.space.neighbours(best))
             fresh = [plan for plan in plans if repr(plan) not in asked][:BATCH]
             asked.update(map(repr, fresh))
             self.try_plans(fresh)
@@ -340,9 +338,7 @@ class Strategy:
         if best is None:
             return None
         part = self.random.choice(("size", "main", "second", "second", "second"))
-        return self.complete_plan(
-            {name: v for name, v in best.items() if not name.startswith(part)}
-        )
+        return self.fill_plan({name: v for name, v in best.items() if not name.startswith(part)})
 
     def _ask(self, plan: Plan | None) -> tuple[Any, Plan]:
         """Return a trial of the optimiser with its plan: the given one, or else its own choice."""
@@ -351,7 +347,7 @@ class Strategy:
         trial = self._study.ask()
         return trial, self.space.draw(lambda name, all_: trial.suggest_categorical(name, [*all_]))
 
-    def complete_plan(self, choices: Plan) -> dict[str, Any]:
+    def fill_plan(self, choices: Plan) -> dict[str, Any]:
         """Return the plan with some given choices, and random ones for the rest."""
 
         def choose(name: str, options: Sequence[Any]) -> Any:
@@ -472,7 +468,7 @@ class Strategy:
     def _simplify_plan(self, record: TestedAttack) -> TestedAttack:
         """Return a record without the parts of its plan that it does as well without."""
         for change in simpler(record.plan):
-            plan = self.complete_plan({**record.plan, **change})
+            plan = self.fill_plan({**record.plan, **change})
             every = self.request.stake_ppm is not None
             tested = self.test(self.small, plan, record.stake_ppm, every=every)
             if tested.reached if not every else tested.outcomes and tested.damage >= record.damage:

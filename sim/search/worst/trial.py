@@ -65,7 +65,7 @@ class Job:
     blocks: int
     epoch_blocks: int
     victim: int = 0
-    calm_ns: int = 0
+    baseline_ns: int = 0
     until_ns: int = 0
     """If not 0, the attack is followed for this long, however many blocks the chain commits."""
     deadline_s: float = float("inf")
@@ -110,7 +110,7 @@ class _AttackRun:
         }
         """The attacks of the attacker's own identities, without validators that it may corrupt."""
         self._timer_ns = scenario.consensus.longest_timer_ns
-        self._patience_ns = halting_gap_ns(scenario)
+        self._halt_ns = halting_gap_ns(scenario)
         self._longest_gap_ns = 0
         self._checked_ns = 0
         self._is_final = False
@@ -174,7 +174,7 @@ class _AttackRun:
         return min(1.0, max(shares))
 
     def calm(self) -> tuple[float, Any]:
-        self.go(lambda: self._chain.height >= self.job.blocks or self._gap_ns >= self._patience_ns)
+        self.go(lambda: self._chain.height >= self.job.blocks or self._gap_ns >= self._halt_ns)
         return 0.0, None
 
     def halt(self) -> tuple[float, Any]:
@@ -187,7 +187,7 @@ class _AttackRun:
             return 1.0, [{"metric": "longest_commit_gap", "at_least": wait}]
         signing_ppm, quorum_ppm, _ = standing(self.replicate)
         missing = (PPM - signing_ppm) / max(1, PPM - quorum_ppm)
-        done = min(1.0, max(missing, self._longest_gap_ns / self._patience_ns))
+        done = min(1.0, max(missing, self._longest_gap_ns / self._halt_ns))
         return _NEARLY * (self._nearest(lambda q: 1 - q, list(self._attacks)) + done) / 2, None
 
     def fork(self) -> tuple[float, Any]:
@@ -222,19 +222,19 @@ class _AttackRun:
         if self.replicate.ledger is None:
             return True  # The side without the leader has to change its view first.
         honest = (node.validator for node in self.replicate.nodes if node.id not in self._attacks)
-        lowest = min(cast("Chained", core).chain.tree.final.height for core in honest)
+        lowest = min(cast("Chained", validator).chain.tree.final.height for validator in honest)
         return self._chain.height - lowest > self.job.epoch_blocks // 2
 
     def slow(self) -> tuple[float, Any]:
         """The damage is the share of the blocks that is lost, in twice the time that they take."""
         job = self.job
         replicate = self.replicate
-        self.go(lambda: self._chain.height >= job.blocks or replicate.now_ns >= 2 * job.calm_ns)
+        self.go(lambda: self._chain.height >= job.blocks or replicate.now_ns >= 2 * job.baseline_ns)
         is_slow = self._chain.height < job.blocks
-        time_ns = 2 * job.calm_ns if is_slow else replicate.now_ns
+        time_ns = 2 * job.baseline_ns if is_slow else replicate.now_ns
         if not job.blocks:
             return 0.0, None  # The scenario's faults leave no block that an attack could delay.
-        damage = max(0.0, 1 - self._chain.height / job.blocks * job.calm_ns / time_ns)
+        damage = max(0.0, 1 - self._chain.height / job.blocks * job.baseline_ns / time_ns)
         if is_slow:
             self._probe.run(to_ns=time_ns)
         return damage, [{"metric": "blocks_committed", "at_most": job.blocks}] if is_slow else None
@@ -251,14 +251,14 @@ class _AttackRun:
 
         def has_waited() -> bool:
             views = len(self._views_ns) - bisect_right(self._views_ns, at_ns)
-            return replicate.now_ns >= at_ns + self._patience_ns or views >= HALTING_VIEWS
+            return replicate.now_ns >= at_ns + self._halt_ns or views >= HALTING_VIEWS
 
         self.go(lambda: is_applied() or has_waited())
         if self._is_final or replicate.now_ns - self._views_ns[-1] > _STALL * self._timer_ns:
             return self.blocking() / 2, None
         if is_applied():
             return (
-                self.blocking() + _NEARLY * (replicate.now_ns - at_ns) / self._patience_ns
+                self.blocking() + _NEARLY * (replicate.now_ns - at_ns) / self._halt_ns
             ) / 2, None
         # The attackers' registrations are the only other operations.
         others = sum(row["event"] == "applied" for row in rows)

@@ -92,10 +92,7 @@ class PowerSearch:
             self._strategy.status("trying corruption alone")
             small = self._strategy.small
             full = self._strategy.full
-            if (
-                self._try_corruption(small).reached
-                and (found := self._try_corruption(full)).reached
-            ):
+            if self._run_corrupt(small).reached and (found := self._run_corrupt(full)).reached:
                 self.confirmed = found
 
     def search_peers(self) -> None:
@@ -131,7 +128,7 @@ class PowerSearch:
                 self._say(found)
         return found
 
-    def _try_corruption(self, network: BaselineNetwork) -> UnstakedAttack:
+    def _run_corrupt(self, network: BaselineNetwork) -> UnstakedAttack:
         strategy = self._strategy
         runs = []
         for seed in strategy.seeds(network):

@@ -38,29 +38,29 @@ class Budget:
         messages = timeouts * scenario.validators.count**2
         return self._spent + messages * _per_message(scenario) < MESSAGES
 
-    def outlasts(self, world: Replicate) -> bool:
+    def outlasts(self, replicate: Replicate) -> bool:
         """Return whether a repetition of a finished run could get further than that did."""
-        return not self.is_spent_by(world)
+        return not self.is_spent_by(replicate)
 
-    def is_spent_by(self, world: Replicate) -> bool:
+    def is_spent_by(self, replicate: Replicate) -> bool:
         """Return whether a run that is under way has used up the rest."""
-        return self._spent + _work(world) >= MESSAGES
+        return self._spent + _work(replicate) >= MESSAGES
 
-    def charge(self, world: Replicate) -> None:
+    def charge(self, replicate: Replicate) -> None:
         """Take the work of a finished run from the budget."""
-        self._spent += _work(world)
+        self._spent += _work(replicate)
 
 
 def _per_message(scenario: Scenario) -> int:
     return _PER_MESSAGE.get(scenario.protocol.kind, _PER_OTHER_MESSAGE)
 
 
-def _work(world: Replicate) -> int:
-    messages, _ = world.traffic.offered()
-    seconds = world.now_ns // SECOND_NS
-    work = _PER_RUN + messages * _per_message(world.scenario) + seconds * _PER_SECOND
-    work += world.chain_rows.height * len(world.nodes) * _PER_BLOCK_AND_VALIDATOR
-    if world.agent_model is not None:
-        requests = sum(world.agent_model.counters().offered)
+def _work(replicate: Replicate) -> int:
+    messages, _ = replicate.traffic.offered()
+    seconds = replicate.now_ns // SECOND_NS
+    work = _PER_RUN + messages * _per_message(replicate.scenario) + seconds * _PER_SECOND
+    work += replicate.chain_rows.height * len(replicate.nodes) * _PER_BLOCK_AND_VALIDATOR
+    if replicate.agent_model is not None:
+        requests = sum(replicate.agent_model.counters().offered)
         work += seconds * _PER_SECOND_OF_AGENTS + requests // _REQUESTS_PER_MESSAGE
     return work

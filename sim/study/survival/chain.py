@@ -65,7 +65,7 @@ def follow_chain(
     faults = loss.faults(at_ns, cut_off=cut_off)
     probe = Probe(replace(scenario, faults=faults, duration_ns=_FOREVER_NS), rows=NullRecorder())
     watch = _SurvivalWatch(probe.world, loss, at_ns)
-    probe.run(lambda world: watch.has_outcome() or budget.is_spent_by(world), every_ns=_STEP_NS)
+    probe.run(lambda state: watch.has_outcome() or budget.is_spent_by(state), every_ns=_STEP_NS)
     budget.charge(probe.world)
     probe.world.end_program()
     return watch.outcome
@@ -77,7 +77,7 @@ def time_within_epoch_ns(scenario: Scenario, budget: Budget) -> int:
     rows = probe.world.chain_rows
     commits_ns = list[int]()
     rows.first_commits.append(lambda _, now_ns: commits_ns.append(now_ns))
-    probe.run(lambda world: rows.height >= _BLOCKS or budget.is_spent_by(world), every_ns=_STEP_NS)
+    probe.run(lambda state: rows.height >= _BLOCKS or budget.is_spent_by(state), every_ns=_STEP_NS)
     budget.charge(probe.world)
     if len(commits_ns) < 2:
         return 0
@@ -88,9 +88,9 @@ def time_within_epoch_ns(scenario: Scenario, budget: Budget) -> int:
 class _SurvivalWatch:
     """Looks at a run after each step, until it has an `outcome`."""
 
-    def __init__(self, world: Replicate, loss: Loss, at_ns: int) -> None:
+    def __init__(self, replicate: Replicate, loss: Loss, at_ns: int) -> None:
         self.outcome: LossSurvival | None = None
-        self._world = world
+        self._replicate = replicate
         self._loss = loss
         self._at_ns = at_ns
         self._blocks = 0
@@ -103,39 +103,39 @@ class _SurvivalWatch:
         """The first time that an unlucky epoch would have halted the chain."""
         self._stop: LossSurvival | None = None
         """The stop that a standby site has ended."""
-        world.chain_rows.first_commits.append(self._on_commit)
+        replicate.chain_rows.first_commits.append(self._on_commit)
 
     def _on_commit(self, block: Block, now_ns: int) -> None:
-        self._blocks += self._world.chain_rows.proposed_ns(block.id) >= self._since_ns
+        self._blocks += self._replicate.chain_rows.proposed_ns(block.id) >= self._since_ns
 
     def has_outcome(self) -> bool:
         """Look at the run, and return whether its outcome is clear."""
-        if self._world.now_ns > self._at_ns:
+        if self._replicate.now_ns > self._at_ns:
             self.outcome = self._look()
         return self.outcome is not None
 
     def _look(self) -> LossSurvival | None:
-        world = self._world
-        epoch = world.chain_rows.epochs()[-1].epoch
+        replicate = self._replicate
+        epoch = replicate.chain_rows.epochs()[-1].epoch
         is_new = epoch != self._epoch
         self._epoch = epoch
         self._first_epoch = self._first_epoch or epoch
         # Finding who can reach whom takes n² steps, so it is repeated only if it may have changed.
         if self._state is None or is_new or self._state.signing_ppm < self._state.quorum_ppm:
-            self._state = standing(world)
+            self._state = standing(replicate)
         if self._state.halted_since_ns is not None:
             return self._stop_outcome(HALTS)
         if self._stop is None and self._is_promoted:
             self._stop = self._stop_outcome(RECOVERS)
-            self._since_ns = world.now_ns
+            self._since_ns = replicate.now_ns
             self._blocks = 0
-        waited_ns = world.now_ns - max(self._since_ns, world.chain_rows.last_commit_ns)
-        patience_ns = _STALL_TIMERS * world.scenario.consensus.longest_timer_ns
+        waited_ns = replicate.now_ns - max(self._since_ns, replicate.chain_rows.last_commit_ns)
+        timeout_ns = _STALL_TIMERS * replicate.scenario.consensus.longest_timer_ns
         if self._left_ppm < self._state.quorum_ppm and self._stop is None:
-            if world.standby is not None:
+            if replicate.standby is not None:
                 return self._stop_outcome(HALTS) if waited_ns > STANDBY_TIMEOUT_NS else None
-            return self._stop_outcome(HALTS) if waited_ns > patience_ns else None
-        if waited_ns > patience_ns:
+            return self._stop_outcome(HALTS) if waited_ns > timeout_ns else None
+        if waited_ns > timeout_ns:
             return self._stop_outcome(STALLS)
         if self._blocks < _BLOCKS:
             return None
@@ -143,9 +143,9 @@ class _SurvivalWatch:
 
     def _steady_outcome(self) -> LossSurvival | None:
         """Return the outcome for a chain that commits, or None while its quorum may still rise."""
-        scenario = self._world.scenario
+        scenario = self._replicate.scenario
         top = highest_level(scenario, len(self._loss.validators))
-        if self._world.ledger is None or self._left_ppm >= quorum_weight(PPM, top):
+        if self._replicate.ledger is None or self._left_ppm >= quorum_weight(PPM, top):
             return self._risk or self._outcome(GOES_ON)
         whole_epochs = self._epoch - self._first_epoch - (self._at_ns > 0)
         if self._epoch == self._first_epoch:
@@ -165,34 +165,36 @@ class _SurvivalWatch:
 
         An epoch within which the loss came follows calm ones, as in a network that has long run.
         """
-        world = self._world
-        assert world.ledger is not None
-        rules = world.ledger.parameters.quorum
+        replicate = self._replicate
+        assert replicate.ledger is not None
+        rules = replicate.ledger.parameters.quorum
         if rules.stability is not None:
             return TOP_LEVEL  # Uptimes keep falling for many epochs.
-        state = world.ledger.state(world.chain_rows.tip).books.level
+        state = replicate.ledger.state(replicate.chain_rows.tip).books.level
         last = state.window[-1]
         unlucky = last._replace(timeouts=last.timeouts + isqrt(_SIGMAS**2 * last.timeouts))
-        calm = last._replace(timeouts=0, missed_weight=0)
-        window = (calm,) * rules.window_epochs if is_partial else ()
+        fault_free = last._replace(timeouts=0, missed_weight=0)
+        window = (fault_free,) * rules.window_epochs if is_partial else ()
         after, _ = next_level(LevelState(state.level, window), unlucky, rules)
         return after.level
 
     @property
     def _is_promoted(self) -> bool:
         """Whether a lost validator runs at a standby site."""
-        world = self._world
-        if world.standby is None:
+        replicate = self._replicate
+        if replicate.standby is None:
             return False
-        lost = (world.nodes[each] for each in self._loss.validators)
-        return any(n.up and n.region != world.tables.index(world.regions[n.id]) for n in lost)
+        lost = (replicate.nodes[each] for each in self._loss.validators)
+        return any(
+            n.up and n.region != replicate.tables.index(replicate.regions[n.id]) for n in lost
+        )
 
     @property
     def _left_ppm(self) -> int:
         """The weight that can sign together, without that which a standby site may restore."""
         assert self._state is not None
-        weights = self._world.chain_rows.epochs()[-1].weights
-        lost = sum(weights.weights[node.id] for node in self._world.nodes if not node.up)
+        weights = self._replicate.chain_rows.epochs()[-1].weights
+        lost = sum(weights.weights[node.id] for node in self._replicate.nodes if not node.up)
         return min(self._state.signing_ppm, (weights.total - lost) * PPM // weights.total)
 
     def _outcome(self, chain: str) -> LossSurvival:
@@ -203,10 +205,10 @@ class _SurvivalWatch:
         )
 
     def _stop_outcome(self, chain: str) -> LossSurvival:
-        world = self._world
+        replicate = self._replicate
         found = self._outcome(chain)
-        first = world.resolved.first
-        has_risen = world.chain_rows.epochs()[-1].level > first.level
+        first = replicate.resolved.first
+        has_risen = replicate.chain_rows.epochs()[-1].level > first.level
         was_enough = found.left_ppm * first.weights.total >= first.quorum * PPM
-        stopped_ns = max(0, world.chain_rows.last_commit_ns - self._at_ns)
+        stopped_ns = max(0, replicate.chain_rows.last_commit_ns - self._at_ns)
         return replace(found, stopped_ns=stopped_ns, has_risen=has_risen and was_enough)

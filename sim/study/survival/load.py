@@ -137,10 +137,11 @@ class LoadTrials:
         agents = _Agents()
         probe.world.rows.on_columns["availability"].append(agents.count)
 
-        def may_end(world: Replicate) -> bool:
+        def may_end(replicate: Replicate) -> bool:
             back_ns = agents.back_ns() if agents.peak else 0
-            has_retried = back_ns is not None and world.now_ns >= _LOSS_NS + back_ns + retrying_ns
-            return (world.now_ns >= least_ns and has_retried) or self._budget.is_spent_by(world)
+            now_ns = replicate.now_ns
+            has_retried = back_ns is not None and now_ns >= _LOSS_NS + back_ns + retrying_ns
+            return (now_ns >= least_ns and has_retried) or self._budget.is_spent_by(replicate)
 
         probe.run(may_end, every_ns=SECOND_NS)
         self._budget.charge(probe.world)

@@ -77,7 +77,7 @@ def test_an_outage_replaces_the_faults_of_a_trial(text: str) -> None:
 def test_the_search_goes_down_from_the_capacity(limit: int, held: int | None) -> None:
     service = ServiceRates(1, 1, 0, 0, 0)
 
-    def attempt(amount: int, is_calm: bool) -> RecoveryTrial:
+    def attempt(amount: int, is_baseline: bool) -> RecoveryTrial:
         return RecoveryTrial(amount, service, service, "a storm" * (amount > limit))
 
     assert find_recovery(Bracket(1_000, 1_100), attempt, 100_000).bracket.held == held

@@ -166,15 +166,15 @@ def test_a_run_does_not_end_as_harmless_before_the_attacker_has_led(tmp_path: Pa
     network = seldom_leading(3, seed=1)
     duration_ns = 6 * 10**9
     with Work(0, False, None, []) as work:
-        runs = WaitRuns(work, tmp_path, network.calm)
+        runs = WaitRuns(work, tmp_path, network.baseline)
         for seed in range(100):  # Until the attacker first leads in the middle of a run
             bench = SlowdownBench(network, duration_ns, [seed], runs, is_quick=True)
-            first_ns = min(bench.calm[seed].led_ns, default=0)
+            first_ns = min(bench.baseline[seed].led_ns, default=0)
             if 0.4 < first_ns / duration_ns < 0.8:
                 break
         idle = (MessageRule(action="drop", message="timeouts"),)
         harmful, harmless = bench.under_one([SILENT_LEADER, idle], seed, 0.05)
-    assert harmful.mean_ns > 1.1 * bench.calm[seed].mean_ns
+    assert harmful.mean_ns > 1.1 * bench.baseline[seed].mean_ns
     assert first_ns < harmless.ended_ns < duration_ns
 
 
@@ -183,7 +183,7 @@ def test_harm_that_needs_a_lucky_turn_as_leader_is_not_confirmed(tmp_path: Path)
     network = seldom_leading(3, seed=1)
     duration_ns = 6 * 10**9
     with Work(0, False, None, []) as work:
-        runs = WaitRuns(work, tmp_path, network.calm)
+        runs = WaitRuns(work, tmp_path, network.baseline)
         search = RuleSearch(runs, "slow", print, trials=1, seed=1, seeds=1)
         benches = (
             SlowdownBench(network, duration_ns, [seed], runs, is_quick=False) for seed in range(100)
@@ -203,7 +203,7 @@ def test_the_small_copy_keeps_the_weight_of_the_attackers() -> None:
         small = small_copy(full)
         assert (small.count, small.attackers) == sizes
         assert small.weight_ppm == pytest.approx(full.weight_ppm, rel=1e-3)
-        assert (small.calm.agents.count, small.calm.agents.pull_after_ns) == (
+        assert (small.baseline.agents.count, small.baseline.agents.pull_after_ns) == (
             100 * small.count,
             10**8,
         )

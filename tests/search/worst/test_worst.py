@@ -103,7 +103,7 @@ def test_a_run_ends_at_its_goal_and_gives_a_scenario_that_proves_it(
     calm = run_job(Job(scenario=network.calm, goal="calm", blocks=18, epoch_blocks=6))
     for stake_ppm in filter(None, (enough_ppm, too_little_ppm)):
         attacked = network.under_attack(space_for(network, goal, "partition"), plan, stake_ppm, 1)
-        limits = {"blocks": 18, "epoch_blocks": 6, "calm_ns": calm.ended_ns}
+        limits = {"blocks": 18, "epoch_blocks": 6, "baseline_ns": calm.ended_ns}
         found = run_job(
             Job(scenario=attacked.scenario, goal=goal, victim=attacked.victim, **limits)
         )

@@ -9,7 +9,7 @@ from sim.analysis.card import TextTable
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Certificate, Word
 from sim.search.explore.rounds.history import History
-from sim.search.explore.rounds.script_rules import ids_text
+from sim.search.explore.rounds.script_rules import id_list
 from sim.search.explore.rounds.watched import WatchedNode
 
 _GAP = "\N{NO-BREAK SPACE}"
@@ -54,16 +54,16 @@ class BlockNames:
             return f"[{', '.join(map(self.contents, value))}]"
         return "none" if value is None else self.text(value)
 
-    def _describe_messages(self, words: Iterable[Word]) -> str:
+    def _describe_messages(self, messages: Iterable[Word]) -> str:
         """Describe signed messages, and those that differ only in their signer together."""
         signers: dict[tuple[str, str], list[int]] = {}
-        for word in sorted(words, key=lambda each: each.by):
-            height = f" of height {word.height}" if word.height else ""
-            said = "" if word.value == YES else f": {self.contents(word.value)}"
-            statement = type(word).__name__, f"in view {word.view}{height}{said}"
-            signers.setdefault(statement, []).append(word.by)
+        for message in sorted(messages, key=lambda each: each.by):
+            height = f" of height {message.height}" if message.height else ""
+            content = "" if message.value == YES else f": {self.contents(message.value)}"
+            statement = type(message).__name__, f"in view {message.view}{height}{content}"
+            signers.setdefault(statement, []).append(message.by)
         return "; ".join(
-            f"{phase} by {ids_text(by)} {rest}" for (phase, rest), by in signers.items()
+            f"{phase} by {id_list(by)} {rest}" for (phase, rest), by in signers.items()
         )
 
     def text(self, value: Any) -> str:
@@ -103,7 +103,7 @@ def block_tree(
     for indent, block in _branches(children, names.genesis, ""):
         final = [me for me, node in nodes.items() if block.id in (*node.chain, *node.rivals[:1])]
         asked = [me for me, node in nodes.items() if block.id in node.rivals[1:]]
-        facts = str(block.view), str(block.proposer), ids_text(final), ids_text(asked)
+        facts = str(block.view), str(block.proposer), id_list(final), id_list(asked)
         rows.append([indent + names(block.id), *facts])
     heads = ["block", "view", "proposer", "final at", "asked to commit it"]
     if not any(row[-1] for row in rows):

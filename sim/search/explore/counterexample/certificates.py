@@ -16,7 +16,7 @@ from sim.protocol.multi_signature import members
 from sim.protocol.words import YES, Ballot, BlockWord
 from sim.search.explore.counterexample.block_tree import BlockNames
 from sim.search.explore.rounds.history import History, Slot
-from sim.search.explore.rounds.script_rules import ids_text
+from sim.search.explore.rounds.script_rules import id_list
 from sim.search.explore.rounds.watched import WatchedNode
 
 
@@ -72,11 +72,9 @@ class CertificateLog:
                 if number <= last:
                     by_round.setdefault(number, []).append(me)
             if by_round:
-                holders = "; ".join(
-                    f"{ids_text(who)} in round {at}" for at, who in by_round.items()
-                )
+                holders = "; ".join(f"{id_list(who)} in round {at}" for at, who in by_round.items())
                 what = statement_text(held.slot, held.value, names)
-                rows.append([what, ids_text(members(held.signers)), holders])
+                rows.append([what, id_list(members(held.signers)), holders])
         heads = ["certificate of", "signers", "obtained by"]
         which = "" if views is None else f" of views {views[0]} to {views[-1]}"
         title = f"All certificates{which}:"
@@ -91,21 +89,21 @@ def statement_text(slot: Slot, value: bytes | None, names: BlockNames) -> str:
     return f"{slot.phase}{subject} in view {slot.view}{height}"
 
 
-def _certificates_of(core: Any, history: History) -> Iterator[tuple[Slot, bytes | None, int]]:
+def _certificates_of(validator: Any, history: History) -> Iterator[tuple[Slot, bytes | None, int]]:
     """Yield the slot, the value and the signers of each certificate that a validator holds."""
     if not history.has_rules:
         for each in history.certified:
-            if core.me in each.holders:
+            if validator.me in each.holders:
                 yield each.slot, each.block, each.certificate.signers
-        if (last := core.timeouts.last_tc) is not None:
+        if (last := validator.timeouts.last_tc) is not None:
             signers = sum(1 << each.signer for each in last.timeouts)
             yield Slot("Timeout", last.view, last.epoch), None, signers
         return
-    for (phase, view, height), tally in core.heard.slots.items():
+    for (phase, view, height), tally in validator.heard.slots.items():
         slot = Slot(phase.__name__, view, height)
         for value, certificate in tally.certificates.items():
             yield slot, value, certificate.signers
         if tally.certificates or issubclass(phase, Ballot | BlockWord):
             continue
-        if tally.counted >= core.heard.quorum(phase, height):
+        if tally.counted >= validator.heard.quorum(phase, height):
             yield slot, None, sum(1 << signer for signer in tally.by)

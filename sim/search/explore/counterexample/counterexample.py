@@ -47,7 +47,7 @@ from sim.search.explore.rounds.schedule import (
     Step,
     fault_count,
 )
-from sim.search.explore.rounds.script_rules import block_name, ids_text, rule_text, subject_text
+from sim.search.explore.rounds.script_rules import block_name, id_list, rule_text, subject_text
 from sim.search.explore.rounds.watched import (
     CONFLICT,
     CONTRADICTION,
@@ -127,7 +127,7 @@ def fault_text(step: Step, schedule: Schedule, names: Mapping[str, str]) -> str:
         return f"{subject_text(step.detail)} gets through again"
     if step.kind == SLOW:
         receivers, rounds = step.detail
-        ends = f"from {ids_text(step.nodes)} to {ids_text(receivers)}"
+        ends = f"from {id_list(step.nodes)} to {id_list(receivers)}"
         return f"from now on, messages {ends} take {1 + rounds} rounds"
     if step.kind == WITHHOLDS:
         return f"{step.nodes[0]} gives nobody the batch with its transaction {step.detail}"
@@ -137,7 +137,7 @@ def fault_text(step: Step, schedule: Schedule, names: Mapping[str, str]) -> str:
     cuts = [each for each in schedule[: schedule.index(step) + 1] if each.kind in CUTS]
     replaces = step in cuts[1:] and "heal" not in (step.kind, cuts[-2].kind)
     text = _FAULTS[step.kind].format(
-        *step.nodes, all=ids_text(step.nodes), rest=ids_text(step.nodes[1:])
+        *step.nodes, all=id_list(step.nodes), rest=id_list(step.nodes[1:])
     )
     return f"the partition heals, but {text}" if replaces else text
 
@@ -146,7 +146,7 @@ def _batches_text(refs: Sequence[PayloadRef]) -> str:
     numbers: dict[int, list[int]] = {}
     for ref in refs:
         numbers.setdefault(ref.gateway, []).append(ref.first)
-    each = (f"{ids_text(own)} of gateway {gateway}" for gateway, own in numbers.items())
+    each = (f"{id_list(own)} of gateway {gateway}" for gateway, own in numbers.items())
     return f"the transactions {'; '.join(each)}"
 
 
@@ -180,8 +180,10 @@ class Counterexample:
         self._history = History(execution.nodes)
         execution.witness = self._see
         execution.history = self._history
-        core = execution.nodes[0].core
-        genesis = core.electorate.genesis if network.has_rules else core.ledger.genesis_block
+        validator = execution.nodes[0].core
+        genesis = (
+            validator.electorate.genesis if network.has_rules else validator.ledger.genesis_block
+        )
         self._name = BlockNames(genesis.id, self._history, chained=network.chained)
         restarting = sorted({step.nodes[0] for step in schedule if step.kind == "restart"})
         self._restarts = {
@@ -219,15 +221,13 @@ class Counterexample:
         for me, watch in self._restarts.items():
             for loss in watch.lost:
                 losses.setdefault(loss, []).append(me)
-        lines += [(at, False, f"{ids_text(who)}: {text}") for (at, text), who in losses.items()]
+        lines += [(at, False, f"{id_list(who)}: {text}") for (at, text), who in losses.items()]
         # The drawings of a DAG show its blocks better than a list of messages does.
         is_drawn = not self.network.chained and self.broke == CONFLICT
         for at, acts in () if is_drawn else self._acts.items():
-            lines += [(at, False, f"{ids_text(who)}: {act}") for act, who in acts]
+            lines += [(at, False, f"{id_list(who)}: {act}") for act, who in acts]
         lines += self._unsent_signatures()
-        lines += [
-            (at, False, f"{ids_text(who)}: {act}") for (at, act), who in self._commits.items()
-        ]
+        lines += [(at, False, f"{id_list(who)}: {act}") for (at, act), who in self._commits.items()]
         return sorted((x for x in lines if x[0] <= self.last), key=lambda line: line[0])
 
     def _unsent_signatures(self) -> list[tuple[int, bool, str]]:
@@ -236,7 +236,7 @@ class Counterexample:
         for me, slot, value, held_at in self._certificates.signatures():
             is_shown = (me, slot, value) in self._shown
             if self.network.has_rules and self._nodes[me].liar and not is_shown:
-                own = self._history.said.get(slot, {}).get(me)
+                own = self._history.messages.get(slot, {}).get(me)
                 is_own = own is not None and value in (None, own.value)
                 text = f"{me}: {statement_text(slot, value, self._name)}, signed but not sent"
                 if held_at <= self.last:
@@ -259,10 +259,10 @@ class Counterexample:
             return [each.text for each in self.breaches] + (
                 [execution.error] if execution.error else []
             )
-        cores = {me: node.core for me, node in execution.nodes.items() if not node.liar}
+        state_machines = {me: node.core for me, node in execution.nodes.items() if not node.liar}
         blocks = len(execution.chain) + execution.blocks_due - execution.goal
         final = f"Only {plural(blocks, 'block')}" if blocks else "No further block"
-        clauses = explain_stall(cores, self._name)
+        clauses = explain_stall(state_machines, self._name)
         if self.broke == LIVELOCK:  # The validators are busy, so such messages are under way.
             clauses = [each for each in clauses if NOT_RECEIVED not in each]
         return [
@@ -287,9 +287,9 @@ class Counterexample:
         """Return a sentence on the views that recur at the end, or "" if none do."""
         history = self._history
         views = dict[tuple[int, int], set[Any]]()
-        for (phase, view, height), senders in history.said.items():
-            later = (said for said in senders.values() if said.round >= self._execution.healed)
-            if signed := {(phase, said.by, said.role) for said in later}:
+        for (phase, view, height), senders in history.messages.items():
+            later = (sent for sent in senders.values() if sent.round >= self._execution.healed)
+            if signed := {(phase, sent.by, sent.role) for sent in later}:
                 views.setdefault((height, view), set()).update(signed)
         # The last views are incomplete.
         patterns = [views[key] for key in sorted(views)][:-2]
@@ -352,10 +352,10 @@ class Counterexample:
         # `fresh` has the latest message first, and includes those that a script rule has dropped.
         signed = [] if node.liar else [each.message for each in history.fresh if each.by == me]
         messages = [*reversed(signed), *(each for _, each in sent), *self._held_back(number, me)]
-        for word in (each for each in messages if isinstance(each, Word)):
-            slot = Slot(type(word).__name__, word.view, word.height)
-            value = word.value if isinstance(word.value, bytes) else None
-            self._shown |= {(word.by, slot, None), (word.by, slot, value)}
+        for shown in (each for each in messages if isinstance(each, Word)):
+            slot = Slot(type(shown).__name__, shown.view, shown.height)
+            value = shown.value if isinstance(shown.value, bytes) else None
+            self._shown |= {(shown.by, slot, None), (shown.by, slot, value)}
         for block in filter(None, map(proposed_block, messages)):
             self._name.add(block)
             if block.id not in self._first_sent and block.id != self._name.genesis:

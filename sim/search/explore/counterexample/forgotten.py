@@ -20,27 +20,27 @@ class RestartWatch:
     """
 
     def __init__(self, node: WatchedNode, names: BlockNames, now: Callable[[], int]) -> None:
-        self._core = core = node.core
+        self._replica = replica = node.core
         self.lost: list[tuple[int, str]] = []
         """The round and a description of each thing that it has forgotten."""
         self.remember()
-        restart = core.rules.restart
+        restart = replica.rules.restart
 
         def on_restart() -> None:
             restart()  # The runtime calls this last, before the rules apply again.
-            self.lost += [(now(), text) for text in _losses(core, names, *self._before)]
+            self.lost += [(now(), text) for text in _losses(replica, names, *self._before)]
 
-        core.rules.restart = on_restart
+        replica.rules.restart = on_restart
 
     def remember(self) -> None:
         """Keep the state from which a restart in a later round begins."""
-        core = self._core
-        self._before = _state(core), list(core.mine.values()), dict(core.heard.slots)
+        replica = self._replica
+        self._before = _state(replica), list(replica.mine.values()), dict(replica.heard.slots)
 
 
-def _state(core: Any) -> dict[str, Any]:
+def _state(replica: Any) -> dict[str, Any]:
     """Return the attributes of a validator's rules, with copies of the containers among them."""
-    kept = vars(core.rules).items()
+    kept = vars(replica.rules).items()
     return {name: _copy_nested(v) for name, v in kept if name != "now_ns" and not callable(v)}
 
 
@@ -54,15 +54,15 @@ def _copy_nested(value: Any) -> Any:
 
 
 def _losses(
-    core: Any, names: BlockNames, state: dict[str, Any], signed: list[Any], slots: dict[Any, Any]
+    replica: Any, names: BlockNames, state: dict[str, Any], signed: list[Any], slots: dict[Any, Any]
 ) -> Iterator[str]:
     for name, old in state.items():
-        if (new := getattr(core.rules, name, None)) != old:
+        if (new := getattr(replica.rules, name, None)) != old:
             yield f"forgets `{name}`, which was {names.text(old)} and is now {names.text(new)}"
-    words = [each for each in signed if (type(each), each.view, each.height) not in core.mine]
-    if words:
-        yield f"forgets that it has signed {_latest(words, names)}"
-    gone = {slot: tally for slot, tally in slots.items() if slot not in core.heard.slots}
+    messages = [each for each in signed if (type(each), each.view, each.height) not in replica.mine]
+    if messages:
+        yield f"forgets that it has signed {_latest(messages, names)}"
+    gone = {slot: tally for slot, tally in slots.items() if slot not in replica.heard.slots}
     if gone:
         phases = " and ".join(dict.fromkeys(slot[0].__name__ for slot in gone))
         held: list[Certificate] = [c for each in gone.values() for c in each.certificates.values()]

@@ -74,7 +74,7 @@ def shortened(
         if shorter == found[-1] or not _is_allowed(network, shorter) or stop():
             return False
         execution = network.execution(shorter)
-        execution.patience = network.timer_rounds * _HASTY_TIMERS.get(broke, STILL_TIMERS)
+        execution.timeout_rounds = network.timer_rounds * _HASTY_TIMERS.get(broke, STILL_TIMERS)
         shows = (network.outcome(execution) or breach(network, shorter)) == broke
         found.extend([shorter] * shows)
         return shows
@@ -129,10 +129,10 @@ def _first_rounds(network: SmallNetwork, schedule: Schedule) -> Callable[[Script
     def first(rule: ScriptRule) -> int:
         wanted: tuple[Any, ...] = (rule.phase, rule.view, rule.height, rule.source)
         rounds = [
-            said.round
-            for slot, senders in history.said.items()
-            for said in senders.values()
-            if all(w is None or x in w for w, x in zip(wanted, (*slot, said.by), strict=True))
+            sent.round
+            for slot, senders in history.messages.items()
+            for sent in senders.values()
+            if all(w is None or x in w for w, x in zip(wanted, (*slot, sent.by), strict=True))
         ]
         return min(rounds, default=1)
 

@@ -53,6 +53,6 @@ def _turns_until_healed(network: SmallNetwork, schedule: Schedule) -> int:
     while execution.number <= execution.healed:
         execution.play_round()
     liars = liars_of(schedule)
-    said = [each for senders in history.said.values() for each in senders.values()]
-    honest = [each.slot for each in said if each.by not in liars]
+    sent = [each for senders in history.messages.values() for each in senders.values()]
+    honest = [each.slot for each in sent if each.by not in liars]
     return 2 + max((slot.height + slot.view for slot in honest), default=0)

@@ -38,7 +38,7 @@ _ORDER_OF_RELEASE = (PROPOSAL, VOTE, REPORT)
 
 
 class _Hold(NamedTuple):
-    parcel: PendingMessage
+    pending: PendingMessage
     role: str
     until: HeldUntil
 
@@ -139,81 +139,83 @@ class HeldAttempt:
         return ""
 
     def _send(self, node: WatchedNode, sent: list[tuple[Any, list[int]]]) -> None:
-        words = [(each, to) for each, to in sent if isinstance(each, Word)]
+        messages = [(each, to) for each, to in sent if isinstance(each, Word)]
         for message, receivers in sent:
             if isinstance(message, BlocksRequest | BlocksResponse):
                 self._direct.setdefault(receivers[0], []).append((node.core.me, message))
         if node.liar:
-            self._lie(node, [word for word, _ in words])
-        for word, receivers in words:
-            statement = self.signed.add(word)
-            role = self._role(word)
+            self._lie(node, [signed for signed, _ in messages])
+        for signed, receivers in messages:
+            statement = self.signed.add(signed)
+            role = self._role(signed)
             for to in receivers:
-                until = self._hold(word, role, to)
-                self._mail.post(self._pending_message(word, statement, to, role, until))
-            if self.signed.words[statement][word.by] is word:
+                until = self._hold(signed, role, to)
+                self._mail.post(self._pending_message(signed, statement, to, role, until))
+            if self.signed.messages[statement][signed.by] is signed:
                 self._quiet = 0
                 if not node.liar:
-                    self._watch(word, role, receivers)
+                    self._watch(signed, role, receivers)
 
     def _pending_message(
-        self, word: Word, statement: Statement, to: int, role: str, until: HeldUntil
+        self, message: Word, statement: Statement, to: int, role: str, until: HeldUntil
     ) -> PendingMessage:
         """Return a message for one receiver, and note what it waits for."""
-        parcel = PendingMessage(
-            word, statement, to, self._round, 0 if until is HeldUntil.NOW else HELD
-        )
+        due = 0 if until is HeldUntil.NOW else HELD
+        pending = PendingMessage(message, statement, to, self._round, due)
         if until not in (HeldUntil.NOW, HeldUntil.NEVER):
-            self._holds.append(_Hold(parcel, role, until))
-        return parcel
+            self._holds.append(_Hold(pending, role, until))
+        return pending
 
-    def _role(self, word: Word) -> str:
+    def _role(self, message: Word) -> str:
         """Return a message's role. What a leader reports before its timeout goes with its block."""
-        role = role_of(word.value)
-        if role == REPORT and not self._has_timed_out(self.nodes[word.by], word):
-            leader = self._leader_of(word.view, word.height or self._plan.height)
-            return PROPOSAL if leader == word.by else REPORT
+        role = role_of(message.value)
+        if role == REPORT and not self._has_timed_out(self.nodes[message.by], message):
+            leader = self._leader_of(message.view, message.height or self._plan.height)
+            return PROPOSAL if leader == message.by else REPORT
         return role
 
-    def _treatment(self, word: Word) -> Treatment | None:
+    def _treatment(self, message: Word) -> Treatment | None:
         """Return the treatment of a message, or None if its view is not attacked."""
         plan = self._plan
-        is_of_height = not plan.height or word.height in (0, plan.height)
-        is_attacked = is_of_height and plan.view <= word.view <= plan.last_view
-        return plan.treatments[word.view - plan.view] if is_attacked else None
+        is_of_height = not plan.height or message.height in (0, plan.height)
+        is_attacked = is_of_height and plan.view <= message.view <= plan.last_view
+        return plan.treatments[message.view - plan.view] if is_attacked else None
 
-    def _hold(self, word: Word, role: str, to: int) -> HeldUntil:
+    def _hold(self, message: Word, role: str, to: int) -> HeldUntil:
         plan = self._plan
-        if self.nodes[word.by].liar and self._is_replaced(word, role):
+        if self.nodes[message.by].liar and self._is_replaced(message, role):
             return HeldUntil.NEVER
-        treatment = self._treatment(word)
+        treatment = self._treatment(message)
         if treatment is None:
-            is_later = word.view > plan.last_view or word.height > plan.height > 0
-            return HeldUntil.NEVER if is_later and plan.witness in (word.by, to) else HeldUntil.NOW
-        if word.by == plan.witness and role_of(word.value) == REPORT:
+            is_later = message.view > plan.last_view or message.height > plan.height > 0
+            is_cut_off = is_later and plan.witness in (message.by, to)
+            return HeldUntil.NEVER if is_cut_off else HeldUntil.NOW
+        if message.by == plan.witness and role_of(message.value) == REPORT:
             return HeldUntil.NEVER
         if to == plan.witness and role != REPORT:
             return HeldUntil.NOW
-        if to == plan.outsider and role == PROPOSAL and word.view == plan.last_view:
+        if to == plan.outsider and role == PROPOSAL and message.view == plan.last_view:
             return HeldUntil.NEVER
-        return HeldUntil.NOW if type(word).__name__ in plan.spared else treatment.hold_of(role)
+        return HeldUntil.NOW if type(message).__name__ in plan.spared else treatment.hold_of(role)
 
-    def _watch(self, word: Word, role: str, receivers: list[int]) -> None:
+    def _watch(self, message: Word, role: str, receivers: list[int]) -> None:
         """React to a new message of an honest validator."""
-        if word.by == self._plan.witness:
+        if message.by == self._plan.witness:
             return
-        treatment = self._treatment(word)
-        is_first = (word.by, word.view) not in self._restarts
+        treatment = self._treatment(message)
+        is_first = (message.by, message.view) not in self._restarts
         if treatment is not None and treatment.restart_after == role and is_first:
-            self._restarts.add((word.by, word.view))
-            self._restarting += {word.by} - {*self._restarting}
-        if role != VOTE or word.value not in self.signed.blocks:
+            self._restarts.add((message.by, message.view))
+            self._restarting += {message.by} - {*self._restarting}
+        if role != VOTE or message.value not in self.signed.blocks:
             return
-        if self.chain and self.signed.conflict(word.value, self.chain[-1]):
+        if self.chain and self.signed.conflict(message.value, self.chain[-1]):
             self.is_opposed = True
-            self._votes_to_second.append((word, receivers))
-        elif word.view > self._last_disturbed_view():
-            self._is_hopeless |= not self.chain or self.signed.extends(word.value, self.chain[-1])
+            self._votes_to_second.append((message, receivers))
+        elif message.view > self._last_disturbed_view():
+            self._is_hopeless |= not self.chain or self.signed.extends(
+                message.value, self.chain[-1]
+            )
 
     def _last_disturbed_view(self) -> int:
         plan = self._plan
@@ -221,15 +223,15 @@ class HeldAttempt:
 
     # The Byzantine leader
 
-    def _is_replaced(self, word: Word, role: str) -> bool:
+    def _is_replaced(self, message: Word, role: str) -> bool:
         """Return whether the liar keeps a true message to itself."""
         rival = self._plan.rival
         assert rival is not None
-        is_leading = word.view == rival.view and role != REPORT
+        is_leading = message.view == rival.view and role != REPORT
         if rival.moment is Moment.AFTER_PROPOSAL:
-            return role != PROPOSAL and (type(word), *word[:2]) in self._forged
+            return role != PROPOSAL and (type(message), *message[:2]) in self._forged
         has_struck = self._rival_round is not None
-        return (is_leading and has_struck) or (type(word), *word[:2]) in self._forged
+        return (is_leading and has_struck) or (type(message), *message[:2]) in self._forged
 
     def _lie(self, node: WatchedNode, true: list[Word]) -> None:
         """Note when the rival is due, given the true messages that the liar has just signed."""
@@ -255,7 +257,7 @@ class HeldAttempt:
             victim = self.signed.blocks.get(final or b"") or liar.latest_block()
             # The false messages must not overtake a true proposal that is held.
             is_behind = plan.rival.moment is Moment.AFTER_PROPOSAL and any(
-                each.role == PROPOSAL and each.parcel.word.by == plan.rival.liar
+                each.role == PROPOSAL and each.pending.message.by == plan.rival.liar
                 for each in self._holds
             )
             until = HeldUntil.LEFT if is_behind else HeldUntil.NOW
@@ -263,20 +265,21 @@ class HeldAttempt:
                 self._post_forged(forged, list(range(len(self.nodes))), until)
         votes, self._votes_to_second = self._votes_to_second, []
         for vote, receivers in votes:
-            signers = self.signed.words[self.signed.add(vote)]
+            signers = self.signed.messages[self.signed.add(vote)]
             if plan.rival.liar not in signers and (seconded := liar.second(vote)):
                 is_broadcast = len(receivers) > 1
                 self._post_forged(seconded, [*receivers, *[vote.by] * is_broadcast], HeldUntil.NOW)
 
     def _post_forged(self, forged: Forged, receivers: list[int], until: HeldUntil) -> None:
-        word = forged.word
-        statement = self.signed.add(word)
-        self._forged.add((type(word), *word[:2]))
-        reached = [to for to in receivers if to not in (word.by, self._plan.witness)]
-        if isinstance(word, BlockWord) and self.signed.words[statement][word.by] is not word:
+        message = forged.message
+        statement = self.signed.add(message)
+        self._forged.add((type(message), *message[:2]))
+        reached = [to for to in receivers if to not in (message.by, self._plan.witness)]
+        signers = self.signed.messages[statement]
+        if isinstance(message, BlockWord) and signers[message.by] is not message:
             reached = []  # It is the true proposal again, which was made only to number its block.
-        parcels = [self._pending_message(word, statement, to, REPORT, until) for to in reached]
-        self._mail.post_forged(self._round, forged, parcels)
+        copies = [self._pending_message(message, statement, to, REPORT, until) for to in reached]
+        self._mail.post_forged(self._round, forged, copies)
 
     # Between two rounds
 
@@ -305,21 +308,23 @@ class HeldAttempt:
 
     def _release(self, holds: list[_Hold]) -> None:
         for each in holds:
-            each.parcel.due = 0
-        self._holds = [each for each in self._holds if each.parcel.due]
+            each.pending.due = 0
+        self._holds = [each for each in self._holds if each.pending.due]
 
     def _is_due(self, hold: _Hold) -> bool:
-        word = hold.parcel.word
-        receiver = self.nodes[hold.parcel.to]
-        if _place_of(receiver) > _place_in(receiver, word):
+        message = hold.pending.message
+        receiver = self.nodes[hold.pending.to]
+        if _place_of(receiver) > _place_in(receiver, message):
             return True
         if hold.until is HeldUntil.TIMED_OUT:
-            return all(self._has_timed_out(node, word) for node in self._others)
-        return hold.until is HeldUntil.RESTARTED and (hold.parcel.to, word.view) in self._restarts
+            return all(self._has_timed_out(node, message) for node in self._others)
+        return (
+            hold.until is HeldUntil.RESTARTED and (hold.pending.to, message.view) in self._restarts
+        )
 
-    def _has_timed_out(self, node: WatchedNode, word: Word) -> bool:
+    def _has_timed_out(self, node: WatchedNode, message: Word) -> bool:
         """Return whether a validator has timed out in the view of a message, or has left it."""
-        place = _place_in(node, word)
+        place = _place_in(node, message)
         return self._timed_out[node.core.me] >= place or _place_of(node) > place
 
     def _is_waiting(self, node: WatchedNode) -> bool:
@@ -331,10 +336,10 @@ def _place_of(node: WatchedNode) -> tuple[int, int]:
     return node.core.epoch, node.core.view
 
 
-def _place_in(node: WatchedNode, word: Word) -> tuple[int, int]:
+def _place_in(node: WatchedNode, message: Word) -> tuple[int, int]:
     """Return the height and view of a message. Heights count only if validators enter them."""
     entered = node.core.epoch
-    return (word.height if entered and word.height else entered), word.view
+    return (message.height if entered and message.height else entered), message.view
 
 
 def _has_timer(node: WatchedNode) -> bool:
@@ -342,4 +347,4 @@ def _has_timer(node: WatchedNode) -> bool:
 
 
 def _rank(hold: _Hold) -> tuple[int, int]:
-    return hold.parcel.word.view, _ORDER_OF_RELEASE.index(hold.role)
+    return hold.pending.message.view, _ORDER_OF_RELEASE.index(hold.role)

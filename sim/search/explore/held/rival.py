@@ -41,22 +41,22 @@ _TRUE_LIST = 0.5
 
 
 class RivalLeader:
-    """Signs the false messages of the validator `core`. `phases` are those of the protocol."""
+    """Signs the false messages of `replica`. `phases` are those of the protocol."""
 
     def __init__(
-        self, core: Any, phases: tuple[Phase, ...], signed: SignedSoFar, rival: Rival
+        self, replica: Any, phases: tuple[Phase, ...], signed: SignedSoFar, rival: Rival
     ) -> None:
-        self._core = core
+        self._replica = replica
         self._phases = phases
         self._signed = signed
         self._view = rival.view
         self._is_plausible = rival.is_plausible
         self._rng = Random(rival.seed)
-        self._signer = ScriptSigner(core, signed)
+        self._signer = ScriptSigner(replica, signed)
 
     def latest_block(self) -> Block | None:
         """Return the latest block before the rival's view that the validator holds."""
-        held = self._core.blocks.held
+        held = self._replica.blocks.held
         earlier = [b for b in self._signed.blocks.values() if b.id in held and b.view < self._view]
         return earlier[-1] if len(earlier) > 1 else None
 
@@ -67,7 +67,8 @@ class RivalLeader:
         repeating = [each for each in phases if not getattr(each, "fresh", True)]
         proposals = self._signed.proposals.values()
         true = next(
-            (w for w in reversed(proposals) if (w.by, w.view) == (self._core.me, self._view)), None
+            (w for w in reversed(proposals) if (w.by, w.view) == (self._replica.me, self._view)),
+            None,
         )
         rival = latest = self.latest_block()
         if repeating and rival is not None and rng.random() < _OLD_BLOCK:
@@ -81,17 +82,17 @@ class RivalLeader:
         is_new = rival is not latest
         for phase in phases if self._deviates(_ALL_PROPOSALS) else [rng.choice(phases)]:
             proof = self._justification(rival).proof()
-            draft = phase(self._view, rival.epoch, rival, self._core.me, proof)
+            draft = phase(self._view, rival.epoch, rival, self._replica.me, proof)
             if (forged := self._signer.sign(draft, is_new_block=is_new)) is None:
                 return
-            rival = forged.word.value
+            rival = forged.message.value
             is_new = False
             yield forged
         yield from self._justify(rival)
 
     def second(self, vote: Word) -> Forged | None:
         """Return the same vote as another validator's, unless it lacks the block."""
-        return self._signer.sign(vote._replace(by=self._core.me, proof=()))
+        return self._signer.sign(vote._replace(by=self._replica.me, proof=()))
 
     def _sibling_of(self, victim: Block) -> Block:
         """Return a new block beside another, or sometimes beside one of its ancestors."""
@@ -100,21 +101,21 @@ class RivalLeader:
         while parent.parent in blocks and self._deviates(_DEEPER_PARENT):
             parent = blocks[parent.parent]
         height = parent.height + 1 if victim.epoch else 0
-        return child_of(parent, self._view, height, self._core.me)
+        return child_of(parent, self._view, height, self._replica.me)
 
     def _justify(self, rival: Block) -> Iterator[Forged]:
-        without_height = {each.phase for each in self._signed.words if not each.height}
+        without_height = {each.phase for each in self._signed.messages if not each.height}
         for phase in self._phases:
             has_fields = phase.holds not in (bytes, Block, None)
             if has_fields and not self._deviates(1 - _FORGED[quotes_messages(phase.holds)]):
                 height = 0 if phase in without_height else rival.epoch
                 value = self._justification(rival).value(phase.holds, self._view, height)
-                if forged := self._signer.sign(phase(self._view, height, value, self._core.me)):
+                if forged := self._signer.sign(phase(self._view, height, value, self._replica.me)):
                     yield forged
 
     def _justification(self, rival: Block) -> _Justification:
         return _Justification(
-            self._rng, self._signed, self._core, rival, is_plausible=self._is_plausible
+            self._rng, self._signed, self._replica, rival, is_plausible=self._is_plausible
         )
 
     def _deviates(self, probability: float) -> bool:
@@ -128,11 +129,11 @@ class _Justification(Forgery):
     """
 
     def __init__(
-        self, rng: Random, signed: SignedSoFar, core: Any, rival: Block, *, is_plausible: bool
+        self, rng: Random, signed: SignedSoFar, replica: Any, rival: Block, *, is_plausible: bool
     ) -> None:
-        held = [c for tally in core.heard.slots.values() for c in tally.certificates.values()]
+        held = [c for tally in replica.heard.slots.values() for c in tally.certificates.values()]
         parent = signed.blocks.get(rival.parent, signed.genesis)
-        super().__init__(rng, signed, core, held, parent, None)
+        super().__init__(rng, signed, replica, held, parent, None)
         self._rival = rival
         self._is_plausible = is_plausible
         self._has_certificate = False
@@ -161,9 +162,11 @@ class _Justification(Forgery):
         return super().value(holds, view, height)
 
     def quorum(self, phases: tuple[Phase, ...], view: int, height: int) -> tuple[Word, ...]:
-        me = self._core.me
+        me = self._replica.me
         # Protocols number the messages that end a view by that view, or by the next.
-        tallies = [self._core.heard.said(p, at, height) for at in (view - 1, view) for p in phases]
+        tallies = [
+            self._replica.heard.said(p, at, height) for at in (view - 1, view) for p in phases
+        ]
         received = max((tally.by.values() for tally in tallies), key=len)
         others = [each._replace(proof=()) for each in received if each.by != me]
         if not (others and self._keeps_to(_TRUE_LIST)):
@@ -177,7 +180,7 @@ class _Justification(Forgery):
         known = self._certificates
         if not known or self._keeps_to(_PARENT_FIRST if is_first else 0):
             return self._certificate_of_the_favourite()
-        view = self._core.view
+        view = self._replica.view
         related = [c for c in known if c.value == self._favourite.id or c.view == view] or known
         # A check is most likely to be missing for a kind of certificate that is seldom seen.
         counts = Counter(each.phase for each in known)

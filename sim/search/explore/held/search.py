@@ -88,7 +88,7 @@ class HeldSearch:
 
     def _remember(self, plan: HoldPlan, attempt: HeldAttempt) -> None:
         signed = attempt.signed
-        phases = frozenset(s.phase for s, by in signed.words.items() if {*by} - {*signed.liars})
+        phases = frozenset(s.phase for s, by in signed.messages.items() if {*by} - {*signed.liars})
         outcome = _Outcome(attempt.is_hidden, attempt.is_opposed, plan.rival is not None, phases)
         plans = self._plans.setdefault(outcome, [])
         plans.append(plan)

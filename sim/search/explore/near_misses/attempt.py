@@ -86,12 +86,12 @@ class NearMissAttempt:
         """A copy of the liar that runs the protocol's code, and whose messages the liar may use."""
         if self.liars and (not network.chained or rng.random() < 0.35) and not splits_votes:
             self._adviser = network.node(self.liars[0])
-        self._courier = MessageScheduler(rng, self.signed, range(network.size))
+        self._scheduler = MessageScheduler(rng, self.signed, range(network.size))
         self._listener = network.node(self.liars[0]) if self.liars else None
         self._liar = None
         if self._listener is not None:
-            core = self._listener.core
-            self._liar = FreeLiar(rng, core, network.phases, self.signed, self._courier)
+            replica = self._listener.core
+            self._liar = FreeLiar(rng, replica, network.phases, self.signed, self._scheduler)
         self._faults = [Step(1, kind, (me,)) for me in self.liars for kind in (BYZANTINE, SCRIPTED)]
         self._is_hasty = not network.chained and rng.random() < 0.8
         self._manners: list[RoundAction] = [(BUNDLES, None), *[(HASTY, None)] * self._is_hasty]
@@ -137,13 +137,13 @@ class NearMissAttempt:
 
     def play(self) -> str:
         """Play until a violation, which is returned, or until none is near."""
-        courier = self._courier
+        scheduler = self._scheduler
         while True:
-            if courier.step and courier.step in self._seeds:
-                self._rng.seed(self._seeds[courier.step])
+            if scheduler.step and scheduler.step in self._seeds:
+                self._rng.seed(self._seeds[scheduler.step])
                 if self._liar is not None:
                     self._liar.draw_habits()
-                courier.draw_habits()
+                scheduler.draw_habits()
                 self._draw_habits()
             try:
                 broke = self._play_round()
@@ -153,22 +153,22 @@ class NearMissAttempt:
                 return broke
 
     def _is_over(self) -> bool:
-        courier = self._courier
-        if courier.step >= self._last_step:
+        scheduler = self._scheduler
+        if scheduler.step >= self._last_step:
             return True
-        if courier.sides or not self._network.chained:
+        if scheduler.sides or not self._network.chained:
             return False
-        if courier.hidden is not None and courier.step > self._hopeful_at + _STEPS_TO_OPPOSE:
+        if scheduler.hidden is not None and scheduler.step > self._hopeful_at + _STEPS_TO_OPPOSE:
             return True
-        return self._is_public(courier.hidden) or len(self._commits) > _MOST_COMMITS
+        return self._is_public(scheduler.hidden) or len(self._commits) > _MOST_COMMITS
 
     # One round
 
     def _play_round(self) -> str:
-        number = self._courier.round
+        number = self._scheduler.round
         actions = self._draw_actions()
         restarting = [me for me, own in actions.items() if ("restart", None) in own]
-        envelopes = self._courier.mail.deliver(self._courier.step, number, restarting)
+        envelopes = self._scheduler.mail.deliver(self._scheduler.step, number, restarting)
         direct = self._direct
         self._direct = {}
         news: list[tuple[Word, int | None]] = []
@@ -190,22 +190,22 @@ class NearMissAttempt:
 
     def _draw_actions(self) -> dict[int, list[RoundAction]]:
         rng = self._rng
-        courier = self._courier
+        scheduler = self._scheduler
         honest = list(self.nodes)
-        if courier.round == 1:
+        if scheduler.round == 1:
             return dict.fromkeys(honest, self._manners)
         kind = ""
         least = 1
-        is_just_hidden = courier.hidden is not None and courier.step == self._hopeful_at + 1
+        is_just_hidden = scheduler.hidden is not None and scheduler.step == self._hopeful_at + 1
         if self._network.forgets and is_just_hidden and rng.random() < 0.4:
             kind = "restart"
             least = len(honest) - 1
-        elif self._restarts and not courier.sides and rng.random() < self._restarts:
+        elif self._restarts and not scheduler.sides and rng.random() < self._restarts:
             kind = "restart"
-        elif courier.hidden is None and self._network.chained and rng.random() < self._hurries:
+        elif scheduler.hidden is None and self._network.chained and rng.random() < self._hurries:
             kind = "early"
         struck = rng.sample(honest, rng.randint(least, len(honest))) if kind else []
-        self._faults += [Step(courier.round, kind, (me,)) for me in struck]
+        self._faults += [Step(scheduler.round, kind, (me,)) for me in struck]
         return {me: [(kind, None)] for me in struck}
 
     def _post(self, node: WatchedNode, effects: list[Any]) -> list[tuple[Word, int | None]]:
@@ -217,12 +217,12 @@ class NearMissAttempt:
         opening = []
         for message, receivers in by_message(node.envelopes(effects)):
             if isinstance(message, Word):
-                before = len(self.signed.words)
+                before = len(self.signed.messages)
                 statement = self.signed.add(message)
-                signers = self.signed.words[statement]
+                signers = self.signed.messages[statement]
                 if signers[me] is message:
                     self._quiet = 0
-                    if len(self.signed.words) > before or {*signers} <= {me, *self.liars}:
+                    if len(self.signed.messages) > before or {*signers} <= {me, *self.liars}:
                         opening.append((message, receivers[0] if len(receivers) == 1 else None))
                 self._carry(message, statement, receivers)
             elif isinstance(message, BlocksRequest | BlocksResponse) and self._network.chained:
@@ -233,12 +233,12 @@ class NearMissAttempt:
                 self.signed.add(effect.message)
         return opening
 
-    def _carry(self, word: Word, statement: Statement, receivers: list[int]) -> None:
+    def _carry(self, message: Word, statement: Statement, receivers: list[int]) -> None:
         for to in receivers:
             if to in self.liars:
-                self._direct.setdefault(to, []).append((word.by, word))
+                self._direct.setdefault(to, []).append((message.by, message))
             if to not in self.liars or self._adviser is not None:
-                self._courier.carry(word, statement, to)
+                self._scheduler.carry(message, statement, to)
 
     def _lie(
         self,
@@ -249,7 +249,7 @@ class NearMissAttempt:
     ) -> None:
         listener = self._listener
         assert listener is not None
-        number = self._courier.round
+        number = self._scheduler.round
         for asker, reply in listener.act(number, heard, [(SCRIPTED, None)]):
             self._direct.setdefault(asker, []).append((listener.core.me, reply))
         if self._splits_votes:
@@ -258,15 +258,15 @@ class NearMissAttempt:
         liar.catch_up()
         if self._network.chained:
             self._take_turns(liar)
-        for word, to in self._advice(advised_by):
-            liar.adopt(word, to)
-        for word, to in news:
-            liar.answer(word, to)
+        for message, to in self._advice(advised_by):
+            liar.adopt(message, to)
+        for message, to in news:
+            liar.answer(message, to)
 
     def _advice(self, envelopes: list[Envelope]) -> list[tuple[Word, int | None]]:
         """Return the new messages of the liar's copy that runs the protocol's code."""
         adviser = self._adviser
-        number = self._courier.round
+        number = self._scheduler.round
         if adviser is None or not (envelopes or not 1 < number < adviser.next_round()):
             return []
         self.work += 1
@@ -279,15 +279,16 @@ class NearMissAttempt:
             self._adviser = None
             return []
         return [
-            (word, receivers[0] if len(receivers) == 1 else None)
-            for word, receivers in by_message(sent)
-            if isinstance(word, Word) and (type(word), word.view, word.height) not in before
+            (message, receivers[0] if len(receivers) == 1 else None)
+            for message, receivers in by_message(sent)
+            if isinstance(message, Word)
+            and (type(message), message.view, message.height) not in before
         ]
 
     def _take_turns(self, liar: FreeLiar) -> None:
         """Let the liar propose where honest validators expect it to, and sometimes earlier."""
         rng = self._rng
-        step = self._courier.step
+        step = self._scheduler.step
         places = [(node.core.view, node.core.epoch) for node in self.nodes.values()]
         for view, height in dict.fromkeys([*places, *liar.led]):
             following = (1, height + 1) if height else (view + 1, 0)
@@ -310,29 +311,29 @@ class NearMissAttempt:
             dag = None if self._network.chained else frozenset(self.signed.blocks)
             commits.append(PossibleCommit(self.chain, self.chain[-1], dag))
         for commit in commits:
-            if commit.block not in self._commits and not self._courier.sides:
+            if commit.block not in self._commits and not self._scheduler.sides:
                 self._weigh(commit)
         for statement in changed:
             if feature := self._feature(statement):
-                self.features.setdefault(feature, self._courier.step)
+                self.features.setdefault(feature, self._scheduler.step)
                 if feature[0] == OPPOSED:
-                    self._hopeful_at = self._courier.step
-        if self._courier.sides and self._liar is not None and self._courier.step % 2:
+                    self._hopeful_at = self._scheduler.step
+        if self._scheduler.sides and self._liar is not None and self._scheduler.step % 2:
             self._show(self._liar)
 
     def _weigh(self, commit: PossibleCommit) -> None:
         """Divide the validators if a new commit conflicts with another, or else perhaps hide it."""
-        courier = self._courier
+        scheduler = self._scheduler
         rivals = [each for each in self._commits.values() if not longer(each.chain, commit.chain)]
         self._commits[commit.block] = commit
         if rivals:
             self._divide(rivals[0], commit)
             return
-        is_free = courier.hidden is None or self._is_public(courier.hidden)
+        is_free = scheduler.hidden is None or self._is_public(scheduler.hidden)
         if is_free and not self._is_public(commit.block) and self._rng.random() < self._hides:
-            courier.hide(commit.block)
-            self._hopeful_at = courier.step
-            self.features.setdefault(self._hiding(commit.block), courier.step)
+            scheduler.hide(commit.block)
+            self._hopeful_at = scheduler.step
+            self.features.setdefault(self._hiding(commit.block), scheduler.step)
 
     def _is_public(self, block: bytes | None) -> bool:
         """Return whether so many have committed a block that the rest cannot do without them."""
@@ -349,36 +350,36 @@ class NearMissAttempt:
             )
         if all(each is other for each in sides.values()):
             sides[rng.choice(list(sides))] = one
-        self._courier.divide(sides)
-        self._last_step = self._courier.step + _STEPS_TO_FORK
-        self.features.setdefault((OPPOSED,), self._courier.step)
+        self._scheduler.divide(sides)
+        self._last_step = self._scheduler.step + _STEPS_TO_FORK
+        self.features.setdefault((OPPOSED,), self._scheduler.step)
         if self._liar is not None:
             self._show(self._liar)
 
     def _show(self, liar: FreeLiar) -> None:
-        sides = self._courier.sides
+        sides = self._scheduler.sides
         for commit in dict.fromkeys(sides.values()):
             liar.show(commit, [me for me, side in sides.items() if side is commit])
 
     def _hiding(self, block: bytes) -> Feature:
         """Summarise how many validators back a block that could be decided, and its rivals."""
         signed = self.signed
-        backers = [(s.phase, len(by)) for s, by in signed.words.items() if s.subject == block]
-        has_rival = any(signed.conflict(block, each.subject) for each in signed.words)
+        backers = [(s.phase, len(by)) for s, by in signed.messages.items() if s.subject == block]
+        has_rival = any(signed.conflict(block, each.subject) for each in signed.messages)
         leads = signed.blocks[block].proposer in self.liars
         return (HIDDEN, has_rival, leads, signed.blocks[block].height > 1, *backers[-4:])
 
     def _feature(self, statement: Statement) -> Feature | None:
         """Summarise a statement that goes against the hidden block or a certificate, if it does."""
         signed = self.signed
-        hidden = self._courier.hidden
-        honest = sum(by not in self.liars for by in signed.words[statement])
-        if not honest or self._courier.sides:
+        hidden = self._scheduler.hidden
+        honest = sum(by not in self.liars for by in signed.messages[statement])
+        if not honest or self._scheduler.sides:
             return None
         if not self._network.chained:
             lags = sorted(hidden in node.chain for node in self.nodes.values())
             depth = statement.view - signed.blocks[hidden].view if hidden else 0
-            is_against = depth > 0 and not self._courier.is_secret(statement)
+            is_against = depth > 0 and not self._scheduler.is_secret(statement)
             return (HIDDEN, statement.phase, depth, *lags) if is_against else None
         certified = [each.subject for each in signed.certificates if each.subject in signed.blocks]
         switches = min(3, sum(map(signed.conflict, certified, certified[1:])))
@@ -396,26 +397,26 @@ class NearMissAttempt:
 
     def _advance(self) -> bool:
         """Move to the next round in which something happens, and return False if there is none."""
-        courier = self._courier
-        courier.step += 1
+        scheduler = self._scheduler
+        scheduler.step += 1
         is_leading = self._liar is not None and any(
-            due >= courier.step for due in self._turns.values()
+            due >= scheduler.step for due in self._turns.values()
         )
-        is_busy = self._direct or is_leading or courier.mail.is_due(courier.step)
+        is_busy = self._direct or is_leading or scheduler.mail.is_due(scheduler.step)
         has_timers = any({*node.timers} - {REPAIR} for node in self.nodes.values())
         is_stuck = self._quiet > 2 or self._is_hasty or not has_timers
         if not is_busy and (is_stuck or self._rng.random() < self._relents):
-            is_busy = courier.release(secrets_too=is_stuck)
+            is_busy = scheduler.release(secrets_too=is_stuck)
         if is_busy:
-            courier.round += 1
+            scheduler.round += 1
             return True
         if self._quiet >= _MOST_QUIET_STEPS or not has_timers:
             return False
         running = [*self.nodes.values(), *filter(None, [self._adviser])]
-        courier.round = max(courier.round + 1, min(node.next_round() for node in running))
-        if not any(has_timer_due(node, courier.round) for node in running):
+        scheduler.round = max(scheduler.round + 1, min(node.next_round() for node in running))
+        if not any(has_timer_due(node, scheduler.round) for node in running):
             # The validators only ask for lost messages, which does not count as a step.
-            courier.step -= 1
+            scheduler.step -= 1
             self._quiet -= 1
         return True
 
@@ -425,13 +426,13 @@ class NearMissAttempt:
         """Return the steps with which any execution repeats this one, and then heals."""
         lost = ("Missing",) if self._network.chained else ("Missing", "BlocksRequest")
         steps = [*self._faults, *(drop(1, Slot(phase, -1, 0), None, None) for phase in lost)]
-        steps += self._courier.mail.steps()
-        steps.append(Step(self._courier.round + 1, STABLE))
+        steps += self._scheduler.mail.steps()
+        steps.append(Step(self._scheduler.round + 1, STABLE))
         return tuple(sorted(steps, key=lambda step: step.round))
 
     def continuation(self, ending: Schedule) -> ScheduleExecution:
         """Return the execution that goes on from here, with the faults of an `ending`."""
-        number = self._courier.round + 1
+        number = self._scheduler.round + 1
         faults = (*self._faults, *ending)
         execution = ScheduleExecution(self._network.size, self.nodes, faults, number, number)
         execution.post = self._direct
@@ -441,7 +442,7 @@ class NearMissAttempt:
 
     @property
     def round(self) -> int:
-        return self._courier.round
+        return self._scheduler.round
 
 
 def has_timer_due(node: WatchedNode, number: int) -> bool:

@@ -101,13 +101,13 @@ class MessageScheduler:
         kept = [each for each in secrets if self._rng.random() < secrecy]
         for statement in kept:
             self._fates[statement] = dict.fromkeys(self._receivers, HELD)
-        self.mail.set_due(HELD, lambda parcel: parcel.statement in kept)
+        self.mail.set_due(HELD, lambda pending: pending.statement in kept)
 
     def divide(self, sides: dict[int, PossibleCommit]) -> None:
         """From now on, give each validator only the evidence for its side."""
         self.sides = sides
-        for parcel in self.mail.waiting:
-            parcel.due = self._due_on_side(parcel.statement, parcel.to)
+        for pending in self.mail.waiting:
+            pending.due = self._due_on_side(pending.statement, pending.to)
 
     def release(self, *, secrets_too: bool) -> bool:
         """Let some held messages arrive, and return whether there were any."""
@@ -116,27 +116,26 @@ class MessageScheduler:
             self.mail.release_some(self._rng, public, self._rng.choice(_RELEASED_PUBLIC))
         elif held and secrets_too:
             # A report can end a view, whereas a vote only helps the hidden block.
-            reports = [each for each in held if each.word.value != each.statement.subject]
+            reports = [each for each in held if each.message.value != each.statement.subject]
             all_to_all = len(self._receivers) ** 2
             newest = reports[-all_to_all:] if self._rng.random() < _REPORTS_FIRST else []
             self.mail.release_some(self._rng, newest or held, self._rng.choice(_RELEASED_SECRET))
         return bool(public or (held and secrets_too))
 
-    def carry(self, word: Word, statement: Statement, to: int) -> None:
+    def carry(self, message: Word, statement: Statement, to: int) -> None:
         """Take an honest validator's message to one receiver."""
-        parcel = PendingMessage(word, statement, to, self.round, self._due(statement, to))
-        self.mail.post(parcel, is_in_script=to not in self._signed.liars)
+        pending = PendingMessage(message, statement, to, self.round, self._due(statement, to))
+        self.mail.post(pending, is_in_script=to not in self._signed.liars)
 
     def carry_forged(self, forged: Forged, to: Sequence[int], *, at_once: bool = False) -> None:
         """Take a liar's message to some validators: `at_once`, or else as others like it."""
-        statement = self._signed.add(forged.word)
-        parcels = [
-            PendingMessage(
-                forged.word, statement, me, self.round, 0 if at_once else self._due(statement, me)
-            )
-            for me in to
-        ]
-        self.mail.post_forged(self.round, forged, parcels)
+        message = forged.message
+        statement = self._signed.add(message)
+        copies = []
+        for me in to:
+            due = 0 if at_once else self._due(statement, me)
+            copies.append(PendingMessage(message, statement, me, self.round, due))
+        self.mail.post_forged(self.round, forged, copies)
 
     def _due(self, statement: Statement, to: int) -> int:
         if self.sides:

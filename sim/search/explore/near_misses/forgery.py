@@ -44,7 +44,7 @@ def child_of(parent: Block, view: int, height: int, proposer: int) -> Block:
 
 
 class Forgery:
-    """Draws values for one message of the validator `core`, from what it has received.
+    """Draws values for one message of `replica`, from what it has received.
 
     The values speak for the block `favourite` where they can, and keep silent on `hidden`.
     """
@@ -53,18 +53,18 @@ class Forgery:
         self,
         rng: Random,
         signed: SignedSoFar,
-        core: Any,
+        replica: Any,
         certificates: Sequence[Certificate],
         favourite: Block,
         hidden: BlockId | None,
     ) -> None:
         self._rng = rng
         self._signed = signed
-        self._core = core
+        self._replica = replica
         self._certificates = certificates
         self._favourite = favourite
         self._hidden = hidden
-        naming = [each.phase for each in signed.words if each.subject in signed.proposals]
+        naming = [each.phase for each in signed.messages if each.subject in signed.proposals]
         ballots = [each for each in naming if issubclass(each, Ballot)]
         self._ballot = next((each for each in ballots or naming if each.holds is bytes), Ballot)
         """The first phase that votes for blocks, which certifies the genesis block."""
@@ -118,26 +118,26 @@ class Forgery:
         place = max(recent, key=lambda each: len(heard.get(each, ())))
         if flaw == "stale" and heard:
             place = rng.choice(list(heard))
-        words = heard.pop(place, [])
-        silent = [each for each in words if not self._tells(each)]
+        messages = heard.pop(place, [])
+        silent = [each for each in messages if not self._tells(each)]
         own = self._own(silent, phases, place)
-        voters = self._core.electorate
-        chosen = [own, *(words if flaw in ("none", "stale") else silent)]
+        voters = self._replica.electorate
+        chosen = [own, *(messages if flaw in ("none", "stale") else silent)]
         if flaw == "repeated":
             chosen = rng.choice((chosen, chosen[:1])) * voters.quorum
             return tuple(chosen[: voters.quorum])
         if flaw == "foreign":
-            chosen += [word for each in heard.values() for word in each if not self._tells(word)]
+            chosen += [each for group in heard.values() for each in group if not self._tells(each)]
         quorum: dict[int, Word] = {}
-        for word in chosen:
+        for message in chosen:
             if voters.weight(quorum) < voters.quorum:
-                quorum.setdefault(word.by, word)
+                quorum.setdefault(message.by, message)
         is_whole = voters.weight(quorum) >= voters.quorum
         return tuple(quorum.values())[: -1 if flaw == "missing" and is_whole else None] or (own,)
 
     def _own(self, others: list[Word], phases: tuple[Phase, ...], place: tuple[int, int]) -> Word:
         """Return a message of the liar that agrees with one of some others, or is made up."""
-        me = self._core.me
+        me = self._replica.me
         if others and self._rng.random() < 0.5:
             return self._rng.choice(others)._replace(by=me)
         phase = type(others[0]) if others else self._rng.choice(phases)
@@ -149,14 +149,16 @@ class Forgery:
     def _received_messages(self, phases: tuple[Phase, ...]) -> dict[tuple[int, int], list[Word]]:
         """Return the others' messages by height and view, last those about the hidden block."""
         found: dict[tuple[int, int], list[Word]] = {}
-        for (phase, view, height), tally in self._core.heard.slots.items():
+        for (phase, view, height), tally in self._replica.heard.slots.items():
             if phase in phases:
-                words = [w._replace(proof=()) for w in tally.by.values() if w.by != self._core.me]
-                found.setdefault((height, view), []).extend(words)
-        for words in found.values():
-            self._rng.shuffle(words)
-            words.sort(key=self._tells)
+                messages = [
+                    w._replace(proof=()) for w in tally.by.values() if w.by != self._replica.me
+                ]
+                found.setdefault((height, view), []).extend(messages)
+        for messages in found.values():
+            self._rng.shuffle(messages)
+            messages.sort(key=self._tells)
         return found
 
-    def _tells(self, word: Word) -> bool:
-        return self._signed.extends(self._signed.subject(word), self._hidden)
+    def _tells(self, message: Word) -> bool:
+        return self._signed.extends(self._signed.subject(message), self._hidden)

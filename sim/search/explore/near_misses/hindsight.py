@@ -50,10 +50,10 @@ class ChainObserver:
         tips = [
             each.subject
             for each in changed
-            if each.subject in signed.proposals and signed.is_quorum(each, signed.words[each])
+            if each.subject in signed.proposals and signed.is_quorum(each, signed.messages[each])
         ]
         for tip in dict.fromkeys(filter(None, tips)):
-            about = [each for each in signed.words if signed.extends(tip, each.subject)]
+            about = [each for each in signed.messages if signed.extends(tip, each.subject)]
             question = (signed.liars, *((each, signed.weight(each)) for each in about))
             if question not in self._answers:
                 if len(self._answers) >= _ANSWERS_KEPT:
@@ -67,7 +67,7 @@ class ChainObserver:
         evidence: list[Word | Certificate] = [*certificates]
         for statement in about:
             if not (issubclass(statement.phase, Ballot) and statement in signed.certificates):
-                evidence += signed.words[statement].values()
+                evidence += signed.messages[statement].values()
         for liar in signed.liars:
             # Only a signer's first message in a view counts, so each certificate gets its own.
             for later, each in enumerate(reversed(certificates)):
@@ -98,7 +98,7 @@ class DagObserver:
             if statement in signed.certificates:
                 news.append(signed.certificates[statement])
             elif issubclass(statement.phase, BlockWord):
-                news += signed.words[statement].values()
+                news += signed.messages[statement].values()
         if news:
             number = 2 if node.timers else 1
             with suppress(AuthorError):

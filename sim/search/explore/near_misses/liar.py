@@ -25,24 +25,24 @@ _UNUSED_VIEWS = 50
 
 
 class FreeLiar:
-    """Acts for the validator `core`, which only listens. `phases` are those of the protocol."""
+    """Acts for `replica`, which only listens. `phases` are those of the protocol."""
 
     def __init__(
         self,
         rng: Random,
-        core: Any,
+        replica: Any,
         phases: Sequence[Phase],
         signed: SignedSoFar,
-        courier: MessageScheduler,
+        scheduler: MessageScheduler,
     ) -> None:
         self._rng = rng
-        self._core = core
+        self._replica = replica
         self._phases = phases
         self._signed = signed
-        self._courier = courier
-        self._signer = ScriptSigner(core, signed)
-        self._me: int = core.me
-        self._honest = [me for me in range(core.electorate.size) if me != core.me]
+        self._scheduler = scheduler
+        self._signer = ScriptSigner(replica, signed)
+        self._me: int = replica.me
+        self._honest = [me for me in range(replica.electorate.size) if me != replica.me]
         self._carriers = carriers_of(phases)
         self._known: dict[Statement, Certificate] = {}
         """The certificates that it can assemble from what it has received."""
@@ -73,19 +73,20 @@ class FreeLiar:
         is_new = isinstance(draft, BlockWord) and draft.value.id not in self._signed.blocks
         forged = self._signer.sign(draft, is_new_block=is_new)
         if forged is not None:
-            self._courier.carry_forged(forged, to, at_once=at_once)
+            self._scheduler.carry_forged(forged, to, at_once=at_once)
         return forged is not None
 
     def _forgery(self, favourite: Block) -> Forgery:
         known = list(self._known.values())
-        return Forgery(self._rng, self._signed, self._core, known, favourite, self._courier.hidden)
+        hidden = self._scheduler.hidden
+        return Forgery(self._rng, self._signed, self._replica, known, favourite, hidden)
 
     def _blocks(self) -> list[Block]:
         """Return the blocks that it can name, mostly without those that it is hiding."""
         signed = self._signed
-        known = [each for each in signed.blocks.values() if each.id in self._core.blocks.held]
+        known = [each for each in signed.blocks.values() if each.id in self._replica.blocks.held]
         if self._flip(0.9):
-            return [each for each in known if not signed.extends(each.id, self._courier.hidden)]
+            return [each for each in known if not signed.extends(each.id, self._scheduler.hidden)]
         return known
 
     def _recent(self, blocks: list[Block]) -> Block:
@@ -93,23 +94,23 @@ class FreeLiar:
 
     # Answers to honest messages
 
-    def answer(self, word: Word, to: int | None) -> None:
+    def answer(self, message: Word, to: int | None) -> None:
         """React to the first honest message of a statement. `to` is None for a broadcast."""
-        if isinstance(word, BlockWord) or to == self._me:
+        if isinstance(message, BlockWord) or to == self._me:
             return
         receivers = self._honest if to is None else [to]
-        is_plain = type(word.value) is bytes
-        if not is_plain and word[:2] in self.led and type(word) in self._justifying():
+        is_plain = type(message.value) is bytes
+        if not is_plain and message[:2] in self.led and type(message) in self._justifying():
             return
-        tells = self._signed.extends(self._signed.subject(word), self._courier.hidden)
+        tells = self._signed.extends(self._signed.subject(message), self._scheduler.hidden)
         denies = 0.8 if tells else 0.4
-        if word.value != YES and self._flip(self._contradicts if is_plain else denies):
+        if message.value != YES and self._flip(self._contradicts if is_plain else denies):
             favourite = self._recent(self._blocks()) if self._flip(0.5) else self._signed.genesis
-            value = self._forgery(favourite).value(word.holds, word.view, word.height)
+            value = self._forgery(favourite).value(message.holds, message.view, message.height)
             some = [me for me in self._some() if me in receivers] if is_plain else receivers
-            self._send(word._replace(by=self._me, value=value, proof=()), some, at_once=True)
+            self._send(message._replace(by=self._me, value=value, proof=()), some, at_once=True)
         if self._flip(self._agrees):
-            copy = word._replace(by=self._me, proof=())
+            copy = message._replace(by=self._me, proof=())
             if not self._send(copy, receivers):
                 self._unsigned.append((copy, receivers))
 
@@ -122,8 +123,8 @@ class FreeLiar:
             known = self._known.get(statement)
             if known is not None and known.signers == certificate.signers:
                 continue
-            tally = self._core.heard.said(*statement[:3])
-            voters = [by for by, word in tally.by.items() if word.value == statement.subject]
+            tally = self._replica.heard.said(*statement[:3])
+            voters = [by for by, message in tally.by.items() if message.value == statement.subject]
             signers = sum(1 << by for by in voters) | 1 << self._me
             is_held = statement.subject in tally.certificates
             if is_held or self._signed.is_quorum(statement, voters):
@@ -135,7 +136,7 @@ class FreeLiar:
     def _revive_rivals(self) -> None:
         """Show old certificates for rivals of the hidden block, as if they were of a later view."""
         for statement, certificate in self._known.items():
-            is_rival = self._signed.conflict(certificate.value, self._courier.hidden)
+            is_rival = self._signed.conflict(certificate.value, self._scheduler.hidden)
             if is_rival and statement not in self._revived and self._flip(0.5):
                 self._revived.add(statement)
                 self._send(self._vote_with(certificate), self._honest)
@@ -145,7 +146,7 @@ class FreeLiar:
     def _pass_on(self, certificate: Certificate) -> None:
         if certificate[1:3] in self.led:
             self._carry(certificate, certificate.view, certificate.height)
-        if self._flip(0.2 if self._courier.hidden is None else 0.8):
+        if self._flip(0.2 if self._scheduler.hidden is None else 0.8):
             self._send(self._vote_with(certificate), self._honest)
 
     def _vote_with(self, certificate: Certificate) -> Word:
@@ -172,38 +173,38 @@ class FreeLiar:
 
     # Proposals
 
-    def adopt(self, word: Word, to: int | None) -> None:
+    def adopt(self, message: Word, to: int | None) -> None:
         """Send a message that the protocol's own code would send, and perhaps a rival block."""
         receivers = self._honest if to is None else [to]
-        if not isinstance(word, BlockWord):
-            self._send(word, receivers)
+        if not isinstance(message, BlockWord):
+            self._send(message, receivers)
             return
-        self.led[word.view, word.height] = None
-        rate = self._equivocates if self._core.chained else self._equivocates / 4
-        if word.value.view < word.view or not self._flip(rate):
-            self._send(word, receivers)
+        self.led[message.view, message.height] = None
+        rate = self._equivocates if self._replica.chained else self._equivocates / 4
+        if message.value.view < message.view or not self._flip(rate):
+            self._send(message, receivers)
             return
-        block = word.value
+        block = message.value
         if block.others:
             others = self._rng.sample(block.others, len(block.others) - self._rng.randrange(2))
             block = replace(block, others=tuple(others))
         first, second = self._sides(2)
-        self._send(word, first, at_once=True)
-        self._propose_new(word._replace(value=block), second)
-        if not self._core.chained:
-            self._send(word, second)
+        self._send(message, first, at_once=True)
+        self._propose_new(message._replace(value=block), second)
+        if not self._replica.chained:
+            self._send(message, second)
 
     def _sides(self, count: int) -> list[list[int]]:
         """Divide the honest validators into one or two groups, and perhaps leave one out."""
         order = self._rng.sample(self._honest, len(self._honest))
-        if self._courier.hidden is None and self._flip(0.25):
+        if self._scheduler.hidden is None and self._flip(0.25):
             order.pop()
         cut = self._rng.randrange(1, len(order))
         return [order[:cut], order[cut:]] if count > 1 else [order]
 
     def _propose_new(self, draft: Word, to: list[int]) -> None:
         if forged := self._signer.sign(draft, is_new_block=True):
-            self._courier.carry_forged(forged, to, at_once=True)
+            self._scheduler.carry_forged(forged, to, at_once=True)
 
     def _justifying(self) -> list[Phase]:
         return [phase for phase in self._phases if quotes_messages(phase.holds)]
@@ -217,7 +218,7 @@ class FreeLiar:
         if not parents:
             return
         self.led[view, height] = None
-        rate = self._equivocates if self._courier.hidden is None else 0.2
+        rate = self._equivocates if self._scheduler.hidden is None else 0.2
         older = [each for each in blocks if each.epoch == height and 0 < each.view < view]
         for side in self._sides(1 + self._flip(rate)):
             is_repeated = bool(older) and self._flip(0.3)
@@ -258,8 +259,8 @@ class FreeLiar:
         if below:
             block = child_of(self._rng.choice(below), *place, self._me)
             if forged := self._signer.sign(phase(*place, block, self._me), is_new_block=True):
-                self._courier.carry_forged(forged, [])
-                return [forged.word.value]
+                self._scheduler.carry_forged(forged, [])
+                return [forged.message.value]
         return []
 
     def _proof(self, block: Block, forgery: Forgery, view: int, height: int) -> tuple[Any, ...]:
@@ -267,7 +268,7 @@ class FreeLiar:
         known = list(self._known.values())
         proof: list[Any] = [each for each in known if each.value == block.id]
         proof += [each for each in known if each.value in (NIL, YES)][-2:]
-        reports = [each.phase for each in self._signed.words if each.phase.holds is not Block]
+        reports = [each.phase for each in self._signed.messages if each.phase.holds is not Block]
         if reports and self._flip(0.3):
             proof += forgery.quorum((self._rng.choice(reports[-3:]),), view, height)
         return tuple(proof)

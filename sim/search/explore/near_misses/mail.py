@@ -27,7 +27,7 @@ HELD = 1 << 30
 class PendingMessage:
     """One message on its way to one receiver."""
 
-    word: Word
+    message: Word
     statement: Statement
     to: int
     sent: int
@@ -46,60 +46,60 @@ class HeldMail:
         self._honest: dict[tuple[Slot, int, int], PendingMessage] = {}
         self._forged: list[tuple[int, Forged, list[PendingMessage]]] = []
 
-    def post(self, parcel: PendingMessage, *, is_in_script: bool = True) -> None:
+    def post(self, pending: PendingMessage, *, is_in_script: bool = True) -> None:
         """Take an honest validator's message, unless it repeats an earlier one."""
-        key = (message_slot(parcel.word), parcel.word.by, parcel.to)
-        if not is_in_script or self._honest.setdefault(key, parcel) is parcel:
-            self.waiting.append(parcel)
+        key = (message_slot(pending.message), pending.message.by, pending.to)
+        if not is_in_script or self._honest.setdefault(key, pending) is pending:
+            self.waiting.append(pending)
 
-    def post_forged(self, number: int, forged: Forged, parcels: list[PendingMessage]) -> None:
-        self._forged.append((number, forged, parcels))
-        self.waiting += parcels
+    def post_forged(self, number: int, forged: Forged, copies: list[PendingMessage]) -> None:
+        self._forged.append((number, forged, copies))
+        self.waiting += copies
 
     def is_due(self, step: int) -> bool:
-        return any(parcel.due <= step for parcel in self.waiting)
+        return any(pending.due <= step for pending in self.waiting)
 
     def deliver(self, step: int, number: int, absent: Iterable[int]) -> dict[int, list[Envelope]]:
         """Return the messages that arrive in a step, which is round `number`, by receiver."""
         envelopes: dict[int, list[Envelope]] = {}
         later = []
-        for parcel in self.waiting:
-            if parcel.due > step or parcel.to in absent:
-                later.append(parcel)
+        for pending in self.waiting:
+            if pending.due > step or pending.to in absent:
+                later.append(pending)
             else:
-                parcel.lateness = number - parcel.sent - 1
-                envelopes.setdefault(parcel.to, []).append((parcel.word.by, parcel.word))
+                pending.lateness = number - pending.sent - 1
+                envelopes.setdefault(pending.to, []).append((pending.message.by, pending.message))
         self.waiting = later
         return envelopes
 
     def set_due(self, step: int, is_meant: Callable[[PendingMessage], bool]) -> None:
-        for parcel in filter(is_meant, self.waiting):
-            parcel.due = step
+        for pending in filter(is_meant, self.waiting):
+            pending.due = step
 
-    def release_some(self, rng: Random, parcels: list[PendingMessage], share: float) -> None:
-        """Release a share of the different messages among some parcels, and at least one."""
-        messages = list(dict.fromkeys((each.statement, each.word.by) for each in parcels))
+    def release_some(self, rng: Random, copies: list[PendingMessage], share: float) -> None:
+        """Release a share of the different messages among some copies, and at least one."""
+        messages = list(dict.fromkeys((each.statement, each.message.by) for each in copies))
         chosen = rng.sample(messages, max(1, round(share * len(messages))))
-        self.set_due(0, lambda each: (each.statement, each.word.by) in chosen)
+        self.set_due(0, lambda each: (each.statement, each.message.by) in chosen)
 
     def steps(self) -> Iterator[Step]:
         """Yield the rules under which all messages arrive as they did, and no others."""
         yield from self._delays()
-        for number, forged, parcels in self._forged:
+        for number, forged, copies in self._forged:
             receivers: dict[int, list[int]] = {}
-            for parcel in parcels:
-                if parcel.lateness is not None:
-                    receivers.setdefault(parcel.lateness, []).append(parcel.to)
-            if isinstance(forged.word, BlockWord) and not receivers:
-                receivers[0] = [forged.word.by]  # Later messages may name the block.
+            for pending in copies:
+                if pending.lateness is not None:
+                    receivers.setdefault(pending.lateness, []).append(pending.to)
+            if isinstance(forged.message, BlockWord) and not receivers:
+                receivers[0] = [forged.message.by]  # Later messages may name the block.
             for lateness, to in receivers.items():
                 yield from _sending(number, forged, sorted(to), lateness)
 
     def _delays(self) -> Iterator[Step]:
         missed: dict[tuple[Slot, int | None, int], list[int]] = {}
-        for (slot, by, to), parcel in self._honest.items():
-            if parcel.lateness != 0:
-                missed.setdefault((slot, parcel.lateness, by), []).append(to)
+        for (slot, by, to), pending in self._honest.items():
+            if pending.lateness != 0:
+                missed.setdefault((slot, pending.lateness, by), []).append(to)
         # No rule affects what a validator sends to itself, so more senders can share one.
         senders: dict[tuple[Slot, int | None, tuple[int, ...]], list[int]] = {}
         for (slot, lateness, by), receivers in missed.items():
@@ -115,8 +115,8 @@ class HeldMail:
 
 
 def _sending(number: int, forged: Forged, to: list[int], lateness: int) -> Iterator[Step]:
-    word = forged.word
+    message = forged.message
     for quoted in forged.quoted:
-        yield from _sending(number, quoted, [word.by], 0)
-    step = send(number, message_slot(word), word.by, to, forged.value, forged.proof)
+        yield from _sending(number, quoted, [message.by], 0)
+    step = send(number, message_slot(message), message.by, to, forged.value, forged.proof)
     yield step._replace(detail=replace(step.detail, rounds=lateness or None))

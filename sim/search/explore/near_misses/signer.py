@@ -26,25 +26,25 @@ class _NamelessError(LookupError):
 class Forged(NamedTuple):
     """A false message, with the `value` and the `proof` of the script rule that makes it."""
 
-    word: Word
+    message: Word
     value: Any
     proof: Any
     quoted: tuple[Forged, ...]
     """The liar's own messages inside this one, which it must sign first."""
 
 
-def message_slot(word: Word | Certificate) -> Slot:
-    phase = word.phase if isinstance(word, Certificate) else type(word)
-    return Slot(phase.__name__, word.view, word.height)
+def message_slot(message: Word | Certificate) -> Slot:
+    phase = message.phase if isinstance(message, Certificate) else type(message)
+    return Slot(phase.__name__, message.view, message.height)
 
 
 class ScriptSigner:
-    """Signs for the validator `core`, which holds what it has received."""
+    """Signs for `replica`, which holds what it has received."""
 
-    def __init__(self, core: Any, so_far: SignedSoFar) -> None:
-        self._core = core
+    def __init__(self, replica: Any, so_far: SignedSoFar) -> None:
+        self._replica = replica
         self._so_far = so_far
-        self._script_runner = ScriptRunner((), so_far.liars, core.electorate.size)
+        self._script_runner = ScriptRunner((), so_far.liars, replica.electorate.size)
         self._numbers: dict[BlockId, int] = {}
         """The numbers by which the script knows the liar's blocks."""
 
@@ -64,18 +64,18 @@ class ScriptSigner:
             proof = self._name(draft.proof, quoted) or None
         except _NamelessError:
             return None
-        blank = type(draft)(draft.view, draft.height, YES, self._core.me)
-        word = self._script_runner.forge(self._core, blank, value, proof)
-        if word is None:
+        blank = type(draft)(draft.view, draft.height, YES, self._replica.me)
+        message = self._script_runner.forge(self._replica, blank, value, proof)
+        if message is None:
             return None
-        if isinstance(word, BlockWord) and is_new_block:
-            self._numbers[word.value.id] = len(self._numbers) + 1
-        made: Any = signed(self._core.me, word)
+        if isinstance(message, BlockWord) and is_new_block:
+            self._numbers[message.value.id] = len(self._numbers) + 1
+        made: Any = signed(self._replica.me, message)
         return Forged(made, value, proof, tuple(quoted))
 
     def _name(self, value: Any, quoted: list[Forged]) -> Any:
         if isinstance(value, Word):
-            if value.by == self._core.me:
+            if value.by == self._replica.me:
                 if (own := self.sign(value._replace(proof=()))) is None:
                     raise _NamelessError
                 quoted.append(own)

@@ -51,8 +51,8 @@ def told(plain: Settings) -> tuple[ProgramFinding | None, list[Line]]:
     actions = list[_Action]()
     lives = Counter[str]()
 
-    def listen(core: ProgramCore, event: Json, effects: list[Json]) -> None:
-        name = f"{core.me}{' (twin)' * core.copy}"
+    def listen(program: ProgramCore, event: Json, effects: list[Json]) -> None:
+        name = f"{program.me}{' (twin)' * program.copy}"
         lives[name] += event["event"] == "start"
         done = [each for each in effects if each["do"] != "timer"]
         actions.extend(_Action(event["now"], name, lives[name], each) for each in done)

@@ -47,13 +47,13 @@ class Nemesis:
         beat_ms = tested.beat_ms
         heal_ms = beat_ms * rng.pick(self.tactic.beats)
         self._heal_ns = heal_ms * _MS
-        self._calm_ms = heal_ms + beat_ms
+        self._healed_ms = heal_ms + beat_ms
         # Timers that double during the faults may be as long as the faults afterwards.
         within_ms = max(tested.commit_within_ms, 4 * heal_ms + 30 * beat_ms)
         rate = f"{max(0.001, rng.pick(self.tactic.batches_per_beat) * 1_000 / beat_ms):.3g} /s"
-        end_ms = self._calm_ms + within_ms + beat_ms
+        end_ms = self._healed_ms + within_ms + beat_ms
         self.plain = tested.scenario(self.size, rng.whole(1, 999), rate, end_ms)
-        live = {"commit_within": time_text(within_ms), "after": time_text(self._calm_ms)}
+        live = {"commit_within": time_text(within_ms), "after": time_text(self._healed_ms)}
         self.plain["expect"].append({"liveness": live})
         may_lie = tested.model.byzantine and tested.model.tolerated(self.size) > 0
         if may_lie and rng.chance(self.tactic.twins_percent):
@@ -102,7 +102,7 @@ class Nemesis:
         found = run_trial(
             self.plain | {"protocol": protocol, "faults": [*self.faults, unreached]},
             self._watch,
-            lambda replicate: replicate.chain_rows.last_commit_ns > self._calm_ms * _MS,
+            lambda replicate: replicate.chain_rows.last_commit_ns > self._healed_ms * _MS,
             kept,
         )
         self.plain["faults"] = self.faults if found is None else list(map(_readable, self.faults))
@@ -128,12 +128,12 @@ class Nemesis:
         if at_ns < self._heal_ns:
             self._replicate.env.at(at_ns, self._continue, (self._waits, cue), URGENT)
 
-    def _listen(self, core: ProgramCore, event: Json, effects: list[Json]) -> None:
+    def _listen(self, program: ProgramCore, event: Json, effects: list[Json]) -> None:
         heights = [each["height"] for each in effects if each["do"] == "commit"]
         self.depth = Depth(self._replicate.env.now, max([self.depth.height, *heights]))
         if event["event"] == "message":
             self._count_message()
-        for cue in self._reader.read(core.me, effects):
+        for cue in self._reader.read(program.me, effects):
             if cue.label not in self._live.labels:
                 self._live.labels.append(cue.label)
             # What a validator repeats when it starts is no news.
@@ -167,7 +167,7 @@ class Nemesis:
         try:
             wait = self._script.send(cue or Cue("", busiest))
         except StopIteration:  # Its last faults stay.
-            wait = Wait(self._calm_ms)
+            wait = Wait(self._healed_ms)
         self._live.apply(self._begin(wait))
 
 

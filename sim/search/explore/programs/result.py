@@ -104,12 +104,12 @@ class ProgramExplored(Answer):
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return the counts of what was `tried`, and the `account` of a finding."""
         tried = pl.DataFrame(
-            list(self._trial_counts().items()), {"what": str, "count": int}, orient="row"
+            list(self._totals().items()), {"what": str, "count": int}, orient="row"
         )
         account = pl.DataFrame(self.account, {"time_ns": int, "event": str}, orient="row")
         return {"tried": tried, "account": account}
 
-    def _trial_counts(self) -> dict[str, int]:
+    def _totals(self) -> dict[str, int]:
         faults = {text: self.counts.get(kind, 0) for kind, text in _FAULTS.items()}
         labels = {key: count for key, count in self.counts.items() if key.startswith("after ")}
         tactics = {f"runs by {name}": count for name, count in self._tactics().items()}
@@ -120,7 +120,7 @@ class ProgramExplored(Answer):
 
     def plot(self) -> Figure:
         """Draw how many runs and faults were tried."""
-        return bars(self.card().title, "count", self._trial_counts())
+        return bars(self.card().title, "count", self._totals())
 
     def _account(self) -> list[str]:
         return [f"{time_ns / 1e9:.4f} s  {text}" for time_ns, text in self.account]
@@ -146,19 +146,17 @@ class ProgramExplored(Answer):
 
     def _coverage(self) -> list[tuple[str, str]]:
         """Return the lines that say what the runs had."""
-        tried = self._trial_counts()
+        tried = self._totals()
         *smaller, largest = map(str, self.sizes or self.tested.sizes[:1])
         sizes = " or ".join(filter(None, [", ".join(smaller), largest]))
-        faults = _counts_text({text: tried[text] for text in _FAULTS.values()})
-        by_size = _counts_text(
-            {f"{size} validators": self._runs_among(size) for size in self.sizes}
-        )
+        faults = _listing({text: tried[text] for text in _FAULTS.values()})
+        by_size = _listing({f"{size} validators": self._runs_among(size) for size in self.sizes})
         after = [key for key, count in tried.items() if key.startswith("after ") and count]
         runs = f"{plural(self.runs, 'run')} of {sizes} validators of equal weight"
         lines = [
             ("tried", f"{runs} ({faults or 'no faults'})"),
             ("runs by size", by_size if smaller else ""),
-            ("runs by tactic", _counts_text(self._tactics())),
+            ("runs by tactic", _listing(self._tactics())),
             ("faults after", ", ".join(k.removeprefix("after ") for k in after) or "random times"),
         ]
         return [(label, text) for label, text in lines if text]
@@ -228,5 +226,5 @@ class ProgramExplored(Answer):
         return file
 
 
-def _counts_text(counts: Mapping[str, int]) -> str:
+def _listing(counts: Mapping[str, int]) -> str:
     return ", ".join(f"{name}: {count:,}" for name, count in counts.items() if count)

@@ -80,10 +80,10 @@ def _is_fair(tested: ProgramUnderTest, plain: Settings, start: Settings) -> bool
 
 def _heals(plain: Settings, start: Settings) -> bool:
     """Return whether a reduced scenario still gives the program the time and the load to commit."""
-    calm_ns = DURATION.parse(start["expect"][-1]["liveness"]["after"])
-    ends_ns = [_time_ns(each, "until", calm_ns + 1) for each in plain.get("faults", ())]
-    ends_ns += [_time_ns(each, "end", calm_ns + 1) for each in plain.get("adversaries", ())]
-    return plain.get("clients") == start["clients"] and max(ends_ns, default=0) <= calm_ns
+    healed_ns = DURATION.parse(start["expect"][-1]["liveness"]["after"])
+    ends_ns = [_time_ns(each, "until", healed_ns + 1) for each in plain.get("faults", ())]
+    ends_ns += [_time_ns(each, "end", healed_ns + 1) for each in plain.get("adversaries", ())]
+    return plain.get("clients") == start["clients"] and max(ends_ns, default=0) <= healed_ns
 
 
 def _time_ns(item: dict[str, Any], key: str, otherwise_ns: int) -> int:

@@ -188,13 +188,13 @@ class _FaultFreeRun:
     announcements: list[tuple[str, int]] = field(default_factory=list)
     """Each label with which a validator has addressed several others, and that validator."""
 
-    def listen(self, core: ProgramCore, event: Json, effects: list[Json]) -> None:
+    def listen(self, program: ProgramCore, event: Json, effects: list[Json]) -> None:
         self.timers_ns += [effect["after"] for effect in effects if effect["do"] == "timer"]
         if self.commit_ns is not None:
             return
         self.messages += event["event"] == "message"
         self.labels.update((label_of(each), None) for each in effects if each["do"] != "timer")
-        self.announcements += [(label_of(each), core.me) for each in sent_to_several(effects)]
+        self.announcements += [(label_of(each), program.me) for each in sent_to_several(effects)]
         if any(effect["do"] == "commit" for effect in effects):
             self.commit_ns = event["now"]
 
@@ -211,23 +211,25 @@ def _measure_program(
 
     Its beat is the time until that commit, or the usual timer if that is longer.
     """
-    calm = _FaultFreeRun()
+    baseline = _FaultFreeRun()
     plain = tested.scenario(size, 1, "20 /s", within_ms)
-    found = run_trial(plain, lambda _: calm.listen, lambda _: calm.commit_ns is not None, kept)
+    found = run_trial(
+        plain, lambda _: baseline.listen, lambda _: baseline.commit_ns is not None, kept
+    )
     if found is not None and found.monitor == ERROR:
         raise AuthorError(found.text)
-    if calm.commit_ns is None:
+    if baseline.commit_ns is None:
         within = time_text(within_ms)
         raise Unworkable(f"{size} validators commit nothing in {within}, even without faults")
-    beat_ms = max(calm.commit_ns, median_low(calm.timers_ns)) // 1_000_000
-    delays = max(1.0, calm.commit_ns / 1_000_000 / tested.delay_ms)
+    beat_ms = max(baseline.commit_ns, median_low(baseline.timers_ns)) // 1_000_000
+    delays = max(1.0, baseline.commit_ns / 1_000_000 / tested.delay_ms)
     return replace(
         tested,
         beat_ms=max(6 * tested.delay_ms, beat_ms),
-        labels=tuple(calm.labels),
-        labels_to_all=tuple(dict.fromkeys(label for label, _ in calm.announcements)),
-        leader_label=calm.leader_label(),
-        messages_per_delay=calm.messages / delays / (size * (size - 1) or 1),
+        labels=tuple(baseline.labels),
+        labels_to_all=tuple(dict.fromkeys(label for label, _ in baseline.announcements)),
+        leader_label=baseline.leader_label(),
+        messages_per_delay=baseline.messages / delays / (size * (size - 1) or 1),
     )
 
 

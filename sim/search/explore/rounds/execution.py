@@ -69,7 +69,7 @@ class ScheduleExecution:
         """The length that the chain must reach."""
         self.view_at_heal = 0
         """The highest view of an honest validator when an ongoing attack began."""
-        self.patience: int | None = None
+        self.timeout_rounds: int | None = None
         """The rounds after healing within which it must do so, if not the network's own limit."""
         self.witness: Witness | None = None
         self.adversary: Callable[[], Iterable[Step]] | None = None

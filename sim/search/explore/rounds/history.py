@@ -65,7 +65,7 @@ class History:
         self.has_rules = all(hasattr(node.core, "rules") for node in nodes.values())
         """Whether the protocol is written as `Rules`, and is not the main one."""
         self.round = self.last_news = 0
-        self.said: dict[Slot, dict[int, SentMessage]] = {}
+        self.messages: dict[Slot, dict[int, SentMessage]] = {}
         self.blocks: dict[bytes, Block] = {}
         self.proposals: dict[bytes, SentMessage] = {}
         """For each block that a validator's own rules proposed, its latest proposal."""
@@ -99,12 +99,10 @@ class History:
                     last = effect.message
                     self._on_send(me, effect.to if kind is Send else None, last)
                 elif kind is Certificate and len(effect.value) == _ID_BYTES:
-                    self._on_certificate(
-                        Slot(effect.phase.__name__, *effect[1:3]), effect.value, effect
-                    )
+                    self._on_quorum(Slot(effect.phase.__name__, *effect[1:3]), effect.value, effect)
                 elif kind is Certified:
                     qc = effect.qc
-                    self._on_certificate(Slot("Vote", qc.view, qc.epoch), qc.block, qc)
+                    self._on_quorum(Slot("Vote", qc.view, qc.epoch), qc.block, qc)
         for each in self.certified[-_WATCHED:]:
             if len(each.holders) < self.size:
                 lacking = [me for me in effects if me not in each.holders]
@@ -127,23 +125,23 @@ class History:
             value = None
         else:
             return
-        known = self.said.setdefault(slot, {})
+        known = self.messages.setdefault(slot, {})
         if type(value) is Block:
             self.blocks[value.id] = value
         if me in known:
             return
         role = role_of(value)
-        said = known[me] = SentMessage(me, to, slot, role, value, message, self.round)
-        self.fresh.append(said)
+        sent = known[me] = SentMessage(me, to, slot, role, value, message, self.round)
+        self.fresh.append(sent)
         if (slot, role) not in self._roles:
             self._roles.add((slot, role))
-            self.opened.append(said)
+            self.opened.append(sent)
         view = (slot.height, slot.view)
         if view not in self.views:
             self.views[view] = None
             self.entered.append(view)
         if type(value) is Block:
-            self.proposals[value.id] = said
+            self.proposals[value.id] = sent
             if self.views[view] is None:
                 self.views[view] = me
         elif role == VOTE:
@@ -161,7 +159,7 @@ class History:
             known = self.support[slot, block] = Support(slot, block)
         return known
 
-    def _on_certificate(self, slot: Slot, block: bytes, certificate: Any) -> None:
+    def _on_quorum(self, slot: Slot, block: bytes, certificate: Any) -> None:
         support = self._support(slot, block)
         if support.certificate is None:
             support.certificate = certificate
@@ -202,8 +200,8 @@ def rival_phases(certificates: Iterable[Any]) -> list[str]:
     return list(dict.fromkeys(slot[0].__name__ for slot, ids in blocks.items() if len(ids) > 1))
 
 
-def _holds(core: Any, support: Support) -> bool:
+def _holds(state_machine: Any, support: Support) -> bool:
     certificate = support.certificate
     if type(certificate) is Certificate:
-        return support.block in core.heard.said(*certificate[:3]).certificates
-    return bool(core.chain.high_qc[:2] >= certificate[:2])
+        return support.block in state_machine.heard.said(*certificate[:3]).certificates
+    return bool(state_machine.chain.high_qc[:2] >= certificate[:2])

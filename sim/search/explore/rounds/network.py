@@ -283,7 +283,7 @@ class SmallNetwork:
         if scenario is None:
             raise ValueError(findings[0][1])
         self._may_idle = may_idle(scenario.protocol)
-        self._core = resolve(scenario, Chance(self.seed, 0)).core
+        self._make_validator = resolve(scenario, Chance(self.seed, 0)).core
 
     def _rounds_of(self, views: int) -> int:
         """Return the number of rounds that `views` views take without faults."""
@@ -314,7 +314,7 @@ class SmallNetwork:
         return max(1, begun.get(views + 1, self._base_rounds * views + 1) - 1)
 
     def node(self, me: int) -> WatchedNode:
-        return WatchedNode(self._core(me), self.size, self.round_ns)
+        return WatchedNode(self._make_validator(me), self.size, self.round_ns)
 
     def nodes(self) -> list[WatchedNode]:
         return [self.node(me) for me in range(self.size)]
@@ -381,9 +381,8 @@ class SmallNetwork:
                 continue
             if self.is_excused(execution.schedule) or self._is_idle(execution):
                 break
-            limit = execution.patience or self.timeout_rounds(
-                attacked=execution.ongoing is not None
-            )
+            is_attacked = execution.ongoing is not None
+            limit = execution.timeout_rounds or self.timeout_rounds(attacked=is_attacked)
             if waited >= limit and waited >= limit * self.slack(execution.schedule):
                 return STANDSTILL if execution.ongoing is None else LIVELOCK
             if execution.ongoing is not None and self._has_spoilt_enough_views(execution):
@@ -429,7 +428,7 @@ class SmallNetwork:
         return self._slowness * self.timer_rounds * (ONGOING_TIMERS if attacked else STILL_TIMERS)
 
     def slack(self, schedule: Sequence[Step]) -> int:
-        """Return the multiple of `patience` that a schedule gets.
+        """Return the multiple of `timeout_rounds` that a schedule gets.
 
         Timers need several failed views to outgrow slow messages, and they grow with each of many
         faulty leaders in a row.
@@ -482,11 +481,11 @@ class SmallNetwork:
             rules.append({"kind": "delay", "from": {"ids": list(range(self.size))}, **late})
         attacked = any(step.kind == ONGOING for step in schedule)
         stays = attacked or any(step.kind == "oldest_first" for step in schedule)
-        patience = self.timeout_rounds(attacked=attacked) * self.slack(schedule)
+        timeout = self.timeout_rounds(attacked=attacked) * self.slack(schedule)
         attack = self.execution(schedule) if attacked else None
         if attack is not None and self.outcome(attack) == LIVELOCK:
-            patience = attack.number - healed  # The script of the attack ends there.
-        end = healed + (patience + 2 if attacked else 2 * patience)
+            timeout = attack.number - healed  # The script of the attack ends there.
+        end = healed + (timeout + 2 if attacked else 2 * timeout)
         lockstep = {"round": time(1), "rounds": end if stays else healed - 1}
         lockstep |= {
             "deeds": list(self._actions(schedule, healed)),
@@ -496,7 +495,7 @@ class SmallNetwork:
             lockstep["batches"] = [to_plain(each) for each in batches]
         links = {"loss": "0 %", "delays": {"kind": "constant", "delay": time(0.8)}, "rules": rules}
         # A livelock may commit one block, which divides the wait into two gaps.
-        longest_gap = patience // self.blocks_due if attacked else patience
+        longest_gap = timeout // self.blocks_due if attacked else timeout
         live = {"commit_within": time(longest_gap), "after": time(healed)}
         return {
             "schema": "creto-sim/1",

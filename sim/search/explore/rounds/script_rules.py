@@ -84,18 +84,18 @@ def certificate_name(slot: Slot) -> str:
 
 def block_name(history: History, block_id: bytes, form: str = "block of") -> str:
     """Return the name of a block, or with the form "new block on" that of a new child of it."""
-    said = history.proposals.get(block_id)
+    sent = history.proposals.get(block_id)
     block = history.blocks.get(block_id)
-    if said is not None:
-        return f"{form} {place_name(said.slot, said.by)}"
+    if sent is not None:
+        return f"{form} {place_name(sent.slot, sent.by)}"
     if block is None:
         return "genesis" if form == "block of" else "new block on genesis"
     # The block is one that a script rule has made.
     if form != "block of":
         return f"{form} {place_name(Slot('', block.view, block.epoch), block.proposer)}"
-    for said in history.proposals.values():
-        if said.slot.view == block.view and twin_of(said.value).id == block_id:
-            return f"twin of {place_name(said.slot, said.by)}"
+    for sent in history.proposals.values():
+        if sent.slot.view == block.view and twin_of(sent.value).id == block_id:
+            return f"twin of {place_name(sent.slot, sent.by)}"
     return block_name(history, block.parent, "new block on")
 
 
@@ -119,7 +119,7 @@ def name_of(history: History, value: Any) -> Any:
 # Rules as sentences
 
 
-def ids_text(nodes: Iterable[int]) -> str:
+def id_list(nodes: Iterable[int]) -> str:
     return ", ".join(map(str, nodes))
 
 
@@ -136,17 +136,17 @@ def subject_text(rule: ScriptRule) -> str:
     """Return which messages a rule of the search matches, without their senders and receivers."""
     if rule.phase == ("Missing",):
         return "every request for retransmission"
-    view = f" of view {ids_text(rule.view.listed)}" if rule.view else ""
+    view = f" of view {id_list(rule.view.listed)}" if rule.view else ""
     has_height = rule.height and rule.height.listed != (0,)
-    height = f" at height {ids_text(rule.height.listed)}" if rule.height and has_height else ""
+    height = f" at height {id_list(rule.height.listed)}" if rule.height and has_height else ""
     return f"{rule.phase[0] if rule.phase else 'every message'}{view}{height}"
 
 
 def rule_text(rule: ScriptRule, names: Mapping[str, str]) -> str:
     """Return a rule of the search as a sentence. `names` has short names for its contents."""
     subject = subject_text(rule)
-    by = ids_text(rule.source or ())
-    to = f" to {ids_text(rule.target)}" if rule.target else ""
+    by = id_list(rule.source or ())
+    to = f" to {id_list(rule.target)}" if rule.target else ""
     late = f"{rule.rounds} round{'s' if rule.rounds != 1 else ''} late"
     if rule.does in ("drop", "delay"):
         if rule.view is None:

@@ -33,19 +33,17 @@ def lopsided_stakes(size: int, resilience: int) -> Weights:
 
 def weights_of(scenario: Scenario) -> Weights:
     """Return the stakes of a scenario's first replicate."""
-    weights = _lowest_terms(stakes(scenario.validators, Chance(scenario.seed, 0)))
+    weights = _normalise(stakes(scenario.validators, Chance(scenario.seed, 0)))
     return weights if len({*weights}) > 1 else ()
 
 
 def changes_of(scenario: Scenario) -> Changes:
     """Return the first few later sets of a scenario, at heights that a search reaches."""
     sets = scenario.validators.later_sets(stakes(scenario.validators, Chance(scenario.seed, 0)))
-    return tuple(
-        (2 * at, _lowest_terms(each)) for at, (_, each) in enumerate(sets[:_CHANGES_KEPT], 1)
-    )
+    return tuple((2 * at, _normalise(each)) for at, (_, each) in enumerate(sets[:_CHANGES_KEPT], 1))
 
 
-def _lowest_terms(amounts: Sequence[int]) -> Weights:
+def _normalise(amounts: Sequence[int]) -> Weights:
     unit = gcd(*amounts)
     return tuple(amount // unit for amount in amounts)
 

@@ -64,9 +64,9 @@ class SymmetricSnapshots:
             heard = [e[:3] + e[4:] if e[4] and issubclass(e[0], Ballot) else e for e in value.heard]
             return value.view, value.height, value.of_others, frozenset(heard)
         if isinstance(value, Word):
-            said = self._content(value.value)
+            content = self._content(value.value)
             proof = self._content(value.proof)
-            return kind, value.view, value.height, value.by, said, proof
+            return kind, value.view, value.height, value.by, content, proof
         if isinstance(value, (tuple, list)):
             return kind, tuple([self._content(each) for each in value])
         if kind is dict:
@@ -86,46 +86,49 @@ class SymmetricSnapshots:
             own = self.number(tally.by[me]) if me in tally.by else -1 - tally.closed
             tally.numbers = self._part((slot, values, own)), self._part((slot, values))
         else:
-            words = frozenset([self.number(word) for word in tally.by.values()])
-            tally.numbers = (self._part((slot, values, words)),) * 2
+            messages = frozenset([self.number(message) for message in tally.by.values()])
+            tally.numbers = (self._part((slot, values, messages)),) * 2
         tally.shared = True
 
     def take(self, node: WatchedNode) -> tuple[Any, Any]:
         """Return a validator's comparable state and its snapshot. Do not use `node` afterwards."""
-        core: Replica = node.core
-        heard = core.heard
-        blocks = core.blocks
-        download = core.state_sync.download
+        replica: Replica = node.core
+        heard = replica.heard
+        blocks = replica.blocks
+        download = replica.state_sync.download
+        progress = replica.epoch, replica.halted, replica._stalls
         tallies = []
         for slot, tally in heard.slots.items():
             if tally.numbers is None:
-                self._tally(slot, tally, core.me)
+                self._tally(slot, tally, replica.me)
             tallies.append(tally.numbers[heard.age(slot[1], slot[2]) > 0])
-        kept = {name: each for name, each in vars(core.rules).items() if name not in self._given}
+        kept = {name: each for name, each in vars(replica.rules).items() if name not in self._given}
         mine = [
-            self.number(word) if heard.age(word.view, word.height) <= 0 else -1 - self._part(slot)
-            for slot, word in core.mine.items()
+            self.number(message)
+            if heard.age(message.view, message.height) <= 0
+            else -1 - self._part(slot)
+            for slot, message in replica.mine.items()
         ]
         parts: list[object] = [
             tuple([(name, self._content(each)) for name, each in kept.items()]),
             frozenset([each[:4] for each in heard._high.values() if each.signers]),
             tuple([each[:4] for recent in heard._recent.values() for each in recent]),
-            frozenset(core.timers.items()),
-            (frozenset(blocks.held), frozenset(blocks.loose), frozenset(core._asked)),
-            (frozenset(core._private), frozenset(heard._beyond.items()), heard.eager),
-            (core.epoch, core.halted, core._stalls, node.ahead_ns, self._content(download)),
-            (node.lies, node.liar, node.chain, node.broke, node._said),
+            frozenset(replica.timers.items()),
+            (frozenset(blocks.held), frozenset(blocks.loose), frozenset(replica._asked)),
+            (frozenset(replica._private), frozenset(heard._beyond.items()), heard.eager),
+            (*progress, node.ahead_ns, self._content(download)),
+            (node.lies, node.liar, node.chain, node.broke, node._signed),
         ]
         numbers = tuple([self._part(part) for part in parts])
         # Without reference cycles, a snapshot is freed with the last state that holds it.
-        core.rules.__dict__ = kept
-        core._out = []
+        replica.rules.__dict__ = kept
+        replica._out = []
         return (tuple(sorted(tallies)), tuple(sorted(mine)), numbers), node
 
     def copy(self, snapshot: WatchedNode) -> WatchedNode:
-        core: Replica = snapshot.core
-        twin = core.copy()
-        for name, each in vars(core.rules).items():
+        replica: Replica = snapshot.core
+        twin = replica.copy()
+        for name, each in vars(replica.rules).items():
             setattr(twin.rules, name, each if type(each) in _FIXED else deepcopy(each))
         return snapshot.copy(twin)
 

@@ -35,7 +35,7 @@ class WatchedNode(RoundNode):
     """The batches in its final blocks."""
     _spent: tuple[int, ...] = (0, 0)
     """In the main protocol, the epoch and view of its last vote or timeout."""
-    _said: tuple[Word, ...] = ()
+    _signed: tuple[Word, ...] = ()
     """The messages that it has signed in phases that are not durable."""
 
     def act(self, number: int, envelopes: list[Envelope], actions: Any = ()) -> list[Envelope]:
@@ -83,9 +83,9 @@ class WatchedNode(RoundNode):
                 sent += [(to, message) for to in range(self.size) if to != me]
         return sent
 
-    def copy(self, core: Any) -> WatchedNode:
-        """Return a copy of this validator, with `core` as its protocol state machine."""
-        twin = WatchedNode(core, self.size, self.round_ns)
+    def copy(self, state_machine: Any) -> WatchedNode:
+        """Return a copy of this validator that runs `state_machine`."""
+        twin = WatchedNode(state_machine, self.size, self.round_ns)
         twin.ahead_ns = self.ahead_ns
         twin.timers = self.timers.copy()
         twin.disk = self.disk
@@ -95,7 +95,7 @@ class WatchedNode(RoundNode):
         twin.broke = self.broke
         twin.rivals = self.rivals
         twin._spent = self._spent
-        twin._said = self._said
+        twin._signed = self._signed
         return twin
 
     def _promise(self, message: Any) -> None:
@@ -105,7 +105,7 @@ class WatchedNode(RoundNode):
                 self.broke = CONTRADICTION
             self._spent = max(self._spent, message[0][:2])
         elif isinstance(message, Word) and not message.durable:
-            before = [w for w in self._said if type(w) is type(message) and w[:2] == message[:2]]
+            before = [w for w in self._signed if type(w) is type(message) and w[:2] == message[:2]]
             if before and before[0].value != message.value:
                 self.broke = CONTRADICTION
-            self._said += (message,) if not before else ()
+            self._signed += (message,) if not before else ()

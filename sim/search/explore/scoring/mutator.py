@@ -173,9 +173,7 @@ class Mutator:
         for node in start.body:
             if isinstance(node, ast.Assign | ast.AnnAssign) and node.value is not None:
                 targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-                for target, value in (
-                    pair for e in targets for pair in _assignments(e, node.value)
-                ):
+                for target, value in (pair for e in targets for pair in _bindings(e, node.value)):
                     if local & _names(value, ast.Load) - _names(value, ast.Store):
                         continue  # A restart does not have the variables of `start`.
                     statement = f"{ast.unparse(target)} = {ast.unparse(value)}"
@@ -190,13 +188,13 @@ class Mutator:
         return self.sources(texts | {self._main: texts[self._main] + more})
 
 
-def _assignments(target: ast.expr, value: ast.expr) -> Iterator[tuple[ast.expr, ast.expr]]:
+def _bindings(target: ast.expr, value: ast.expr) -> Iterator[tuple[ast.expr, ast.expr]]:
     """Yield the attributes that an assignment sets, each with its value."""
     if isinstance(target, ast.Attribute):
         yield target, value
     elif isinstance(target, ast.Tuple) and isinstance(value, ast.Tuple):
         for pair in zip(target.elts, value.elts, strict=False):
-            yield from _assignments(*pair)
+            yield from _bindings(*pair)
 
 
 def _changes(function: ast.FunctionDef) -> Iterator[_Change]:

@@ -160,7 +160,7 @@ class Adversary:
         """Return whether the leader before the first liar has just proposed."""
         order = self._network.rotation()
         before = order[order.index(self._liars[0]) - 1]
-        return any(said.role == PROPOSAL and said.by == before for said in self._history.fresh)
+        return any(sent.role == PROPOSAL and sent.by == before for sent in self._history.fresh)
 
     def _lift(self) -> Iterator[Step]:
         """Cancel the newest `drop` rules, since a protocol may wait for their messages for ever."""

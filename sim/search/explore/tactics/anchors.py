@@ -51,10 +51,10 @@ class Anchors(Tactic):
             self._begun = True
             yield drop(number, RETRANSMISSION, None, None)
             yield Step(number + 1, HASTY)
-        for said in self.history.opened:
-            if said.role == PROPOSAL:
-                phase = (*self._phases, said.slot.phase)[0]
-                yield from self._shape(Slot(phase, said.slot.view, 0))
+        for sent in self.history.opened:
+            if sent.role == PROPOSAL:
+                phase = (*self._phases, sent.slot.phase)[0]
+                yield from self._shape(Slot(phase, sent.slot.view, 0))
 
     def _shape(self, slot: Slot) -> Iterator[Step]:
         """Delay the messages with which some blocks of a round join the others' DAGs."""

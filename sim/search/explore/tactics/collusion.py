@@ -30,12 +30,12 @@ class Collusion(Tactic):
         self._phases = plain if self.flip(0.6) else [e for e in plain if self.flip(0.5)]
 
     def steps(self) -> Iterator[Step]:
-        for said in self.history.opened:
-            if said.role == PROPOSAL:
-                yield from self._back(said)
-            elif said.role == REPORT and said.value == YES and self.flip(self._hurries):
-                later = said.slot._replace(view=said.slot.view + self.rng.choice((1, 1, 2, 5)))
-                yield send(said.round, later, self.powers.liars, self._victims, None)
+        for sent in self.history.opened:
+            if sent.role == PROPOSAL:
+                yield from self._back(sent)
+            elif sent.role == REPORT and sent.value == YES and self.flip(self._hurries):
+                later = sent.slot._replace(view=sent.slot.view + self.rng.choice((1, 1, 2, 5)))
+                yield send(sent.round, later, self.powers.liars, self._victims, None)
 
     def _back(self, proposal: SentMessage) -> Iterator[Step]:
         number = proposal.round

@@ -66,97 +66,97 @@ class Falsehoods(Tactic):
         self._agreed: set[tuple[Slot, bytes, int | None]] = set()
 
     def steps(self) -> Iterator[Step]:
-        for said in self.history.fresh:
-            if not isinstance(said.message, Word):
+        for sent in self.history.fresh:
+            if not isinstance(sent.message, Word):
                 continue
-            if said.role == VOTE and self._agrees:
-                yield from self._agree(said)
-            elif said.by in self.powers.liars:
-                in_chorus = self._in_chorus and said.role != PROPOSAL
-                yield from self._lie_together(said) if in_chorus else self._lie(said)
+            if sent.role == VOTE and self._agrees:
+                yield from self._agree(sent)
+            elif sent.by in self.powers.liars:
+                in_chorus = self._in_chorus and sent.role != PROPOSAL
+                yield from self._lie_together(sent) if in_chorus else self._lie(sent)
 
-    def _lie_together(self, said: SentMessage) -> Iterator[Step]:
+    def _lie_together(self, sent: SentMessage) -> Iterator[Step]:
         """Yield the lies of the first liar that speaks in a slot, as lies of all liars."""
         liars = tuple(sorted(self.powers.liars))
-        if next(me for me in self.history.said[said.slot] if me in liars) == said.by:
-            for step in self._lie(said):
+        if next(me for me in self.history.messages[sent.slot] if me in liars) == sent.by:
+            for step in self._lie(sent):
                 yield step._replace(detail=dataclasses.replace(step.detail, source=liars))
 
-    def _agree(self, said: SentMessage) -> Iterator[Step]:
+    def _agree(self, sent: SentMessage) -> Iterator[Step]:
         """Vote for whatever an honest validator votes for, towards whoever counts that vote."""
         number = self.history.round
-        slot = said.slot
+        slot = sent.slot
         liars = self.powers.liars
-        if said.by in liars or said.to in liars:
+        if sent.by in liars or sent.to in liars:
             return
-        votes = [each for each in self.history.said[slot].values() if each.by not in liars]
+        votes = [each for each in self.history.messages[slot].values() if each.by not in liars]
         is_split = len({each.value for each in votes if each.role == VOTE}) > 1
         for liar in liars:
-            own = self.history.said[slot].get(liar)
-            if own is not None and own.value == said.value and not is_split:
+            own = self.history.messages[slot].get(liar)
+            if own is not None and own.value == sent.value and not is_split:
                 continue
-            to = said.to
+            to = sent.to
             if to is None and is_split:
-                to = said.by
-            if (slot, said.value, to) not in self._agreed:
+                to = sent.by
+            if (slot, sent.value, to) not in self._agreed:
                 targets = None if to is None else [to]
-                name = block_name(self.history, said.value)
+                name = block_name(self.history, sent.value)
                 if own in self.history.fresh:
                     yield drop(number, slot, [liar], targets)
-                yield send(self.history.known_from(said.value), slot, liar, targets, name)
+                yield send(self.history.known_from(sent.value), slot, liar, targets, name)
                 if liar == liars[-1]:
-                    self._agreed.add((slot, said.value, to))
+                    self._agreed.add((slot, sent.value, to))
 
-    def _lie(self, said: SentMessage) -> Iterator[Step]:
+    def _lie(self, sent: SentMessage) -> Iterator[Step]:
         number = self.history.round
-        slot = said.slot
-        me = said.by
-        word = said.message
-        to = self.some(self.but(me)) if said.to is None and self.flip(0.5) else None
+        slot = sent.slot
+        me = sent.by
+        message = sent.message
+        to = self.some(self.but(me)) if sent.to is None and self.flip(0.5) else None
         if self.flip(self._withholds):
             late = self.rng.randint(1, 3 * self.powers.timer_rounds)
             yield self.rng.choice(
                 (drop(number, slot, [me], to), delay(number, slot, [me], to, late))
             )
-        elif said.role == PROPOSAL:
-            yield from self._propose(said)
+        elif sent.role == PROPOSAL:
+            yield from self._propose(sent)
         elif self.flip(self._invents):
-            yield from self._invent(said, to)
-        elif said.role != VOTE and self.flip(self._conceals):
-            value = blank(word.holds, word.value)
-            is_true = value in ("same", name_of(self.history, word.value))
-            if word.proof or not is_true:
-                proof = () if word.proof else None
+            yield from self._invent(sent, to)
+        elif sent.role != VOTE and self.flip(self._conceals):
+            value = blank(message.holds, message.value)
+            is_true = value in ("same", name_of(self.history, message.value))
+            if message.proof or not is_true:
+                proof = () if message.proof else None
                 yield replace(number, slot, me, None, None if is_true else value, proof)
 
-    def _propose(self, said: SentMessage) -> Iterator[Step]:
+    def _propose(self, sent: SentMessage) -> Iterator[Step]:
         """Propose another block: to some validators or to all, at once or after the true one."""
         if not self.flip(max(self._equivocates, self._invents)):
             return
         history = self.history
         rng = self.rng
-        block = said.value
-        to = self.side(self.but(said.by))
+        block = sent.value
+        to = self.side(self.but(sent.by))
         proof = None
         value = block_name(history, block.id).replace("block of", "twin of")
-        if block.view < said.slot.view or self.flip(0.5):
+        if block.view < sent.slot.view or self.flip(0.5):
             # Where views restart at each height, only one parent can be valid.
-            is_fixed = said.slot.height and self.flip(0.8)
+            is_fixed = sent.slot.height and self.flip(0.8)
             parent = block.parent if is_fixed else self._recent([*history.proposals][:-1], b"")
             value = block_name(history, parent, "new block on")
-            if said.slot.height and self.flip(0.3):
+            if sent.slot.height and self.flip(0.3):
                 value = block_name(history, self._recent([*history.proposals], b""))
             elif not is_fixed:
                 proofs = [each.slot for each in history.support.values() if each.block == parent]
-                proof = (*map(certificate_name, proofs), *self._of_true_proof(said))
-            to = self.but(said.by) if self.flip(0.6) else to
+                proof = (*map(certificate_name, proofs), *self._of_true_proof(sent))
+            to = self.but(sent.by) if self.flip(0.6) else to
         if self.flip(0.15):
-            proof = name_of(history, said.message.proof) if proof is None else proof
+            proof = name_of(history, sent.message.proof) if proof is None else proof
             number = history.round + rng.randint(1, 2 * self.powers.timer_rounds)
-            yield send(number, said.slot, said.by, to, value, proof)
+            yield send(number, sent.slot, sent.by, to, value, proof)
         else:
-            yield replace(history.round, said.slot, said.by, to, value, proof)
-            yield from self._keep_votes_back(said, to)
+            yield replace(history.round, sent.slot, sent.by, to, value, proof)
+            yield from self._keep_votes_back(sent, to)
 
     def _of_true_proof(self, proposal: SentMessage) -> Any:
         """Name what a false proposal keeps of the true proof: its messages, or all of it."""
@@ -170,31 +170,31 @@ class Falsehoods(Tactic):
         for phase in phases if self._agrees else ():
             yield drop(proposal.round, proposal.slot._replace(phase=phase), [proposal.by], to)
 
-    def _invent(self, said: SentMessage, to: list[int] | None) -> Iterator[Step]:
+    def _invent(self, sent: SentMessage, to: list[int] | None) -> Iterator[Step]:
         """Falsify one field of a message: its view, height or proof, or a part of its value."""
         history = self.history
-        word = said.message
-        slot = said.slot
+        message = sent.message
+        slot = sent.slot
         draw = self.rng.random()
         if draw < 0.15:
             views, heights = self.rng.choice(((1, 0), (1, 0), (2, 0), (-1, 0), (50, 0), (0, 1)))
             moved = Slot(slot.phase, max(0, slot.view + views), slot.height + heights)
-            value = None if word.value == YES else name_of(history, word.value)
+            value = None if message.value == YES else name_of(history, message.value)
             yield send(
-                history.round, moved, said.by, to, value, name_of(history, word.proof) or None
+                history.round, moved, sent.by, to, value, name_of(history, message.proof) or None
             )
-        elif word.value == YES or (word.proof and draw < 0.4):
-            proof = () if word.proof and self.flip(0.5) else (self._certificate(),)
-            yield replace(history.round, slot, said.by, to, None, proof)
+        elif message.value == YES or (message.proof and draw < 0.4):
+            proof = () if message.proof and self.flip(0.5) else (self._certificate(),)
+            yield replace(history.round, slot, sent.by, to, None, proof)
         else:
             earlier = [
-                each.value for each in self._messages(slot.phase) if each.value != word.value
+                each.value for each in self._messages(slot.phase) if each.value != message.value
             ]
             if earlier and self.flip(0.3):
                 value = name_of(history, self._recent(earlier, earlier[0]))
             else:
-                value = self.false_value(word.holds, word.value, slot)
-            yield replace(history.round, slot, said.by, to, value)
+                value = self.false_value(message.holds, message.value, slot)
+            yield replace(history.round, slot, sent.by, to, value)
 
     def false_value(self, holds: Any, true: Any, slot: Slot) -> Any:
         """Draw false contents of the type `holds`. `true` is None if there is no true value."""
@@ -222,16 +222,16 @@ class Falsehoods(Tactic):
                 for at, kind in enumerate(kinds)
             )
         if isinstance(holds, type) and issubclass(holds, Word):
-            word = self._recent(self._messages(holds.__name__), None)
-            return f"{holds.__name__} of view 0" if word is None else name_of(history, word)
+            message = self._recent(self._messages(holds.__name__), None)
+            return f"{holds.__name__} of view 0" if message is None else name_of(history, message)
         return "none" if holds in (None, type(None)) else "genesis"
 
     def _false_list(self, kind: Any, true: tuple[Any, ...], slot: Slot) -> Any:
         """Draw a list that is too short, repeats one item, is another quorum, or is out of date."""
-        words = self._messages(getattr(kind, "__name__", ""))
-        views = sorted({(word.height, word.view) for word in words})
+        messages = self._messages(getattr(kind, "__name__", ""))
+        views = sorted({(message.height, message.view) for message in messages})
         view = self.rng.choice(views[-4:] or [(0, 0)])
-        of_view = [word for word in words if (word.height, word.view) == view]
+        of_view = [message for message in messages if (message.height, message.view) == view]
         own = [each for each in (*of_view, *true) if getattr(each, "by", -1) in self.powers.liars]
         one = self.rng.choice([*true, *own[-1:] * len(true)] or [None])
         options = [
@@ -245,19 +245,19 @@ class Falsehoods(Tactic):
         return name_of(self.history, self.rng.choice(options))
 
     def _messages(self, phase: str) -> list[Any]:
-        slots = self.history.said.items()
-        return [s.message for slot, said in slots if slot.phase == phase for s in said.values()]
+        slots = self.history.messages.items()
+        return [s.message for slot, sent in slots if slot.phase == phase for s in sent.values()]
 
     def _certificate(self) -> str:
         """Name any certificate, of whatever phase, that exists or that the liars may complete."""
         slots = list(dict.fromkeys(each.slot for each in self.history.support.values()))
-        slots += [slot for slot, said in self.history.said.items() if self._is_plain(said)][-2:]
-        phase = next(iter(slots or self.history.said)).phase
+        slots += [slot for slot, sent in self.history.messages.items() if self._is_plain(sent)][-2:]
+        phase = next(iter(slots or self.history.messages)).phase
         return certificate_name(self._recent(slots, Slot(phase, 0, 0)))
 
     @staticmethod
-    def _is_plain(said: dict[int, SentMessage]) -> bool:
-        return all(each.role != VOTE and type(each.value) is bytes for each in said.values())
+    def _is_plain(senders: dict[int, SentMessage]) -> bool:
+        return all(each.role != VOTE and type(each.value) is bytes for each in senders.values())
 
     def _recent(self, options: list[Any], oldest: Any) -> Any:
         """Draw one of the options, mostly from the last few, or else `oldest`."""

@@ -25,27 +25,27 @@ class PrivateChain(Falsehoods):
 
     def steps(self) -> Iterator[Step]:
         me = self.powers.liars[0]
-        for said in self.history.opened:
-            if said.role == PROPOSAL and said.by != me:
-                value = self._on_tip or block_name(self.history, said.value.parent, "new block on")
-                yield send(said.round, said.slot, me, None, value)
-                self._on_tip = f"new block on {place_name(said.slot, me)}"
+        for sent in self.history.opened:
+            if sent.role == PROPOSAL and sent.by != me:
+                value = self._on_tip or block_name(self.history, sent.value.parent, "new block on")
+                yield send(sent.round, sent.slot, me, None, value)
+                self._on_tip = f"new block on {place_name(sent.slot, me)}"
         yield from super().steps()
 
-    def _lie(self, said: SentMessage) -> Iterator[Step]:
-        if said.role == PROPOSAL and said.by == self.powers.liars[0] and self._on_tip:
-            yield replace(said.round, said.slot, said.by, None, self._on_tip)
-            yield from self._keep_votes_back(said, None)
+    def _lie(self, sent: SentMessage) -> Iterator[Step]:
+        if sent.role == PROPOSAL and sent.by == self.powers.liars[0] and self._on_tip:
+            yield replace(sent.round, sent.slot, sent.by, None, self._on_tip)
+            yield from self._keep_votes_back(sent, None)
 
 
 class SecondProposal(Tactic):
     """Restarts validators that have voted for a Byzantine leader, and then sends them a rival."""
 
     def steps(self) -> Iterator[Step]:
-        for said in self.history.fresh:
-            if said.role == PROPOSAL and said.by in self.powers.liars:
+        for sent in self.history.fresh:
+            if sent.role == PROPOSAL and sent.by in self.powers.liars:
                 victims = self.some(self.honest)
-                number = said.round + self.rng.choice((2, 2, 3))
-                twin = block_name(self.history, said.value.id).replace("block of", "twin of")
+                number = sent.round + self.rng.choice((2, 2, 3))
+                twin = block_name(self.history, sent.value.id).replace("block of", "twin of")
                 yield from (Step(number, "restart", (me,)) for me in victims)
-                yield send(number, said.slot, said.by, victims, twin)
+                yield send(number, sent.slot, sent.by, victims, twin)

@@ -206,54 +206,57 @@ class OngoingAttack:
                 elif act == "late":
                     yield delay(history.round, Slot(phase, -1, 0), [me], None, rounds)
         self.score += len(history.entered) + 3 * sum(len(e.holders) == 1 for e in history.formed)
-        for said in history.fresh:
-            behaviour = self._behaviours.get(said.slot.phase)
-            if behaviour is not None and behaviour.act == "last_moment" and said.role == VOTE:
-                self._waiting[behaviour.phase] = said.slot
-            elif behaviour is not None and said.by == me:
-                yield from self._change(said, behaviour)
+        for sent in history.fresh:
+            behaviour = self._behaviours.get(sent.slot.phase)
+            if behaviour is not None and behaviour.act == "last_moment" and sent.role == VOTE:
+                self._waiting[behaviour.phase] = sent.slot
+            elif behaviour is not None and sent.by == me:
+                yield from self._change(sent, behaviour)
         for slot in list(self._waiting.values()):
             yield from self._at_the_last_moment(slot)
         if self._kept is not None:
             yield from self._afterwards(self._kept)
 
-    def _change(self, said: SentMessage, behaviour: Behaviour) -> Iterator[Step]:
+    def _change(self, sent: SentMessage, behaviour: Behaviour) -> Iterator[Step]:
         number = self._history.round
-        slot = said.slot
+        slot = sent.slot
         me = self._me
-        word = said.message
+        message = sent.message
         target = self._target(slot, behaviour)
         rest = [each for each in range(self._history.size) if each != target]
         if behaviour.act in ("only", "all_but"):
             yield drop(number, slot, [me], rest if behaviour.act == "only" else [target])
         elif behaviour.act == "afterwards":
-            self._kept = said
+            self._kept = sent
             self._given_up.clear()
         elif behaviour.act == "slow":
             yield delay(number, slot, [me], rest, behaviour.rounds)
         elif behaviour.act == "twin":
             yield replace(number, slot, me, [target], "twin")
-        elif behaviour.act == "blank" and isinstance(word, Word):
-            yield replace(number, slot, me, None, blank(word.holds, word.value), ())
+        elif behaviour.act == "blank" and isinstance(message, Word):
+            yield replace(number, slot, me, None, blank(message.holds, message.value), ())
         elif behaviour.act == "inflated":
-            yield replace(number, slot, me, None, inflate_views(word.value, slot.view))
-        elif behaviour.act == "false" and word.value != YES:
+            yield replace(number, slot, me, None, inflate_views(message.value, slot.view))
+        elif behaviour.act == "false" and message.value != YES:
             liar = Falsehoods(
                 Random(str(behaviour[1:])), self._history, AdversaryPowers(1, (me,), 1, None)
             )
-            yield replace(number, slot, me, None, liar.false_value(word.holds, word.value, slot))
-        elif behaviour.act == "stale" and (parent := self._history.blocks.get(word.value.parent)):
+            false_value = liar.false_value(message.holds, message.value, slot)
+            yield replace(number, slot, me, None, false_value)
+        elif behaviour.act == "stale" and (
+            parent := self._history.blocks.get(message.value.parent)
+        ):
             votes = [e.slot for e in self._history.certified if e.block == parent.parent]
             name = block_name(self._history, parent.parent, "new block on")
             yield replace(number, slot, me, None, name, tuple(map(certificate_name, votes)))
         elif behaviour.act == "ahead":
-            value = None if word.value == YES else name_of(self._history, word.value)
+            value = None if message.value == YES else name_of(self._history, message.value)
             yield send(number, slot._replace(view=slot.view + behaviour.rounds), me, None, value)
 
     def _at_the_last_moment(self, slot: Slot) -> Iterator[Step]:
         """Add a vote for the most popular block, if the target's timer is about to expire."""
         history = self._history
-        votes = [each for each in history.said[slot].values() if each.role == VOTE]
+        votes = [each for each in history.messages[slot].values() if each.role == VOTE]
         collector = votes[0].to
         target = (
             self._target(slot, self._behaviours[slot.phase]) if collector is None else collector
@@ -285,11 +288,11 @@ class OngoingAttack:
         if behaviour.turns < 0:
             return -1 - behaviour.turns
         history = self._history
-        core = history.nodes[self._me].core
+        state_machine = history.nodes[self._me].core
         if not history.has_rules:
-            return int(core.leader(slot.view + behaviour.turns))
+            return int(state_machine.leader(slot.view + behaviour.turns))
         # How the rules count turns is unknown, so go on from the last proposer in the rotation.
-        voters = core.electorate.at(slot.height)
+        voters = state_machine.electorate.at(slot.height)
         order = [voters.leader(turn) for turn in range(voters.count)]
         for (height, view), proposer in reversed(history.views.items()):
             if proposer in order:

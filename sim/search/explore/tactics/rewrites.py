@@ -50,49 +50,49 @@ class Takeover(Falsehoods):
         """The slot of the final block, if the liars also propose where their rules do not."""
 
     def steps(self) -> Iterator[Step]:
-        for said in self.history.opened:
-            if said.role == PROPOSAL and said.by in self.honest:
-                yield drop(said.round, said.slot, [said.by], None)
+        for sent in self.history.opened:
+            if sent.role == PROPOSAL and sent.by in self.honest:
+                yield drop(sent.round, sent.slot, [sent.by], None)
         yield from super().steps()
 
-    def _agree(self, said: SentMessage) -> Iterator[Step]:
+    def _agree(self, sent: SentMessage) -> Iterator[Step]:
         """Vote only for rivals, so that the rest cannot commit the final block too."""
-        if not self.history.extends(said.value, self._final):
-            yield from super()._agree(said)
-        elif said.by in self.powers.liars:
-            yield drop(said.round, said.slot, [said.by], None)
+        if not self.history.extends(sent.value, self._final):
+            yield from super()._agree(sent)
+        elif sent.by in self.powers.liars:
+            yield drop(sent.round, sent.slot, [sent.by], None)
 
-    def _lie(self, said: SentMessage) -> Iterator[Step]:
+    def _lie(self, sent: SentMessage) -> Iterator[Step]:
         history = self.history
-        word = said.message
+        message = sent.message
         rival = block_name(history, self._parent, "new block on")
-        if said.role == PROPOSAL:
-            proof = [*self._certificates_of_parent(), *self._of_true_proof(said)]
+        if sent.role == PROPOSAL:
+            proof = [*self._certificates_of_parent(), *self._of_true_proof(sent)]
             proof += [self._certificate()] * self.flip(0.3)
-            yield replace(said.round, said.slot, said.by, None, rival, tuple(proof))
-            yield from self._keep_votes_back(said, None)
+            yield replace(sent.round, sent.slot, sent.by, None, rival, tuple(proof))
+            yield from self._keep_votes_back(sent, None)
             return
-        proposes = any(each.by == said.by and each.role == PROPOSAL for each in history.fresh)
-        is_alone = len(history.said[said.slot]) == 1 and word.holds is not bytes
-        if said.role == REPORT and (proposes or (is_alone and self.flip(0.7))):
-            yield replace(said.round, said.slot, said.by, None, self._justification(said))
+        proposes = any(each.by == sent.by and each.role == PROPOSAL for each in history.fresh)
+        is_alone = len(history.messages[sent.slot]) == 1 and message.holds is not bytes
+        if sent.role == REPORT and (proposes or (is_alone and self.flip(0.7))):
+            yield replace(sent.round, sent.slot, sent.by, None, self._justification(sent))
         else:
-            yield from super()._lie(said)
-        if said.role == REPORT and self._slot and not proposes:
-            yield send(said.round, self._slot._replace(view=said.slot.view), said.by, None, rival)
+            yield from super()._lie(sent)
+        if sent.role == REPORT and self._slot and not proposes:
+            yield send(sent.round, self._slot._replace(view=sent.slot.view), sent.by, None, rival)
 
     def _certificates_of_parent(self) -> list[str]:
         return [certificate_name(e.slot) for e in self.history.certified if e.block == self._parent]
 
-    def _justification(self, said: SentMessage) -> Any:
+    def _justification(self, sent: SentMessage) -> Any:
         """Return the contents of a leader's report: true, false, or silent on the final block."""
-        word = said.message
+        message = sent.message
         draw = self.rng.random()
-        if word.value == YES or draw < 0.1:
+        if message.value == YES or draw < 0.1:
             return "same"
         if draw < 0.4:
-            return self.false_value(word.holds, word.value, said.slot)
-        return self._denial(word.holds, word.value, said.slot)
+            return self.false_value(message.holds, message.value, sent.slot)
+        return self._denial(message.holds, message.value, sent.slot)
 
     def _denial(self, holds: Any, true: Any, slot: Slot) -> Any:
         """Go back to the state before the final block, and leave its witnesses out of lists."""
@@ -120,11 +120,11 @@ class FalseReports(Falsehoods):
         super().__init__(rng, history, powers)
         self._agrees = True
 
-    def _lie(self, said: SentMessage) -> Iterator[Step]:
-        word = said.message
-        if said.role == REPORT and word.holds is not bytes:
-            value = self.false_value(word.holds, word.value, said.slot)
-            yield replace(said.round, said.slot, said.by, None, value)
+    def _lie(self, sent: SentMessage) -> Iterator[Step]:
+        message = sent.message
+        if sent.role == REPORT and message.holds is not bytes:
+            value = self.false_value(message.holds, message.value, sent.slot)
+            yield replace(sent.round, sent.slot, sent.by, None, value)
 
     def false_value(self, holds: Any, true: Any, slot: Slot) -> Any:
         if get_origin(holds) is UnionType:  # Other tactics claim to know nothing.

@@ -37,31 +37,31 @@ class Staggering(Tactic):
         if self._slows:
             self._slows = False
             yield delay(number, Slot("", -1, 0), self.honest, self.honest, self._bound - 1)
-        for said in self.history.fresh:
-            if said.by not in liars:
-                yield from self._complete(said) if said.role == VOTE else ()
-            elif said.role == PROPOSAL:
-                yield from self._equivocate(said)
-            elif said.slot.phase not in self._muted:
-                self._muted.append(said.slot.phase)
-                yield drop(number, Slot(said.slot.phase, -1, 0), liars, self.honest)
+        for sent in self.history.fresh:
+            if sent.by not in liars:
+                yield from self._complete(sent) if sent.role == VOTE else ()
+            elif sent.role == PROPOSAL:
+                yield from self._equivocate(sent)
+            elif sent.slot.phase not in self._muted:
+                self._muted.append(sent.slot.phase)
+                yield drop(number, Slot(sent.slot.phase, -1, 0), liars, self.honest)
 
-    def _equivocate(self, said: SentMessage) -> Iterator[Step]:
+    def _equivocate(self, sent: SentMessage) -> Iterator[Step]:
         """Send one block to some, its twin to others within two bounds, and the rest nothing."""
         rng = self.rng
         number = self.history.round
-        slot = said.slot
+        slot = sent.slot
         order = rng.sample(self.honest, len(self.honest))
         cut = rng.randint(1, len(order) - 1)
         end = rng.randint(cut, len(order)) if self.flip(0.2) else rng.randint(cut + 1, len(order))
         first = self._late() if self.flip(0.4) else 0
         if first:
-            yield delay(number, slot, [said.by], sorted(order[:cut]), first)
+            yield delay(number, slot, [sent.by], sorted(order[:cut]), first)
         if rivals := sorted(order[cut:end]):
             rounds = first + rng.randint(0, 2 * self._bound)
-            yield replace(number, slot, said.by, rivals, "twin", rounds=rounds or None)
+            yield replace(number, slot, sent.by, rivals, "twin", rounds=rounds or None)
         if order[end:]:
-            yield drop(number, slot, [said.by], sorted(order[end:]))
+            yield drop(number, slot, [sent.by], sorted(order[end:]))
 
     def _complete(self, vote: SentMessage) -> Iterator[Step]:
         """Add the Byzantine votes to the first honest one for a block."""

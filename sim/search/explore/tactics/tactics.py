@@ -100,10 +100,10 @@ class Partitions(Tactic):
             return rng.choice(self._kinds), nodes
         first = {me for each in history.formed for me in each.holders}
         if self._hides_blocks:
-            first |= {said.by for said in history.fresh if said.role == PROPOSAL}
+            first |= {sent.by for sent in history.fresh if sent.role == PROPOSAL}
         if len(first) == 1 and nodes != tuple(first) and self.flip(self._eager):
             return rng.choice(self._kinds), tuple(first)
-        votes = [said for said in history.fresh if said.role == VOTE and said.to is None]
+        votes = [sent for sent in history.fresh if sent.role == VOTE and sent.to is None]
         if len(votes) > 1 and self.flip(self._eager / 2):
             return "alone_hears", (rng.choice(self.everyone),)
         if history.fresh and self.flip(self._noise):
@@ -146,8 +146,8 @@ class Deliveries(Tactic):
             self._mutes = False
             yield drop(history.round, RETRANSMISSION, None, None)
         yield from self._hide_holders()
-        for said in history.opened:
-            yield from self._of(said)
+        for sent in history.opened:
+            yield from self._of(sent)
 
     def _hide_holders(self) -> Iterator[Step]:
         """Keep a certificate that few hold from the rest, and let new views begin without them."""
@@ -164,44 +164,44 @@ class Deliveries(Tactic):
             slots = [Slot("", view, height) for height, view in history.entered]
         else:
             # A plain vote does not give the certificate away, and a quorum may need it.
-            told = [said for said in history.fresh if said.by in holders]
-            slots = [said.slot for said in told if said.role != VOTE or _has_proof(said)]
+            messages = [sent for sent in history.fresh if sent.by in holders]
+            slots = [sent.slot for sent in messages if sent.role != VOTE or _has_proof(sent)]
         for slot in slots:
             if self.flip(self._hides):
                 yield from self._withhold(slot, holders, rest)
 
-    def _of(self, said: SentMessage) -> Iterator[Step]:
+    def _of(self, sent: SentMessage) -> Iterator[Step]:
         """Disturb the slot that a message opens."""
         rng = self.rng
-        slot = said.slot
+        slot = sent.slot
         draw = self.rng.random()
-        missed = self._missed.get(slot[1:]) if said.role == VOTE else None
+        missed = self._missed.get(slot[1:]) if sent.role == VOTE else None
         if missed and self.flip(0.6):
             # Whoever missed the votes of one phase also misses those of the next.
             yield from self._withhold(slot, None, missed)
             return
-        if not self.flip(self._rates[said.role]):
+        if not self.flip(self._rates[sent.role]):
             return
-        senders = list(self.history.said[slot])
-        if len(senders) > 1 and said.role != VOTE and draw < 0.4:
+        senders = list(self.history.messages[slot])
+        if len(senders) > 1 and sent.role != VOTE and draw < 0.4:
             # Each receiver gets another quorum first.
-            for to in self.everyone if said.to is None else [said.to]:
+            for to in self.everyone if sent.to is None else [sent.to]:
                 yield from self._withhold(slot, [rng.choice(self.but(to))], [to], late=True)
-        elif said.role == PROPOSAL:
-            others = [me for me in self.honest if me != said.by]
+        elif sent.role == PROPOSAL:
+            others = [me for me in self.honest if me != sent.by]
             by = rng.choice(senders)
             few = sorted(rng.sample(others, min(len(others), max(1, self.powers.tolerated))))
             if self.flip(0.6):
-                few = self._supporters_of_a_rival(said.value.id, others) or few
+                few = self._supporters_of_a_rival(sent.value.id, others) or few
             missed = few if self.flip(self._bare) else rng.choice((self.some(others), others))
             yield from self._withhold(slot, [by], missed)
-        elif said.role == VOTE and said.to is None and self.flip(self._with_liars):
+        elif sent.role == VOTE and sent.to is None and self.flip(self._with_liars):
             yield from self._show_to_one(slot, [me for me in senders if me in self.honest])
-        elif said.role == REPORT or self.flip(self._by_sender):
+        elif sent.role == REPORT or self.flip(self._by_sender):
             by = rng.choice(senders)
             yield from self._withhold(slot, [by], self.but(by) if draw < 0.8 else self._few(by))
         else:
-            proposal = self.history.proposals.get(said.value)
+            proposal = self.history.proposals.get(sent.value)
             likely = senders + ([proposal.by] if proposal else [])
             one = [rng.choice(likely if len(senders) > 1 and draw < 0.5 else self.everyone)]
             reached = one if draw < self._bare else rng.choice(([], self.some(self.everyone)))
@@ -265,10 +265,10 @@ class SlowBlocks(Tactic):
     def steps(self) -> Iterator[Step]:
         rng = self.rng
         timer = self.powers.timer_rounds
-        for said in self.history.opened:
-            if said.role != VOTE and said.slot.phase not in self._phases:
-                self._phases += [said.slot.phase] * (1 if said.role == PROPOSAL else 4)
-            if said.role != PROPOSAL or not self.flip(self._rate):
+        for sent in self.history.opened:
+            if sent.role != VOTE and sent.slot.phase not in self._phases:
+                self._phases += [sent.slot.phase] * (1 if sent.role == PROPOSAL else 4)
+            if sent.role != PROPOSAL or not self.flip(self._rate):
                 continue
             by = rng.choice(
                 self._reached if self._reached and self.flip(self._follows) else self.everyone
@@ -282,11 +282,11 @@ class SlowBlocks(Tactic):
                 rng.choice((1, 2, timer + 2, 2 * timer + 2, 5 * timer)) if most is None else most
             )
             if rounds:
-                yield delay(said.round, Slot(phase, said.slot.view, 0), [by], missed, rounds)
+                yield delay(sent.round, Slot(phase, sent.slot.view, 0), [by], missed, rounds)
 
 
-def _has_proof(said: SentMessage) -> bool:
-    return isinstance(said.message, Word) and bool(said.message.proof)
+def _has_proof(sent: SentMessage) -> bool:
+    return isinstance(sent.message, Word) and bool(sent.message.proof)
 
 
 class Restarts(Tactic):

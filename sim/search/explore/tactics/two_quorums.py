@@ -34,14 +34,14 @@ class TwoQuorums(Tactic):
     def steps(self) -> Iterator[Step]:
         history = self.history
         if not self._apart:
-            proposers = [said.by for said in history.proposals.values()][-1:]
+            proposers = [sent.by for sent in history.proposals.values()][-1:]
             self._apart = self._few([me for me in self.honest if me not in proposers], [])
             yield Step(history.round, "apart", tuple(self._apart))
             yield from self._cut() if self._has_twin else ()
             if history.has_rules and self.flip(0.5):
                 yield drop(history.round, RETRANSMISSION, None, None)
         active = [me for me in self.honest if me not in self._apart]
-        votes = [said for said in history.fresh if said.role == VOTE and said.by in active]
+        votes = [sent for sent in history.fresh if sent.role == VOTE and sent.by in active]
         self._votes -= bool(votes)
         if self._turns and not self._votes:
             self._turns = self._turns - 1
@@ -50,10 +50,10 @@ class TwoQuorums(Tactic):
 
     def _take_turns(self, active: list[int], votes: list[SentMessage]) -> Iterator[Step]:
         """Show the votes of this round to a few validators only, and then cut those off."""
-        collectors = [said.to for said in votes if said.to is not None and said.to in active]
+        collectors = [sent.to for sent in votes if sent.to is not None and sent.to in active]
         self._apart = self._few(active, collectors[:1])
         if self.flip(0.8):
-            for slot in dict.fromkeys(said.slot for said in votes):
+            for slot in dict.fromkeys(sent.slot for sent in votes):
                 yield drop(self.history.round, slot, None, self.but(*self._apart))
         yield from self._cut()
 

@@ -24,12 +24,12 @@ class Omissions(Tactic):
         self._rate = rng.choice((0, 0.5, 1))
 
     def steps(self) -> Iterator[Step]:
-        for said in self.history.fresh:
-            word = said.message
-            is_list = isinstance(word, Word) and Ellipsis in get_args(word.holds)
-            if is_list and said.by in self.powers.liars and word.value and self.flip(self._rate):
+        for sent in self.history.fresh:
+            message = sent.message
+            is_list = isinstance(message, Word) and Ellipsis in get_args(message.holds)
+            if is_list and sent.by in self.powers.liars and message.value and self.flip(self._rate):
                 first = self.rng.choice(
-                    (1, len(word.value) - 1, self.rng.randrange(len(word.value)))
+                    (1, len(message.value) - 1, self.rng.randrange(len(message.value)))
                 )
-                kept = name_of(self.history, word.value[first:])
-                yield replace(said.round, said.slot, said.by, None, kept)
+                kept = name_of(self.history, message.value[first:])
+                yield replace(sent.round, sent.slot, sent.by, None, kept)

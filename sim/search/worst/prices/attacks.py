@@ -62,8 +62,8 @@ class Goal:
         """Return the share of the weight that the goal needs, if the quorum alone decides that."""
         if self.judged_as == "fork":
             # Newcomers vote from the second epoch on, when latency alone may have raised the level.
-            calm = level_by_stability(scenario, 0) if is_open else 0
-            return 2 * _quorum(scenario, max(scenario.quorum.initial_level, calm)) - 1
+            baseline = level_by_stability(scenario, 0) if is_open else 0
+            return 2 * _quorum(scenario, max(scenario.quorum.initial_level, baseline)) - 1
         if self.judged_as in ("halt", "censor"):
             return 1 - _quorum(scenario, self.highest_level(scenario))
         return None

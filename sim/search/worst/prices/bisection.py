@@ -128,8 +128,8 @@ class Bisection:
         """Return the network under an attack. Its victim is the largest validator."""
         network = self.network
         length = self.network.epoch_blocks
-        calm = replace(network.calm, seed=seed)
-        market = Market(calm)
+        baseline = replace(network.calm, seed=seed)
+        market = Market(baseline)
         victim = market.largest()
         count = offer.identities
         if offer.ids:
@@ -147,7 +147,7 @@ class Bisection:
             adversaries = [{**each, "when": {"heights": after}} for each in adversaries]
             twice = {"kind": "double_vote", "when": {"heights": once}}
             adversaries.append({**twice, "nodes": offer.nodes(0, count)})
-        elif (join_ppm := calm.ledger.max_join_ppm) and not offer.ids:
+        elif (join_ppm := baseline.ledger.max_join_ppm) and not offer.ids:
             # The attacker waits until its weight is in. Slowing needs too little weight for that.
             wait = 0 if self.goal.judged_as == "slow" else -(-PPM // 2 // join_ppm)
             adversaries = [_later(each, wait) for each in adversaries]
@@ -160,10 +160,10 @@ class Bisection:
         length = self.network.epoch_blocks
         fewest = _FEWEST_EPOCHS.get(goal, 0) + self.network.epochs_to_lead
         epochs = max(fewest, epochs_followed(self.network) + attack.more_epochs)
-        calm = replace(self.network.calm, seed=attacked.scenario.seed)
-        job = Job(scenario=calm, goal="calm", blocks=epochs * length, epoch_blocks=length)
+        baseline = replace(self.network.calm, seed=attacked.scenario.seed)
+        job = Job(scenario=baseline, goal="calm", blocks=epochs * length, epoch_blocks=length)
         if goal == "slow":
-            job = replace(job, calm_ns=self.runs.outcomes([job])[0].ended_ns)
+            job = replace(job, baseline_ns=self.runs.outcomes([job])[0].ended_ns)
         return replace(job, scenario=attacked.scenario, goal=goal, victim=attacked.victim)
 
     def test(
@@ -173,19 +173,20 @@ class Bisection:
 
         Returns None if the stake pays for no identity. Raises AttackRunFailed.
         """
-        calm = self.network.calm
+        baseline = self.network.calm
         if attack.offends_once and not offer.ids:
-            least = -(-calm.ledger.min_stake * PPM // (PPM - calm.ledger.slash.double_vote_ppm))
-            market = Market(replace(calm, ledger=replace(calm.ledger, min_stake=least)))
+            ledger = baseline.ledger
+            least = -(-ledger.min_stake * PPM // (PPM - ledger.slash.double_vote_ppm))
+            market = Market(replace(baseline, ledger=replace(ledger, min_stake=least)))
             offer = replace(offer, identities=market.identities(offer.stake))
         if attack.splits_fully and not offer.ids:
-            offer = replace(offer, identities=Market(calm).most_identities(offer.stake))
+            offer = replace(offer, identities=Market(baseline).most_identities(offer.stake))
         if not offer.identities:
             return None
         networks = []
         outcomes = []
         for number in range(self.seeds):
-            networks.append(self._under_attack(attack, offer, (calm.seed + number) % 2**63))
+            networks.append(self._under_attack(attack, offer, (baseline.seed + number) % 2**63))
             outcomes += self.runs.outcomes([self._job(attack, networks[-1])])
             if outcomes[-1].error:
                 raise AttackRunFailed(f"the attack `{attack.name}` failed: {outcomes[-1].error}")
@@ -200,15 +201,15 @@ class Bisection:
 
         With `below`, only smaller stakes are tried, beginning with the largest of them.
         """
-        calm = self.network.calm
+        baseline = self.network.calm
         offers = self.offers()
         best = None
         weight = (
-            self.goal.weight(calm, is_open=self.is_open) or _GUESSED_WEIGHT[self.goal.judged_as]
+            self.goal.weight(baseline, is_open=self.is_open) or _GUESSED_WEIGHT[self.goal.judged_as]
         )
-        if adapts(calm) and calm.quorum.stability is None:
+        if adapts(baseline) and baseline.quorum.stability is None:
             weight *= _RAISING.get(self.goal.judged_as, 1)
-        guess = Market(calm, self.is_open).price(weight)
+        guess = Market(baseline, self.is_open).price(weight)
         start = bisect_left([each.stake for each in offers], guess)
         if self.goal.judged_as == "fork":
             # Two quorums cannot overlap in less weight, and runs that fail to fork are the longest.
@@ -218,7 +219,7 @@ class Bisection:
             offers = [each for each in offers if each.stake < below]
             start = len(offers)
         for attack in self.goal.attacks:
-            if offers and attack.suits(calm):
+            if offers and attack.suits(baseline):
                 best = self.bisect(attack, offers, start) or best
             if best is not None:
                 # A further attack matters only if it is cheaper.

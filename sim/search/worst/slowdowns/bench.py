@@ -85,14 +85,14 @@ def run_pilot(
     Where one validator proposes nearly all blocks, the worst case is that an attacker does.
     """
     timer_ns = network.timer_ns
-    calm = network.under(NO_RULES, seed, _MOST_TIMERS * timer_ns)
-    (pilot,) = runs.waits([WaitJob(scenario=calm, rounds=_ROUNDS)])
+    baseline = network.under(NO_RULES, seed, _MOST_TIMERS * timer_ns)
+    (pilot,) = runs.waits([WaitJob(scenario=baseline, rounds=_ROUNDS)])
     if pilot.error or not pilot.blocks or not pilot.mean_ns:
         why = pilot.error or "it commits no transaction of an honest validator"
         raise Unworkable(f"a run without any attack fails: {why}")
     timers = max(_FEWEST_TIMERS, -(-pilot.ended_ns // timer_ns))
-    least_ns = DEADLINES * network.calm.deadline_ns if goal == "deny" else 0
-    if pilot.has_primary and network.calm.protocol.kind != "creto":
+    least_ns = DEADLINES * network.baseline.deadline_ns if goal == "deny" else 0
+    if pilot.has_primary and network.baseline.protocol.kind != "creto":
         network = network.led_by_attackers()
     return network, max(least_ns, timers * timer_ns)
 
@@ -117,7 +117,7 @@ class SlowdownBench:
         self.sent: dict[str, None] = {}
         """The kinds of traffic that the attackers have sent in any run, in the order seen."""
         self.received: dict[str, None] = {}
-        self.calm = dict(
+        self.baseline = dict(
             zip(seeds, self._waits([self._job(NO_RULES, s) for s in seeds]), strict=True)
         )
         self.usually_sent = list(self.sent)
@@ -132,7 +132,7 @@ class SlowdownBench:
 
     def _limited_job(self, rules: Rules | None, seed: int) -> WaitJob:
         times = _SEARCH_EVENTS if self._is_quick else _CONFIRM_EVENTS
-        return replace(self._job(rules, seed), events=times * self.calm[seed].events)
+        return replace(self._job(rules, seed), events=times * self.baseline[seed].events)
 
     def _waits(self, jobs: Sequence[WaitJob]) -> list[UserWaits]:
         found = self._runs.waits(jobs)
@@ -148,7 +148,7 @@ class SlowdownBench:
     def slowdown(self, rules: Rules | None) -> float:
         """Return the mean wait under all seeds, as a multiple of that in the calm runs."""
         waits_ns = [each.mean_ns for each in self.under_all(rules)]
-        return fmean(waits_ns) / max(1, fmean(each.mean_ns for each in self.calm.values()))
+        return fmean(waits_ns) / max(1, fmean(each.mean_ns for each in self.baseline.values()))
 
     def under_one(self, attacks: Sequence[Rules], seed: int, least: float) -> list[UserWaits]:
         """Return a run of each attack under one seed.
@@ -156,13 +156,13 @@ class SlowdownBench:
         A run ends early if the wait has grown by less than the share `least`, although the
         attackers have had their turns to lead.
         """
-        calm = self.calm[seed]
+        baseline = self.baseline[seed]
         jobs = [self._limited_job(rules, seed) for rules in attacks]
         # An attack on a leader's duties shows only within a view timer of the attacker's turn.
-        led_ns = max(calm.led_ns[:2], default=0) + self.network.timer_ns
+        led_ns = max(baseline.led_ns[:2], default=0) + self.network.timer_ns
         look = max(LOOKS // _EARLY, LOOKS * led_ns // self.duration_ns)
-        if look < len(calm.committed) and calm.committed[look]:
-            service_ns = _service_ns(calm, look, least)
+        if look < len(baseline.committed) and baseline.committed[look]:
+            service_ns = _service_ns(baseline, look, least)
             jobs = [
                 replace(job, harmless_look=look, harmless_service_ns=service_ns) for job in jobs
             ]
@@ -171,14 +171,14 @@ class SlowdownBench:
     @property
     def has_faulty_primary(self) -> bool:
         """Whether an attacker leads from the start, and stays the leader until it is replaced."""
-        has_primary = any(run.has_primary for run in self.calm.values())
+        has_primary = any(run.has_primary for run in self.baseline.values())
         return has_primary and self.network.is_led_by_attackers
 
     def turns_of_attackers(self) -> float:
         """Return how often the attackers lead in a calm run, by their weight or as measured."""
-        calm = self.calm.values()
-        by_weight = fmean(run.turns for run in calm) * self.network.weight_ppm / PPM
-        return max(by_weight, fmean(len(run.led_ns) for run in calm))
+        baseline = self.baseline.values()
+        by_weight = fmean(run.turns for run in baseline) * self.network.weight_ppm / PPM
+        return max(by_weight, fmean(len(run.led_ns) for run in baseline))
 
     def harms_without_leading(self, rules: Rules, least: float) -> bool:
         """Return whether the wait grows by the share `least` before any attacker has led.
@@ -187,20 +187,20 @@ class SlowdownBench:
         """
 
         def look_before_leading(seed: int) -> int:
-            led_ns = self.calm[seed].led_ns
+            led_ns = self.baseline[seed].led_ns
             # A turn begins some views before its block is committed.
             return LOOKS * led_ns[0] // (2 * self.duration_ns) if led_ns else LOOKS - 1
 
         seed = max(self.seeds, key=look_before_leading)
-        calm = self.calm[seed]
+        baseline = self.baseline[seed]
         (run,) = self._waits([self._limited_job(rules, seed)])
-        look = min(look_before_leading(seed), len(calm.committed) - 1, len(run.committed) - 1)
-        return run.service_ns[look] < _service_ns(calm, look, least)
+        look = min(look_before_leading(seed), len(baseline.committed) - 1, len(run.committed) - 1)
+        return run.service_ns[look] < _service_ns(baseline, look, least)
 
     def put_first_where_attackers_lead(self) -> None:
         """Begin with the seed under which a crash of the attackers does the most harm."""
         crashed = zip(self.seeds, self.under_all(None), strict=True)
-        harm = {seed: run.mean_ns / max(1, self.calm[seed].mean_ns) for seed, run in crashed}
+        harm = {seed: run.mean_ns / max(1, self.baseline[seed].mean_ns) for seed, run in crashed}
         self.seeds.sort(key=lambda seed: -harm[seed])
 
     def until_halted(self, rules: Rules, seed: int, gap_ns: int, latest_ns: int) -> UserWaits:
@@ -209,6 +209,6 @@ class SlowdownBench:
         return self._waits([WaitJob(scenario=scenario, gap_ns=gap_ns)])[0]
 
 
-def _service_ns(calm: UserWaits, look: int, growth: float) -> int:
+def _service_ns(baseline: UserWaits, look: int, growth: float) -> int:
     """Return the `service_ns` of a run in which the waits have grown by a share at some look."""
-    return calm.service_ns[look] - round(growth * calm.mean_ns * calm.committed[look])
+    return baseline.service_ns[look] - round(growth * baseline.mean_ns * baseline.committed[look])

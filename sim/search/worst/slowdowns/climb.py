@@ -78,7 +78,7 @@ class Climb:
         self._bench = bench
         self._trials = trials
         self._status = status
-        self._random = random.Random(seed)
+        self._rng = random.Random(seed)
         self.moves = Moves(bench)
         self.tried: dict[Rules, ScoredAttack] = {}
 
@@ -116,12 +116,10 @@ class Climb:
             batch = []
             for _ in range(BATCH):
                 if parents:
-                    rank = min(int(self._random.expovariate(0.5)), len(parents) - 1)
-                    batch.append(self.moves.mutate_rules(parents[rank], parents, self._random))
+                    rank = min(int(self._rng.expovariate(0.5)), len(parents) - 1)
+                    batch.append(self.moves.mutate_rules(parents[rank], parents, self._rng))
                 else:
-                    batch.append(
-                        (self.moves.draw_rule(self._random), self.moves.draw_rule(self._random))
-                    )
+                    batch.append((self.moves.draw_rule(self._rng), self.moves.draw_rule(self._rng)))
             self._try(batch, 1.0, least=min(1.0, max(VISIBLE, (before - 1) / 4)))
             idle = 0 if _SAME * self._best() > before else idle + 1
 
@@ -154,13 +152,13 @@ class Climb:
     ) -> list[ScoredAttack]:
         """Return what some attacks do under one seed."""
         bench = self._bench
-        calm = bench.calm[seed]
-        quiet_ns = max(bench.network.timer_ns, 3 * calm.longest_gap_ns // 2)
+        baseline = bench.baseline[seed]
+        quiet_ns = max(bench.network.timer_ns, 3 * baseline.longest_gap_ns // 2)
         found = []
         for rules, run in zip(attacks, bench.under_one(attacks, seed, least), strict=True):
             kind = _kind_of(rules, max(run.longest_gap_ns, run.last_gap_ns) < quiet_ns)
             is_stalled = run.last_gap_ns > _STALLED * bench.duration_ns
-            slowdown = 0.0 if run.error else run.mean_ns / max(1, calm.mean_ns)
+            slowdown = 0.0 if run.error else run.mean_ns / max(1, baseline.mean_ns)
             found.append(ScoredAttack(rules, slowdown, kind, is_stalled))
         return found
 

@@ -40,7 +40,7 @@ class Moves:
         self._bench = bench
         network = bench.network
         self._timer_ns = network.timer_ns
-        self._knows_leaders = network.calm.protocol.kind != "program"
+        self._knows_leaders = network.baseline.protocol.kind != "program"
         honest = network.count - network.attackers
         each_ppm = (PPM - network.weight_ppm) // honest
         sizes = {max(1, ppm // each_ppm): ppm for ppm in reversed(_WEIGHTS_PPM)}
@@ -59,7 +59,7 @@ class Moves:
 
     def _sent_kinds(self) -> list[str]:
         """Return the kinds that attackers send to peers. Batches and relays come first."""
-        is_relayed = self._bench.network.calm.consensus.dissemination.kind != "star"
+        is_relayed = self._bench.network.baseline.consensus.dissemination.kind != "star"
         seen = [kind for kind in self._bench.sent if kind != kinds.TRANSACTIONS]
         seen = [kind for kind in seen if kind != kinds.RELAYED or is_relayed]
         return sorted(seen, key=lambda kind: kind not in kinds.CARRIED)

@@ -58,7 +58,7 @@ class LoadedNetwork:
     """Validators with a load. Some of them carry out `message_rules`, so far without any rule."""
 
     plain: dict[str, Any]
-    calm: Scenario
+    baseline: Scenario
     attackers: int
     stake_ppm: int
     weight_ppm: int
@@ -96,16 +96,16 @@ class LoadedNetwork:
         plain = {**with_load(scenario), "adversaries": [attack]}
         stake_ppm = _share_ppm(census.stakes, attackers)
         weight_ppm = _share_ppm(census.weights, attackers)
-        calm = _valid({**plain, "duration": DURATION.format(scenario.duration_ns)})
-        return cls(plain, calm, len(attackers), stake_ppm, weight_ppm)
+        baseline = _valid({**plain, "duration": DURATION.format(scenario.duration_ns)})
+        return cls(plain, baseline, len(attackers), stake_ppm, weight_ppm)
 
     @property
     def count(self) -> int:
-        return self.calm.validators.count
+        return self.baseline.validators.count
 
     @property
     def timer_ns(self) -> int:
-        return self.calm.consensus.timer_base_ns
+        return self.baseline.consensus.timer_base_ns
 
     @property
     def is_led_by_attackers(self) -> bool:
@@ -117,13 +117,13 @@ class LoadedNetwork:
         """Return the network in which an attacker is the first leader."""
         first = {"first_leader": self.plain["adversaries"][0]["nodes"]}
         plain = {**self.plain, "consensus": self.plain.get("consensus", {}) | first}
-        return replace(self, plain=plain, calm=_valid(plain))
+        return replace(self, plain=plain, baseline=_valid(plain))
 
     def under(self, rules: Rules | None, seed: int, duration_ns: int) -> Scenario:
         """Return the scenario in which the attackers follow some rules, or crash for None."""
-        attack = self.calm.adversaries[0]
+        attack = self.baseline.adversaries[0]
         assert isinstance(attack, MessageRules)
-        scenario = replace(self.calm, seed=seed, duration_ns=duration_ns)
+        scenario = replace(self.baseline, seed=seed, duration_ns=duration_ns)
         if rules is None:
             nodes: Any = attack.nodes
             return replace(scenario, faults=(Crash(kind="crash", nodes=nodes, at_ns=0),))
@@ -218,52 +218,52 @@ def attacked_networks(scenario: Scenario, stake_ppm: int | None) -> list[LoadedN
 
 def small_copy(full: LoadedNetwork) -> LoadedNetwork:
     """Return a copy with few validators and agents, or `full` if it has few or a graph of peers."""
-    calm = full.calm
+    baseline = full.baseline
     is_little = full.weight_ppm < _LITTLE_PPM
     attackers = min(full.attackers, FEW if is_little else 2)
     count = _SMALL + attackers * is_little
     plain = deepcopy({key: v for key, v in full.plain.items() if key != "adversaries"})
-    has_graph = peer_source(calm.consensus.dissemination) is not None
+    has_graph = peer_source(baseline.consensus.dissemination) is not None
     if full.count <= _SMALL + FEW or has_graph or full.weight_ppm > PPM // 2:
-        if not _thin_agents(plain, calm, full.count):
+        if not _thin_agents(plain, baseline, full.count):
             return full
         plain["adversaries"] = full.plain["adversaries"]
-        return replace(full, plain=plain, calm=_valid(plain))
+        return replace(full, plain=plain, baseline=_valid(plain))
     honest = (PPM - full.weight_ppm) // (count - attackers)
     amounts = [max(1, full.weight_ppm // attackers)] * attackers + [honest] * (count - attackers)
-    _shrink_validators(plain, calm, [100 * amount for amount in amounts])
-    _thin_agents(plain, calm, count)
-    if calm.clients is not None and calm.clients.rate_nhz:
-        plain["clients"]["rate"] = _rate_text(calm.clients.rate_nhz * count // full.count)
+    _shrink_validators(plain, baseline, [100 * amount for amount in amounts])
+    _thin_agents(plain, baseline, count)
+    if baseline.clients is not None and baseline.clients.rate_nhz:
+        plain["clients"]["rate"] = _rate_text(baseline.clients.rate_nhz * count // full.count)
     try:
         return LoadedNetwork.of(plain, range(attackers))
     except Unworkable:
         return full  # Some setting needs the validators that the copy lacks.
 
 
-def _shrink_validators(plain: dict[str, Any], calm: Scenario, amounts: list[int]) -> None:
+def _shrink_validators(plain: dict[str, Any], baseline: Scenario, amounts: list[int]) -> None:
     """Replace the validators by a few whose stakes are their voting weights."""
     validators = {key: v for key, v in plain["validators"].items() if key in ("workers", "process")}
     validators |= {"count": len(amounts), "stake": {"kind": "listed", "amounts": amounts}}
-    if calm.validators.file is None:
-        homes = calm.validators.regions()
+    if baseline.validators.file is None:
+        homes = baseline.validators.regions()
         validators["placement"] = dict(Counter(evenly(homes, len(amounts))))
     else:
         plain.get("network", {}).pop("delays", None)
     plain["validators"] = validators
     plain.get("consensus", {}).pop("first_leader", None)
-    if calm.protocol.kind == "creto":
+    if baseline.protocol.kind == "creto":
         plain["weights"] = BY_STAKE_ALONE
         limits = ("max_stake", "max_seats")
         ledger = {key: v for key, v in plain.get("ledger", {}).items() if key not in limits}
         plain["ledger"] = ledger | {"min_stake": 1}
 
 
-def _thin_agents(plain: dict[str, Any], calm: Scenario, validators: int) -> bool:
+def _thin_agents(plain: dict[str, Any], baseline: Scenario, validators: int) -> bool:
     """Replace many agents by a few that only send transactions. Return whether there were many."""
-    if calm.agents is None or calm.agents.count <= _AGENTS_EACH * validators:
+    if baseline.agents is None or baseline.agents.count <= _AGENTS_EACH * validators:
         return False
     agents = {key: value for key, value in plain["agents"].items() if key not in _OF_POPULATION}
-    agents["placement"] = list(calm.agents.placement.regions)
+    agents["placement"] = list(baseline.agents.placement.regions)
     plain["agents"] = agents | {"count": _AGENTS_EACH * validators, "workload": _AGENTS_LOAD}
     return True

@@ -110,7 +110,7 @@ def worst_slowdowns(
         for name, protocol in zip(_names(stated), stated, strict=True):
             networks = _networks(name, protocol, validators)
             for number, (label, network) in enumerate(networks.items(), 1):
-                runs = WaitRuns(work, folder, network.calm)
+                runs = WaitRuns(work, folder, network.baseline)
                 asked = {"trials": rules, "seed": seed, "seeds": seeds, "kinds": _KINDS}
                 search = RuleSearch(runs, "slow", lambda _: None, **asked)
                 row = _cell(search, network, rules, folder / f"{name}-{number}.yaml")
@@ -155,12 +155,12 @@ def _cell(search: RuleSearch, network: LoadedNetwork, trials: int, file: Path) -
     """Search one network, write the scenario of its worst attack, and return the row."""
     network, duration_ns = search.search_on(network, trials, inf, inf)
     bench = search.confirming(network, duration_ns)
-    calm_ns = [each.mean_ns for each in bench.calm.values()]
+    baseline_ns = [each.mean_ns for each in bench.baseline.values()]
     row: dict[str, Any] = {
         "validators": network.count,
         "stake_percent": 100 * network.stake_ppm / PPM,
         "crash_slowdown": bench.slowdown(None),
-        "calm_wait_s": sum(calm_ns) / len(calm_ns) / 1e9,
+        "calm_wait_s": sum(baseline_ns) / len(baseline_ns) / 1e9,
         "run_s": duration_ns / 1e9,
         "how": f"Nothing was found among {search.tried} attacks.",
         "tried": search.tried,

@@ -87,7 +87,7 @@ class RuleSearch:
         self.found: list[Slowdown] = []
         self.tried = 0
         self.is_complete = True
-        self._told: list[str] = []
+        self._notes: list[str] = []
         self._successes: list[tuple[Slowdown, Rules]] = []
         """The attacks that have reached the goal, with their rules."""
 
@@ -98,7 +98,7 @@ class RuleSearch:
         """
         self.tried = 0
         self.is_complete = True
-        self._told = []
+        self._notes = []
         self.runs.deadline_s = time.time() + _FOR_OWN * (deadline_s - time.time())
         self._measure_own(scenario, stake_ppm)
         try:
@@ -118,9 +118,9 @@ class RuleSearch:
             if stake_ppm is None and self._successes:
                 self._try_fewer(scenario, deadline_s)
         except Unworkable as error:
-            self._told.append(f"Rules could not be tried, because {error}.")
+            self._notes.append(f"Rules could not be tried, because {error}.")
         if self.tried and not has_transactions(scenario):
-            self._told.append("The scenario has no transactions, so light clients were added.")
+            self._notes.append("The scenario has no transactions, so light clients were added.")
 
     def _try_fewer(self, scenario: Scenario, deadline_s: float) -> None:
         """Bisect the number of attackers with which the cheapest success still reaches the goal."""
@@ -145,9 +145,9 @@ class RuleSearch:
             self.is_complete = False
         if too_few:
             faulty = plural(too_few, "faulty validator")
-            self._told.append(f"With only {faulty}, the best attack does not reach the goal.")
+            self._notes.append(f"With only {faulty}, the best attack does not reach the goal.")
         elif enough == 1:
-            self._told.append("To try less than the smallest validator's stake, give `--stake`.")
+            self._notes.append("To try less than the smallest validator's stake, give `--stake`.")
 
     def _measure_own(self, scenario: Scenario, stake_ppm: int | None) -> None:
         """Confirm each of the scenario's own lists of rules alone, or tell why it is left out."""
@@ -169,13 +169,13 @@ class RuleSearch:
                     raise Unworkable("they did not reliably make honest users wait a tenth longer")
             except OutOfTime:
                 self.is_complete = False
-                self._told.append(f"The time ran out before the scenario's {name} were measured.")
+                self._notes.append(f"The time ran out before the scenario's {name} were measured.")
             except Unworkable as error:
-                self._told.append(f"The scenario's {name} are not listed, because {error}.")
+                self._notes.append(f"The scenario's {name} are not listed, because {error}.")
 
     def _first(self, network: LoadedNetwork) -> int:
         """Return the first of the seeds with which the search runs."""
-        return (network.calm.seed + _SEEDS_APART * (1 + self._seed)) % 2**62
+        return (network.baseline.seed + _SEEDS_APART * (1 + self._seed)) % 2**62
 
     def search_on(
         self, full: LoadedNetwork, trials: int, share_s: float, deadline_s: float
@@ -233,8 +233,8 @@ class RuleSearch:
             bench.put_first_where_attackers_lead()
             return bench
         # Attacks that need a rare turn cannot be confirmed, and would crowd out those that can.
-        calm = under(range(first, first + _CANDIDATE_SEEDS)).calm
-        by_turns = sorted(calm, key=lambda seed: len(calm[seed].led_ns))
+        baseline = under(range(first, first + _CANDIDATE_SEEDS)).baseline
+        by_turns = sorted(baseline, key=lambda seed: len(baseline[seed].led_ns))
         return under(by_turns[:_SEARCH_SEEDS])
 
     def _plainest(self, rules: Rules, climb: Climb, bench: SlowdownBench) -> Rules:
@@ -263,8 +263,8 @@ class RuleSearch:
     def _tell(self, full: LoadedNetwork, small: LoadedNetwork, tried: int, run_ns: int) -> None:
         who = f"{plural(full.attackers, 'validator')} with {rounded(full.stake_ppm / 1e4, 3)} %"
         if full.is_cut:
-            self._told.append("No validator has so little stake, so that of the smallest was cut.")
-        self._told.append(
+            self._notes.append("No validator has so little stake, so that of the smallest was cut.")
+        self._notes.append(
             f"For {who} of the stake, the search tried {plural(tried, 'attack')}. They "
             f"ran on {small.count} validators, for up to {time_text(run_ns)} each."
         )
@@ -276,17 +276,17 @@ class RuleSearch:
         nothing = ["None was confirmed to make honest users wait a tenth longer."] * (
             not self.found
         )
-        told = [*self._told, *cost, *(nothing if self.tried else [])]
-        return [("rules", " ".join(told))] if told else []
+        lines = [*self._notes, *cost, *(nothing if self.tried else [])]
+        return [("rules", " ".join(lines))] if lines else []
 
     def confirming(self, network: LoadedNetwork, duration_ns: int) -> SlowdownBench:
         """Return a network under the scenario's own seeds, which the search has not used."""
-        seeds = [(network.calm.seed + number) % 2**63 for number in range(self._seeds)]
+        seeds = [(network.baseline.seed + number) % 2**63 for number in range(self._seeds)]
         return SlowdownBench(network, duration_ns, seeds, self.runs, is_quick=False)
 
-    def _confirm(self, rules: Rules, bench: SlowdownBench, words: str) -> bool:
+    def _confirm(self, rules: Rules, bench: SlowdownBench, label: str) -> bool:
         """Return whether an attack does harm under every seed, and if so keep it with its words."""
-        if (found := self._measure_attack(rules, bench, words)) is not None:
+        if (found := self._measure_attack(rules, bench, label)) is not None:
             self._keep(found, rules)
         return found is not None
 
@@ -299,14 +299,14 @@ class RuleSearch:
             self._successes.append((found, rules))
         self._say(found.sentences())
 
-    def _measure_attack(self, rules: Rules, bench: SlowdownBench, words: str) -> Slowdown | None:
+    def _measure_attack(self, rules: Rules, bench: SlowdownBench, label: str) -> Slowdown | None:
         """Return what an attack costs honest users, or None unless it harms under every seed."""
         network = bench.network
         duration_ns = bench.duration_ns
         seeds = bench.seeds
-        calm = list(bench.calm.values())
+        baseline = list(bench.baseline.values())
         attacked = bench.under_all(rules)
-        usual_ns = max(each.mean_ns for each in calm)
+        usual_ns = max(each.mean_ns for each in baseline)
         least_ns = min(each.mean_ns for each in attacked)
         is_whole = all(each.ended_ns == duration_ns and not each.error for each in attacked)
         if not is_whole or not usual_ns or least_ns < HARMFUL * usual_ns:
@@ -324,13 +324,13 @@ class RuleSearch:
             weight=network.weight_ppm / PPM,
             attackers=network.attackers,
             validators=network.count,
-            deeds=words,
+            deeds=label,
             is_primary=is_primary,
             wait_ns=_mean(attacked, "mean_ns"),
-            calm_wait_ns=_mean(calm, "mean_ns"),
+            calm_wait_ns=_mean(baseline, "mean_ns"),
             crash_wait_ns=_mean(bench.under_all(None), "mean_ns"),
             blocks=_mean(attacked, "blocks"),
-            calm_blocks=_mean(calm, "blocks"),
+            calm_blocks=_mean(baseline, "blocks"),
             served=_mean(attacked, "served_ppm") / PPM,
             bits_per_s=_mean(attacked, "bits_per_s"),
             seeds=len(seeds),
@@ -343,11 +343,11 @@ class RuleSearch:
         self, rules: Rules, bench: SlowdownBench, attacked: list[UserWaits], plain: dict[str, Any]
     ) -> dict[str, Any] | None:
         """Return the keys with which `plain` checks the goal, or None if the attack misses it."""
-        calm = list(bench.calm.values())
-        pairs = list(zip(attacked, calm, strict=True))
+        baseline = list(bench.baseline.values())
+        pairs = list(zip(attacked, baseline, strict=True))
         is_slow = all(2 * run.blocks <= usual.blocks for run, usual in pairs)
         if self._goal == "slow" and is_slow:
-            return {"expect": [{"metric": "blocks_committed", "at_most": calm[0].blocks // 2}]}
+            return {"expect": [{"metric": "blocks_committed", "at_most": baseline[0].blocks // 2}]}
         is_denied = all(run.served_ppm <= SERVED_PPM < usual.served_ppm for run, usual in pairs)
         if self._goal == "deny" and is_denied:
             most = SHARE.format(SERVED_PPM)
@@ -365,16 +365,16 @@ class RuleSearch:
         may_wait = self._goal == "halt" and has_phases and bench.network.count <= _LARGE
         if not (has_stalled or may_wait):
             return False
-        patience_ns = halting_gap_ns(bench.network.calm)
+        halt_ns = halting_gap_ns(bench.network.baseline)
         latest_ns = _LATEST_HALT * bench.duration_ns
         begun_ns = bench.duration_ns
         for seed in bench.seeds:
-            run = bench.until_halted(rules, seed, patience_ns, latest_ns)
-            if run.error or run.last_gap_ns < patience_ns:
+            run = bench.until_halted(rules, seed, halt_ns, latest_ns)
+            if run.error or run.last_gap_ns < halt_ns:
                 return False
             begun_ns = max(begun_ns, _HALT_MARGIN * (run.ended_ns - run.last_gap_ns))
-        plain["duration"] = DURATION.format(-(-(begun_ns + patience_ns) // SECOND_NS) * SECOND_NS)
-        gap = {"metric": "longest_commit_gap", "at_least": DURATION.format(patience_ns)}
+        plain["duration"] = DURATION.format(-(-(begun_ns + halt_ns) // SECOND_NS) * SECOND_NS)
+        gap = {"metric": "longest_commit_gap", "at_least": DURATION.format(halt_ns)}
         plain["expect"].append(gap)
         return True
 

@@ -462,7 +462,7 @@ class Work(ExitStack):
         write_json(self.path / stored.NAME, self._stored | ending | summary_of(answer))
         return answer
 
-    def finish_unanswered(self, title: str) -> stored.StoredAnswer:
+    def give_up(self, title: str) -> stored.StoredAnswer:
         """Store and return what a search has tried that ran out of time before any answer."""
         table = TextTable(["tried so far"], [[line] for line in self._findings])
         lines = [("best so far", self._best_so_far)] if self._best_so_far else []

@@ -98,7 +98,7 @@ def curve(
         table = None if beside is None else _stored_table(beside)
         work.begin("curve", folder, *loaded, vary=axes, beside=table, where=where, **asked)
         return make_curves(curves, colours, points, statistic, replicates, work)
-    return work.finish_unanswered("Latency against throughput")
+    return work.give_up("Latency against throughput")
 
 
 def fit(
@@ -163,7 +163,7 @@ def fit(
         work.begin("fit", folder, loaded, points=_stored_table(points), where=where, **asked)
         found = make_fit(loaded, seen, unseen, names, replicates, work)
         return replace(found, scenario=load_scenario(found.scenario))
-    return work.finish_unanswered(f"Costs fitted for {loaded.name}")
+    return work.give_up(f"Costs fitted for {loaded.name}")
 
 
 def _problems(replicates: int | None) -> list[str]:

@@ -112,7 +112,7 @@ def _run_planner(
         folder = folder_for(out, loaded, "plan", source_digest(), request, table.tables[:-1])
         work.begin("plan", folder, loaded, prices=file, **asked)
         return make_plan(loaded, request, table, work)
-    return work.finish_unanswered(f"Deployment plan: {title_of(loaded)}")
+    return work.give_up(f"Deployment plan: {title_of(loaded)}")
 
 
 def _with_path(prices: PriceSource) -> PriceSource:

@@ -82,7 +82,7 @@ def resilience(
         except OutOfTime:
             runs = [each.state == "complete" for each in open_run(work.path).results]
             work.say(f"{sum(runs)} of {len(swept.points()) * swept.replicates} runs have ended")
-            return work.finish_unanswered(f"{baseline.name}: not all losses have been simulated")
+            return work.give_up(f"{baseline.name}: not all losses have been simulated")
         except SearchInterrupted:
             raise Interrupted(open_run(work.path)) from None
         if study.state != "complete":
@@ -91,7 +91,5 @@ def resilience(
             raise RunError(f"the study of the losses in {study.path} did not finish{cause}")
         followed = work.starmap(lose_groups, found.jobs())
         if not work.is_complete:
-            return work.finish_unanswered(
-                f"{baseline.name}: not all losses have been followed to their end"
-            )
+            return work.give_up(f"{baseline.name}: not all losses have been followed to their end")
         return work.finish(found.with_results(study.results, work.path).with_survivals(followed))

@@ -78,7 +78,7 @@ class ExperimentWork(Work):
     ) -> Answer:
         """Store and return the answer that `describe` gives for the data of the finished jobs."""
         if not len(data):
-            return self.finish_unanswered("The experiment has no result yet")
+            return self.give_up("The experiment has no result yet")
         found = replace(describe(data), path=self.path)
         if not self.is_complete:
             warnings = [("unfinished", self.shortfall()), *found.summary.warnings]

@@ -72,7 +72,7 @@ def test_a_guess_is_taken_or_dropped(tmp_path):
         work.study(third, "runs")
         (dropped,) = tmp_path.glob("ahead/endless/2*")
         assert sim.open_run(dropped).state == "interrupted"
-        work.finish(work.finish_unanswered("done"), figure="")
+        work.finish(work.give_up("done"), figure="")
     assert not (tmp_path / "ahead").exists()
     assert [path.name for path in (tmp_path / "runs").iterdir()] == ["small"]
     for run, scenario in ((first, SMALL), (taken, second)):

@@ -152,7 +152,7 @@ def capacity(
     )
     with Work(workers, progress, budget) as work, suppress(OutOfTime):
         return _run_search(loaded, plan, out, work)
-    return work.finish_unanswered(f"{title_of(loaded)}: {of}")
+    return work.give_up(f"{title_of(loaded)}: {of}")
 
 
 def measure_capacity(
